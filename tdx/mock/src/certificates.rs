@@ -1,4 +1,4 @@
-//! Certificates and lists of revoked ones, as Intel issues them.
+//! Builds certificates and certificate revocation lists (CRLs) in Intel's format.
 
 use pem::{EncodeConfig, LineEnding, Pem};
 use rcgen::{
@@ -11,7 +11,7 @@ use zipnet_tdx::date::Date;
 use crate::MARKER;
 use crate::key::Key;
 
-/// What is below Intel's SGX extension in a PCK certificate: 1.2.840.113741.1.13.1.
+/// The OID of Intel's SGX extension in a PCK certificate: 1.2.840.113741.1.13.1.
 const EXTENSION: [u64; 7] = [1, 2, 840, 113_741, 1, 13, 1];
 
 const INTEGER: u8 = 2;
@@ -21,7 +21,7 @@ const ENUMERATED: u8 = 10;
 const BOOLEAN: u8 = 1;
 const SEQUENCE: u8 = 0x30;
 
-/// What makes a certificate.
+/// The parameters of a certificate.
 pub(crate) struct Template {
     pub(crate) name: &'static str,
     pub(crate) serial: u64,
@@ -64,7 +64,7 @@ impl Template {
     }
 }
 
-/// A list of revoked certificates.
+/// Builds a signed CRL.
 pub(crate) fn revoked(
     issuer: &Issuer<'_, &Key>,
     key_id: u8,
@@ -88,7 +88,7 @@ pub(crate) fn revoked(
     params.signed_by(issuer).expect("the parameters make a list").der().to_vec()
 }
 
-/// What Intel says about a machine in its PCK certificate.
+/// The description of a machine in the SGX extension of its PCK certificate.
 pub(crate) struct Described {
     pub(crate) ppid: [u8; 16],
     pub(crate) cpu_svn: [u8; 16],
@@ -104,7 +104,7 @@ impl Described {
         }
         levels.push(entry(&[2, 17], &value(INTEGER, &self.pce_svn.to_be_bytes())));
         levels.push(entry(&[2, 18], &value(OCTETS, &self.cpu_svn)));
-        // A server as they are: it may get more processors, has cached keys and runs two threads on a core.
+        // The flags of a typical server: dynamic platform, cached keys and SMT.
         let configuration: Vec<_> =
             (1_u8..=3).map(|flag| entry(&[7, flag], &value(BOOLEAN, &[0xff]))).collect();
         let all = [
@@ -119,13 +119,13 @@ impl Described {
     }
 }
 
-/// A name below the extension, and its value.
+/// Encodes an entry of the SGX extension: an OID below the extension's, and a value.
 fn entry(below: &[u8], of: &[u8]) -> Vec<u8> {
     let name = [&[0x2a, 0x86, 0x48, 0x86, 0xf8, 0x4d, 0x01, 0x0d, 0x01], below].concat();
     value(SEQUENCE, &[&value(OBJECT, &name), of].concat())
 }
 
-/// A value in DER.
+/// Encodes a DER tag, length and content.
 fn value(tag: u8, content: &[u8]) -> Vec<u8> {
     let len = content.len();
     let len = match u8::try_from(len) {
@@ -139,7 +139,7 @@ fn value(tag: u8, content: &[u8]) -> Vec<u8> {
     [&[tag][..], &len, content].concat()
 }
 
-/// Certificates as PEM, one behind the other.
+/// Encodes certificates as concatenated PEM blocks.
 pub(crate) fn pem(certificates: &[&[u8]]) -> String {
     let config = EncodeConfig::new().set_line_ending(LineEnding::LF);
     let block = |der: &&[u8]| pem::encode_config(&Pem::new("CERTIFICATE", *der), config);

@@ -1,27 +1,27 @@
-//! Small images of firmware, laid out as the tools of EDK II do it. They are measured and never run.
+//! Builds small TDVF firmware images with EDK II's layout. They can be measured, but not run.
 
-/// A part of an image.
+/// A section of a firmware image.
 #[derive(Clone, Debug)]
 pub struct Section {
-    /// What of it is in the image.
+    /// The bytes that the image stores for it.
     pub content: Vec<u8>,
-    /// Where it goes in the guest's memory.
+    /// Its address in guest memory.
     pub address: u64,
-    /// How many bytes of memory it has.
+    /// Its length in guest memory, in bytes.
     pub memory: u64,
-    /// What it is for: 0 BFV, 1 CFV, 2 TD_HOB, 3 TEMP_MEM, 4 PERM_MEM.
+    /// The section type: 0 BFV, 1 CFV, 2 TD_HOB, 3 TEMP_MEM, 4 PERM_MEM.
     pub kind: u32,
     /// 1: the content is measured. 2: the guest accepts the memory later.
     pub attributes: u32,
 }
 
-/// One of each kind: measured, added without being measured, and left for later.
+/// Sample sections that cover each case: measured, added without being measured, and accepted later.
 #[must_use]
 pub fn sections() -> Vec<Section> {
     let content = |len: u32, factor: u32| (0..len).map(|at| (at * factor / 256) as u8).collect();
     vec![
         Section { content: content(8_192, 77), address: 0xffff_e000, memory: 8_192, kind: 0, attributes: 1 },
-        // Its memory is longer than its content, which ends in the middle of 256 bytes.
+        // Its memory is longer than its content, which ends within a 256-byte chunk.
         Section { content: content(1_000, 91), address: 0xffff_8000, memory: 12_288, kind: 1, attributes: 1 },
         Section { content: vec![], address: 0x81_0000, memory: 4_096, kind: 3, attributes: 0 },
         Section { content: content(4_096, 13), address: 0x80_9000, memory: 8_192, kind: 2, attributes: 0 },
@@ -29,10 +29,10 @@ pub fn sections() -> Vec<Section> {
     ]
 }
 
-/// An image with these sections.
+/// Builds an image from these sections.
 ///
 /// # Panics
-/// If its parts do not add up.
+/// If the computed layout is inconsistent.
 #[must_use]
 pub fn image(sections: &[Section]) -> Vec<u8> {
     let mut image = Vec::new();

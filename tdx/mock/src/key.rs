@@ -1,18 +1,18 @@
-//! Keys that follow from a seed.
+//! The simulated vendor's and machines' signing keys, derived from a seed.
 
 use p256::ecdsa::signature::Signer as _;
 use p256::ecdsa::{Signature, SigningKey};
 use rcgen::{Error, PKCS_ECDSA_P256_SHA256, PublicKeyData, SignatureAlgorithm};
 use sha2::{Digest as _, Sha256};
 
-/// A key of the P-256 curve.
+/// An ECDSA P-256 key pair.
 pub(crate) struct Key {
     secret: SigningKey,
     public: Vec<u8>,
 }
 
 impl Key {
-    /// The key of this name.
+    /// Derives the key with this name from `seed`.
     pub(crate) fn derive(seed: &[u8], name: &str) -> Self {
         let secret = (0_u32..)
             .find_map(|attempt| {
@@ -22,7 +22,7 @@ impl Key {
                 hasher.update(seed);
                 hasher.update(attempt.to_le_bytes());
                 hasher.update(name);
-                // Almost every value is a key.
+                // Almost every digest is a valid scalar.
                 SigningKey::from_slice(&hasher.finalize()).ok()
             })
             .expect("one of so many is a key");
@@ -30,13 +30,13 @@ impl Key {
         Self { secret, public }
     }
 
-    /// A signature as quotes and collateral have it: both numbers, 32 bytes each.
+    /// Signs in the format of quotes and collateral: `r` and `s`, 32 bytes each.
     pub(crate) fn sign_raw(&self, message: &[u8]) -> [u8; 64] {
         let signature: Signature = self.secret.sign(message);
         signature.to_bytes().into()
     }
 
-    /// The public key as quotes have it: both coordinates.
+    /// The public key in the format of quotes: both coordinates, without a prefix.
     pub(crate) fn public_raw(&self) -> [u8; 64] {
         self.public[1..].try_into().expect("an uncompressed point has 65 bytes")
     }

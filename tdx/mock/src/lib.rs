@@ -1,17 +1,17 @@
-//! Simulated TDX platforms: everything that Intel and its hardware do for a quote, below a root of their own.
+//! Simulates TDX hardware and Intel's services: it issues quotes, certificates and collateral under its own root.
 //!
-//! The verifier that judges these quotes is the one that judges real ones; only the root differs. So nothing that ships
-//! may depend on this crate, and tests hold that. All keys follow from a seed, signatures are deterministic (RFC 6979),
-//! and time is an argument: the same calls give the same bytes.
+//! The production verifier checks these quotes; only the root differs. No shipped package may depend on this crate, and
+//! a test enforces that. Keys are derived from a seed, signatures are deterministic (RFC 6979), and time is an
+//! argument, so the same calls produce the same bytes.
 //!
 //! Start at [`vendor::Vendor`].
 //!
 //! - [`vendor`]: the root, the certificates below it, and collateral.
 //! - [`platform`]: a machine and the quotes of its guests.
-//! - [`placement`]: where a process runs, as data.
-//! - [`timeline`]: what the vendor publishes when, and what a machine that fetches it gets.
+//! - [`placement`]: a serializable description of a guest and its machine.
+//! - [`timeline`]: the collateral that the vendor publishes over time.
 //! - [`firmware`]: small images that can be measured.
-//! - `certificates`, `key`: what these are made of.
+//! - `certificates`, `key`: X.509 and ECDSA helpers.
 
 mod certificates;
 pub mod firmware;
@@ -21,5 +21,5 @@ pub mod platform;
 pub mod timeline;
 pub mod vendor;
 
-/// Stands in every certificate made here. What ships does not hold it.
+/// Appears in every simulated certificate. Shipped binaries must not contain it.
 pub const MARKER: &str = "Simulated TDX, not of Intel";

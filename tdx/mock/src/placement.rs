@@ -1,4 +1,5 @@
-//! Where a process runs, as data: for nodes that are processes of their own and are told so in a file.
+//! A serializable description of a simulated guest and its machine, for nodes that run as separate processes and read
+//! it from a file.
 
 use std::path::{Path, PathBuf};
 
@@ -13,38 +14,38 @@ use crate::vendor::Vendor;
 /// When the vendors of [`Placement::new`] were founded: 2025-01-01. The date is part of their root certificates.
 const FOUNDED: Date = Date(1_735_689_600);
 
-/// A guest on a machine, and whose machine that is.
+/// A guest, the machine that it runs on, and the machine's vendor.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Placement {
     /// The seed of the vendor.
     pub vendor: Vec<u8>,
-    /// Since when the vendor has been in business.
+    /// The start of the validity of the vendor's certificates.
     pub since: Date,
     /// The name of the machine.
     pub machine: String,
     /// Versions of the machine's SGX components.
     pub sgx: [u8; 16],
-    /// What the guest has booted.
+    /// The guest's MR_TD.
     pub image: Measurement,
-    /// The host can read the memory of the guest.
+    /// Whether the guest is in debug mode, so that the host can read its memory.
     pub debug: bool,
-    /// What comes of asking for a quote.
+    /// How quote requests are answered.
     pub quotes: Quotes,
     /// The file with the newest quote that any guest was given. Empty or omitted if quotes are not stored.
     #[serde(default)]
     pub loot: PathBuf,
 }
 
-/// What comes of asking for a quote.
+/// How the simulated platform answers a quote request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Quotes {
-    /// The machine makes one.
+    /// The machine generates a quote.
     Made,
-    /// Nobody answers.
+    /// The quote service does not answer.
     Missing,
-    /// There is no guest: somebody else's is shown.
+    /// The process is not in a guest, and replays another guest's quote.
     Stolen,
 }
 
@@ -79,19 +80,19 @@ impl Placement {
         self.vendor().collateral(&Timeline::quiet(FMSPC, self.since).fetch(fetched, Update::Standard))
     }
 
-    /// The vendor.
+    /// Builds the machine's vendor.
     #[must_use]
     pub fn vendor(&self) -> Vendor {
         Vendor::new(&self.vendor, self.since)
     }
 
-    /// The machine.
+    /// Builds the machine.
     #[must_use]
     pub fn machine(&self) -> Machine {
         Machine::new(&self.vendor(), &self.machine, Build { sgx: self.sgx, ..Build::default() })
     }
 
-    /// The guest.
+    /// Builds the guest.
     #[must_use]
     pub fn guest(&self) -> Guest {
         let guest = Guest::new(self.image);

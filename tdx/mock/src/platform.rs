@@ -1,4 +1,4 @@
-//! A machine, and the quotes of its guests.
+//! Simulated machines, which generate signed quotes for their guests.
 
 use sha2::{Digest as _, Sha256};
 use zipnet_tdx::measurement::{Fmspc, Measurement, Platform, ReportData};
@@ -11,10 +11,10 @@ use crate::vendor::{ENCLAVE_PRODUCT, ENCLAVE_SIGNER, PCE, PCK_KEY_ID, SGX, TDX, 
 const QE_VENDOR: [u8; 16] =
     [0x93, 0x9a, 0x72, 0x33, 0xf7, 0x9c, 0x4c, 0xa9, 0x94, 0x0a, 0x0d, 0xb3, 0x95, 0x7f, 0x06, 0x07];
 
-/// A kind of platform, for tests that need one.
+/// The default platform type in tests.
 pub const FMSPC: Fmspc = Fmspc([0x50, 0x80, 0x6f, 0, 0, 0]);
 
-/// The machine of a vendor.
+/// A simulated machine with a PCK certificate from its vendor.
 pub struct Machine {
     described: Described,
     serial: u64,
@@ -24,10 +24,10 @@ pub struct Machine {
     enclave_svn: u16,
 }
 
-/// What a machine is like, if not like others.
+/// A machine's platform type and security versions.
 #[derive(Clone, Copy, Debug)]
 pub struct Build {
-    /// Its kind.
+    /// The platform type.
     pub fmspc: Fmspc,
     /// Versions of SGX's components.
     pub sgx: [u8; 16],
@@ -44,7 +44,7 @@ impl Default for Build {
 }
 
 impl Machine {
-    /// The machine of this name. What it is like does not change who it is.
+    /// Creates the machine with this name. Its identity depends on the vendor and the name, not on `build`.
     #[must_use]
     pub fn new(vendor: &Vendor, name: &str, build: Build) -> Self {
         let digest = Sha256::digest([vendor.seed(), b"\0machine\0", name.as_bytes()].concat());
@@ -77,7 +77,7 @@ impl Machine {
         self.serial
     }
 
-    /// A quote of a guest.
+    /// Generates a signed quote for `guest`.
     #[must_use]
     pub fn quote(&self, guest: &Guest, report_data: &ReportData) -> Vec<u8> {
         let mut quote = Vec::new();
@@ -148,7 +148,7 @@ fn len(bytes: &[u8]) -> u32 {
     u32::try_from(bytes.len()).expect("a quote is short")
 }
 
-/// How a quote is written.
+/// The format of a quote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form {
     /// Version 4.
@@ -159,22 +159,22 @@ pub enum Form {
     V5Td15,
 }
 
-/// A guest.
+/// The properties of a simulated guest that appear in its quotes.
 #[derive(Clone, Debug)]
 pub struct Guest {
-    /// How its quotes are written.
+    /// The format of its quotes.
     pub form: Form,
-    /// What the platform measured before it ran.
+    /// The measurement of its initial memory.
     pub mr_td: Measurement,
-    /// What it measured while it booted.
+    /// The runtime measurement registers RTMR0 to RTMR3.
     pub rtmr: [Measurement; 4],
-    /// Debug, migratable and the like.
+    /// The trust domain's attribute bits, such as debug and migratable.
     pub attributes: [u8; 8],
     /// Versions of TDX's components when it was started.
     pub tdx: [u8; 16],
 }
 
-/// The attributes of a guest that nothing is wrong with.
+/// Attributes that the verifier accepts: only `SEPT_VE_DISABLE` is set.
 pub const ATTRIBUTES: [u8; 8] = [0, 0, 0, 0x10, 0, 0, 0, 0];
 
 impl Guest {
@@ -186,7 +186,7 @@ impl Guest {
         Self { form: Form::V4, mr_td, rtmr, attributes: ATTRIBUTES, tdx: TDX }
     }
 
-    /// The same, but its host can read its memory.
+    /// Sets the debug attribute, which lets the host read the guest's memory.
     #[must_use]
     pub const fn debugged(mut self) -> Self {
         self.attributes[0] |= 1;

@@ -1,4 +1,4 @@
-//! What a vendor publishes when, and what a machine gets that fetches it.
+//! A vendor's schedule of TCB recoveries and revocations, which determines the collateral that is fetched at any time.
 
 use zipnet_tdx::date::{DAY, Date};
 use zipnet_tdx::measurement::Fmspc;
@@ -9,52 +9,52 @@ use crate::vendor::{Bulletin, Level, Version};
 /// Which of the two sets of collateral is fetched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Update {
-    /// The one that gives operators time.
+    /// The default set, which lags behind recoveries so that operators have time to update.
     Standard,
-    /// The one that takes a recovery into account as soon as it is published.
+    /// The set that reflects a recovery as soon as it is published.
     Early,
 }
 
-/// A weakness became known, and older states are out of date.
+/// A TCB recovery: a vulnerability is disclosed, and earlier TCB levels become out of date.
 #[derive(Clone, Debug)]
 pub struct Recovery {
-    /// When the early collateral has it.
+    /// When it enters the early collateral.
     pub early: Date,
-    /// When the standard collateral has it.
+    /// When it enters the standard collateral.
     pub standard: Date,
-    /// The state that is up to date from then on.
+    /// The TCB level that is up to date from then on.
     pub level: Level,
-    /// Why the others are not.
+    /// The id of the advisory that affects the earlier levels.
     pub advisory: String,
 }
 
-/// The course of time, as far as a vendor makes it.
+/// Everything that a vendor publishes for one platform type over time.
 #[derive(Clone, Debug)]
 pub struct Timeline {
-    /// The kind of platform.
+    /// The platform type.
     pub fmspc: Fmspc,
-    /// When it begins: with every machine up to date.
+    /// The start of the timeline, when every machine is up to date.
     pub since: Date,
-    /// In the order of time.
+    /// The TCB recoveries, in chronological order.
     pub recoveries: Vec<Recovery>,
-    /// When lists of revoked PCK certificates are issued, and until when each is valid, in the order of time. None: one
-    /// every day, for 30 days.
+    /// The issue and expiry dates of the PCK CRLs, in chronological order. If empty, a CRL is issued daily and is valid
+    /// for 30 days.
     pub pck_lists: Vec<(Date, Date)>,
     /// When a PCK certificate is revoked, and its serial number.
     pub revoked: Vec<(Date, u64)>,
 }
 
 impl Timeline {
-    /// One in which nothing happens.
+    /// A timeline without recoveries or revocations.
     #[must_use]
     pub const fn quiet(fmspc: Fmspc, since: Date) -> Self {
         Self { fmspc, since, recoveries: Vec::new(), pck_lists: Vec::new(), revoked: Vec::new() }
     }
 
-    /// What is fetched at a time. Collateral is made anew every day.
+    /// The bulletin that is current at `now`. Collateral is reissued daily.
     ///
     /// # Panics
-    /// If that is before it begins.
+    /// If `now` is before the start of the timeline.
     #[must_use]
     pub fn fetch(&self, now: Date, update: Update) -> Bulletin {
         let days = now.0.checked_sub(self.since.0).expect("nobody fetches before there is a vendor") / DAY;

@@ -1,4 +1,4 @@
-//! The vendor: the root, who signs below it, and collateral.
+//! The simulated counterpart of Intel: a root CA, the signers below it, and the collateral that they sign.
 
 use rcgen::Issuer;
 use serde_json::{Value, json};
@@ -9,9 +9,9 @@ use zipnet_tdx::tcb::Status;
 use crate::certificates::{Template, pem, revoked};
 use crate::key::Key;
 
-/// The enclave that signs quotes is known by this signer.
+/// The quoting enclave's MRSIGNER.
 pub(crate) const ENCLAVE_SIGNER: [u8; 32] = [0x51; 32];
-/// And by this product number.
+/// The quoting enclave's ISVPRODID.
 pub(crate) const ENCLAVE_PRODUCT: u16 = 2;
 
 /// How long certificates are valid.
@@ -27,7 +27,7 @@ const PLATFORM_CA_KEY_ID: u8 = 0xa1;
 const SIGNER_KEY_ID: u8 = 0xa2;
 pub(crate) const PCK_KEY_ID: u8 = 0xa3;
 
-/// A vendor of platforms.
+/// A simulated vendor, which certifies machines and signs collateral.
 pub struct Vendor {
     seed: Vec<u8>,
     valid: (Date, Date),
@@ -40,7 +40,7 @@ pub struct Vendor {
 }
 
 impl Vendor {
-    /// The vendor of this seed, in business since this date.
+    /// Derives a vendor from `seed`. Its certificates are valid from `since`.
     #[must_use]
     pub fn new(seed: &[u8], since: Date) -> Self {
         let valid = (since, since.after(CERTIFICATE_DAYS * DAY));
@@ -71,13 +71,13 @@ impl Vendor {
         self.root.clone()
     }
 
-    /// What it publishes, as a file of collateral.
+    /// Signs `bulletin`, and returns it as the contents of a collateral file.
     #[must_use]
     pub fn collateral(&self, bulletin: &Bulletin) -> String {
         self.collateral_revoking(bulletin, &[])
     }
 
-    /// The same, with these serial numbers in the root's CRL.
+    /// Like [`Self::collateral`], with these serial numbers in the root's CRL.
     #[must_use]
     pub fn collateral_revoking(&self, bulletin: &Bulletin, serials: &[u64]) -> String {
         let tcb_info = bulletin.tcb_info().to_string();
@@ -110,7 +110,7 @@ impl Vendor {
         self.valid
     }
 
-    /// A PCK certificate, and the chain behind it.
+    /// Issues a PCK certificate, and returns it with its chain.
     pub(crate) fn certify(
         &self,
         key: &Key,
@@ -144,33 +144,34 @@ fn platform_ca_template(valid: (Date, Date)) -> Template {
     }
 }
 
-/// What a vendor says about a kind of platform at a time.
+/// The unsigned contents of collateral for one platform type at one time.
 #[derive(Clone, Debug)]
 pub struct Bulletin {
-    /// The kind.
+    /// The platform type.
     pub fmspc: Fmspc,
-    /// From when on TCB info and QE identity are valid.
+    /// The issue date of the TCB info and the QE identity.
     pub issued: Date,
-    /// Until when.
+    /// Their expiry date.
     pub next_update: Date,
-    /// How many recoveries are taken into account.
+    /// The TCB evaluation data number, which rises with each recovery.
     pub evaluation_number: u32,
-    /// States of a platform, the newest one first.
+    /// The platform's TCB levels, newest first.
     pub levels: Vec<Level>,
     /// Versions of the TDX module, the newest one first.
     pub modules: Vec<Version>,
     /// Versions of the quoting enclave, the newest one first.
     pub enclaves: Vec<Version>,
-    /// When the root's list of revoked certificates was issued, and until when it is valid.
+    /// The issue and expiry dates of the root CRL.
     pub root_list: (Date, Date),
-    /// The same of the platform CA's list.
+    /// The issue and expiry dates of the PCK CRL.
     pub pck_list: (Date, Date),
     /// The serial numbers of revoked PCK certificates; see [`crate::platform::Machine::serial`].
     pub revoked: Vec<u64>,
 }
 
 impl Bulletin {
-    /// What is said in quiet times: one level, which every machine of [`crate::platform`] has by default, for 30 days.
+    /// A bulletin that is valid for 30 days and has one TCB level, which every default machine of [`crate::platform`]
+    /// meets.
     #[must_use]
     pub fn quiet(fmspc: Fmspc, issued: Date) -> Self {
         let next_update = issued.after(30 * DAY);
@@ -230,32 +231,32 @@ impl Bulletin {
     }
 }
 
-/// A state that a platform may have.
+/// A TCB level of a platform.
 #[derive(Clone, Debug)]
 pub struct Level {
-    /// Least versions of the components of SGX.
+    /// The minimum versions of the SGX components.
     pub sgx: [u8; 16],
-    /// Least version of the PCE.
+    /// The minimum version of the PCE.
     pub pce: u16,
-    /// Least versions of the components of TDX.
+    /// The minimum versions of the TDX components.
     pub tdx: [u8; 16],
-    /// When it was the newest one.
+    /// The level's TCB date.
     pub date: Date,
-    /// What is said of it.
+    /// The status of platforms at this level.
     pub status: Status,
-    /// Why.
+    /// The ids of the advisories that affect this level.
     pub advisories: Vec<String>,
 }
 
 /// Versions of SGX's components that machines have by default.
 pub(crate) const SGX: [u8; 16] = [4, 4, 2, 2, 4, 1, 0, 5, 0, 0, 0, 0, 0, 0, 0, 0];
-/// The same of TDX's components: module, its family, microcode.
+/// The default versions of the TDX components: module, module family and microcode.
 pub(crate) const TDX: [u8; 16] = [5, 1, 6, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
 /// The version of the PCE.
 pub(crate) const PCE: u16 = 11;
 
 impl Level {
-    /// What every machine has by default.
+    /// The up-to-date level that a default machine meets.
     #[must_use]
     pub const fn default_at(date: Date) -> Self {
         let mut tdx = TDX;
@@ -296,13 +297,13 @@ impl Level {
 /// A version of the TDX module or of the quoting enclave.
 #[derive(Clone, Debug)]
 pub struct Version {
-    /// The least number.
+    /// The minimum security version number.
     pub svn: u8,
-    /// When it was the newest one.
+    /// The version's TCB date.
     pub date: Date,
-    /// What is said of it.
+    /// The TCB status of this version.
     pub status: Status,
-    /// Why.
+    /// The ids of the advisories that affect this version.
     pub advisories: Vec<String>,
 }
 

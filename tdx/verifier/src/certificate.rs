@@ -1,5 +1,5 @@
-//! Certificates and lists of revoked ones, as far as people are told about them. What they are worth is for the
-//! verifier to find out.
+//! Parses X.509 certificates and certificate revocation lists (CRLs) to extract their validity periods. No signature is
+//! checked here; [`crate::verifier`] does that.
 
 use x509_cert::certificate::Rfc5280;
 use x509_cert::crl::CertificateList;
@@ -8,17 +8,17 @@ use x509_cert::der::Decode as _;
 use crate::collateral::PckCa;
 use crate::date::Date;
 
-/// More certificates are in no chain of Intel's.
+/// The maximum length of a chain. Intel's chains are never longer.
 const CHAIN_MAX: usize = 5;
 
-/// A certificate.
+/// An unverified X.509 certificate and its validity period.
 #[derive(Clone, Debug)]
 pub struct Certificate {
-    /// As it was issued.
+    /// The certificate in DER.
     pub der: Vec<u8>,
-    /// From when on it is valid.
+    /// Its `notBefore` date.
     pub issued: Date,
-    /// Until when.
+    /// Its `notAfter` date.
     pub until: Date,
 }
 
@@ -32,10 +32,10 @@ impl Certificate {
     }
 }
 
-/// The certificates of a chain in PEM, the first one first.
+/// Parses a PEM certificate chain, preserving its order.
 ///
 /// # Errors
-/// If there is none, if there are more than a chain has, or if one cannot be read.
+/// If the chain is empty or too long, or a certificate is malformed.
 pub fn chain(pem: &[u8]) -> Result<Vec<Certificate>, &'static str> {
     let blocks = pem::parse_many(pem).map_err(|_| "certificates that are not valid PEM")?;
     if blocks.is_empty() || blocks.len() > CHAIN_MAX {
@@ -52,10 +52,10 @@ fn certificate(der: Vec<u8>) -> Result<Certificate, &'static str> {
     Ok(Certificate { der, issued, until })
 }
 
-/// When a list of revoked certificates was issued, and until when it is valid.
+/// Returns the `thisUpdate` and `nextUpdate` dates of a CRL in DER.
 ///
 /// # Errors
-/// If it cannot be read, or is valid for ever.
+/// If the CRL is malformed or has no `nextUpdate`.
 pub fn list_of_revoked(der: &[u8]) -> Result<(Date, Date), &'static str> {
     let list =
         CertificateList::<Rfc5280>::from_der(der).map_err(|_| "a malformed certificate revocation list")?;

@@ -1,5 +1,5 @@
-//! Collateral: what Intel says about a kind of platform, and for how long it stands by it. It comes as a file, and
-//! nothing is fetched while a quote is judged.
+//! Collateral: Intel's signed TCB info, quoting enclave identity and revocation lists for one platform type, each with
+//! a validity period. It is loaded from a file; nothing is fetched while a quote is verified.
 
 use core::fmt;
 
@@ -19,13 +19,13 @@ pub use self::Validity as Standing;
 pub use selection::Selection;
 pub use verified::Verified;
 
-/// The longest file that is read. Real ones have about 20 KB.
+/// The size limit of a collateral file. Real files are about 20 KB.
 pub const COLLATERAL_BYTES_MAX: usize = 1 << 20;
 
-/// A part that has less time left than this is soon over, however long it is valid.
+/// The longest time before its expiry at which a part is reported as [`Validity::Soon`].
 const SOON: u64 = 30 * DAY;
 
-/// What is judged with, for one kind of platform. Its signatures are not checked yet; see [`Verified`].
+/// Parsed collateral for one platform type. Its signatures are unchecked; see [`Verified`].
 #[derive(Clone)]
 pub struct Collateral {
     inner: QuoteCollateralV3,
@@ -56,31 +56,31 @@ impl PckCa {
     }
 }
 
-/// A part of collateral with a validity of its own.
+/// A part of collateral that has its own validity period.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Part {
-    /// What it is.
+    /// Its name in messages, such as `TCB info`.
     pub name: &'static str,
-    /// From when on it is valid.
+    /// The start of the validity period.
     pub issued: Date,
-    /// Before when: Intel's `nextUpdate`, or the end of a certificate. At that moment it is over.
+    /// The exclusive end of the validity period: Intel's `nextUpdate`, or a certificate's `notAfter`.
     pub until: Date,
 }
 
-/// How much time a part has left.
+/// How close a part is to its expiry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum Validity {
-    /// Enough.
+    /// Valid, with enough time left.
     Ok,
-    /// Half of its time is over, and less than 30 days are left: what fetches it does not work as it should.
+    /// Less than half of the validity period and less than 30 days remain, which suggests that refreshing has failed.
     Soon,
-    /// It is not valid any more, or not yet.
+    /// Expired, or not valid yet.
     Expired,
 }
 
 impl Validity {
-    /// As it is printed.
+    /// The upper-case name that is printed.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -92,7 +92,7 @@ impl Validity {
 }
 
 impl Part {
-    /// How it stands at a time.
+    /// The part's validity at `now`.
     #[must_use]
     pub fn standing(&self, now: Date) -> Validity {
         if now < self.issued || now >= self.until {
@@ -104,12 +104,12 @@ impl Part {
 }
 
 impl Collateral {
-    /// Reads a file: a JSON object as `zipnet-tdx collateral fetch` and `dcap-qvl` write it.
+    /// Parses a JSON object as written by `zipnet-tdx collateral fetch` and `dcap-qvl`.
     ///
-    /// A PCK chain in it is left out: each quote brings its own.
+    /// A PCK certificate chain in the file is ignored, because each quote carries its own.
     ///
     /// # Errors
-    /// If a part cannot be read.
+    /// If the file is too large or not for TDX, or a part is malformed.
     pub fn from_json(text: &str) -> Result<Self, CollateralError> {
         let failed = |what: &str, reason: &dyn fmt::Display| CollateralError(format!("{what}: {reason}"));
         if text.len() > COLLATERAL_BYTES_MAX {
@@ -161,7 +161,7 @@ impl Collateral {
         Ok(Self { inner, tcb_info, qe_identity, fmspc, ca, parts })
     }
 
-    /// The kind of platform that it is for.
+    /// The platform type that it covers.
     #[must_use]
     pub const fn fmspc(&self) -> Fmspc {
         self.fmspc
@@ -173,19 +173,20 @@ impl Collateral {
         self.ca
     }
 
-    /// What it is made of, each with its time.
+    /// Its parts, each with its validity period.
     #[must_use]
     pub fn parts(&self) -> &[Part] {
         &self.parts
     }
 
-    /// How the part stands that stands worst.
+    /// The worst validity among its parts at `now`.
     #[must_use]
     pub fn standing(&self, now: Date) -> Validity {
         self.parts.iter().map(|part| part.standing(now)).max().unwrap_or(Validity::Expired)
     }
 
-    /// How many recoveries Intel has taken into account: the lower number of its two parts.
+    /// The TCB evaluation data number, which rises with each TCB recovery. This is the lower of the numbers in the TCB
+    /// info and the QE identity.
     #[must_use]
     pub fn evaluation_number(&self) -> u32 {
         self.tcb_info.tcb_evaluation_data_number.min(self.qe_identity.tcb_evaluation_data_number)
@@ -214,7 +215,7 @@ impl Collateral {
         (self.parts.iter().map(|part| part.issued).collect(), self.evaluation_number())
     }
 
-    /// Like [`Self::version`], but what is valid at `now` ranks above what is not.
+    /// Like [`Self::version`], but collateral that is valid at `now` ranks above any that is not.
     pub(crate) fn rank(&self, now: Date) -> (bool, (Vec<Date>, u32)) {
         (self.standing(now) != Validity::Expired, self.version())
     }
@@ -241,12 +242,12 @@ impl fmt::Debug for Collateral {
     }
 }
 
-/// Why a file is no collateral.
+/// Why a file cannot be parsed as collateral.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("read collateral: {0}")]
 pub struct CollateralError(String);
 
-/// Every part has its own time; the worst one is named before signatures are looked at.
+/// Checks each part's validity period. This runs before the signature checks, so that the refusal names the part.
 pub(crate) fn check_dates<'a>(parts: impl IntoIterator<Item = &'a Part>, now: Date) -> Result<(), Refused> {
     for Part { name, issued, until } in parts {
         if now < *issued {

@@ -1,4 +1,4 @@
-//! Points of time, as collateral and manifests write them.
+//! Timestamps as they appear in collateral and manifests.
 
 use core::fmt;
 use core::str::FromStr;
@@ -6,21 +6,21 @@ use core::str::FromStr;
 use chrono::{DateTime, NaiveDate, NaiveTime, SecondsFormat};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-/// The seconds of a day.
+/// The number of seconds in a day.
 pub const DAY: u64 = 24 * 60 * 60;
 
-/// Seconds since the beginning of 1970, in UTC. In text as RFC 3339 has it.
+/// A Unix timestamp in seconds. Its text form is RFC 3339, in UTC.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Date(pub u64);
 
 impl Date {
-    /// The date so many seconds later; the last one there is if that is none.
+    /// Adds `seconds`, saturating on overflow.
     #[must_use]
     pub const fn after(self, seconds: u64) -> Self {
         Self(self.0.saturating_add(seconds))
     }
 
-    /// How many seconds it is from here to a later date; 0 if that has passed.
+    /// The number of seconds until `later`, or 0 if that has passed.
     #[must_use]
     pub const fn until(self, later: Self) -> u64 {
         later.0.saturating_sub(self.0)
@@ -37,7 +37,7 @@ impl fmt::Display for Date {
     }
 }
 
-/// Why a text is no date.
+/// The error for text that is not a valid date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected a date after 1970 like 2026-01-12T00:00:00Z, or 2026-01-12 for its first second in UTC")]
 pub struct NoDate;

@@ -1,38 +1,38 @@
-//! What MR_TD a firmware image will have: what the TDX module measures while the host builds the guest from it.
+//! Predicts the MR_TD of a firmware image: the digest that the TDX module computes while the host builds the guest.
 //!
-//! A TDVF image says at its end which of its parts go where in the guest's memory, and which of them are measured. For
-//! every page that is added, its address is measured; for every 256 bytes of those that are measured, address and
-//! content. Hosts differ in when they do the one and the other, so one image has two values.
+//! A TDVF image has metadata that maps its sections into guest memory and marks those that are measured. The digest
+//! covers the address of every added page, and the address and content of every 256-byte chunk of a measured page.
+//! Hosts interleave these two operations differently, so one image has two possible values; see [`Order`].
 
 use serde::Serialize;
 use sha2::{Digest as _, Sha384};
 
 use crate::measurement::Measurement;
 
-/// The longest image that is read. Real ones have 2 to 16 MiB.
+/// The size limit of an image. Real images are 2 to 16 MiB.
 pub const FIRMWARE_BYTES_MAX: usize = 64 << 20;
 
-/// The most memory that an image may have measured.
+/// The most memory that an image may ask the host to add, which bounds the hashing work.
 const MEMORY_BYTES_MAX: u64 = 256 << 20;
 const SECTIONS_MAX: u32 = 64;
 const PAGE: u64 = 4096;
 const CHUNK: usize = 256;
-/// What the TDX module hashes for an operation: its name, and an address at byte 16.
+/// The size of the record that the TDX module hashes per operation: its name, and an address at byte 16.
 const OPERATION: usize = 128;
 
 /// Section attribute: the content is measured.
 const MR_EXTEND: u32 = 1;
-/// Section attribute: the guest accepts the memory later; nothing is added now.
+/// Section attribute: the guest accepts the memory after it starts, so the host adds no pages.
 const PAGE_AUG: u32 = 2;
 
 /// `96b582de-1fb2-45f7-baea-a366c55a082d`: the table of GUIDs that ends 32 bytes before the end of an image.
 const TABLE_FOOTER: [u8; 16] =
     guid(0x96b5_82de, 0x1fb2, 0x45f7, [0xba, 0xea, 0xa3, 0x66, 0xc5, 0x5a, 0x08, 0x2d]);
-/// `e47a6535-984a-4798-865e-4685a7bf8ec2`: its entry that tells where the TDVF metadata are.
+/// `e47a6535-984a-4798-865e-4685a7bf8ec2`: the table entry that holds the offset of the TDVF metadata.
 const METADATA_OFFSET: [u8; 16] =
     guid(0xe47a_6535, 0x984a, 0x4798, [0x86, 0x5e, 0x46, 0x85, 0xa7, 0xbf, 0x8e, 0xc2]);
 
-/// In which order a host adds pages and has them measured.
+/// The order in which a host adds and measures pages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Order {
@@ -43,10 +43,10 @@ pub enum Order {
 }
 
 impl Order {
-    /// Both.
+    /// Every order.
     pub const ALL: [Self; 2] = [Self::PageByPage, Self::AddsFirst];
 
-    /// As it is printed.
+    /// The kebab-case name that is printed.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -56,18 +56,18 @@ impl Order {
     }
 }
 
-/// A part of an image.
+/// A section of a firmware image, as its TDVF metadata describes it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Section {
-    /// What it is for.
+    /// The TDVF section type, such as `BFV`.
     pub kind: &'static str,
-    /// Where it begins in the image.
+    /// Its offset in the image.
     pub offset: u32,
-    /// How many bytes of the image it has. The rest of its memory is zeros.
+    /// Its length in the image. The rest of its memory is filled with zeros.
     pub bytes: u32,
-    /// Where it goes in the guest's memory.
+    /// Its address in guest memory.
     pub address: u64,
-    /// How many bytes of memory it has.
+    /// Its length in guest memory, in bytes.
     pub memory: u64,
     /// Whether the host adds it before the guest starts.
     pub is_added: bool,
@@ -75,7 +75,7 @@ pub struct Section {
     pub is_measured: bool,
 }
 
-/// An image, read.
+/// A firmware image with validated TDVF metadata.
 #[derive(Clone, Debug)]
 pub struct Firmware<'a> {
     image: &'a [u8],
@@ -86,7 +86,7 @@ impl<'a> Firmware<'a> {
     /// Reads the metadata of an image.
     ///
     /// # Errors
-    /// If it is no TDVF image, or one whose metadata contradict themselves.
+    /// If it is too large or not a TDVF image, or its metadata is inconsistent.
     pub fn read(image: &'a [u8]) -> Result<Self, FirmwareError> {
         let fail = |text: String| Err(FirmwareError(text));
         if image.len() > FIRMWARE_BYTES_MAX {
@@ -135,13 +135,13 @@ impl<'a> Firmware<'a> {
         Ok(Self { image, sections })
     }
 
-    /// What the image is made of, in the order in which it is added.
+    /// The sections, in the order in which the host adds them.
     #[must_use]
     pub fn sections(&self) -> &[Section] {
         &self.sections
     }
 
-    /// The value on a host that adds pages in this order.
+    /// The MR_TD on a host that adds pages in this order.
     #[must_use]
     pub fn mr_td(&self, order: Order) -> Measurement {
         let mut hasher = Sha384::new();
@@ -190,11 +190,11 @@ fn operation(name: &[u8], address: u64) -> [u8; OPERATION] {
     bytes
 }
 
-/// How far before the end of the image the metadata begin.
+/// The offset of the TDVF metadata, counted from the end of the image.
 fn metadata_offset(image: &[u8]) -> Result<usize, FirmwareError> {
     let none = || FirmwareError("no TDVF metadata in it: it is not built for TDX".to_owned());
     let table_end = image.len().checked_sub(32).ok_or_else(none)?;
-    // From the end: GUID, length of the entry with both, and before that what it says.
+    // An entry is read backwards: its GUID, its total length, then its data.
     let entry = |end: usize| {
         let guid = image.get(end.checked_sub(16)?..end)?;
         let len = usize::from(u16::from_le_bytes(array(image.get(end.checked_sub(18)?..end - 16)?)));

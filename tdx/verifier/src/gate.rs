@@ -1,4 +1,4 @@
-//! What nodes have each other's quotes judged by, in production and in simulations alike.
+//! The [`Gate`] with which nodes verify each other's quotes, both in production and in simulations.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use crate::policy::{Policy, check_floor};
 use crate::refused::{Reason, Refused};
 use crate::verifier::{Attested, Verifier};
 
-/// A release manifest, and the collateral at hand.
+/// Verifies quotes against a signed release manifest and verified collateral.
 #[derive(Clone, Debug)]
 pub struct TdxGate {
     verifier: Verifier,
@@ -24,11 +24,12 @@ pub struct TdxGate {
 }
 
 impl TdxGate {
-    /// Takes a manifest that this key has signed, and collateral for each kind of platform. With `early`, which may be
-    /// empty, it is said in time what the next collateral will refuse.
+    /// Creates a gate from a manifest signed by `key` and collateral for each platform type. `early` is Intel's
+    /// early-update collateral, which gives advance warning of quotes that later collateral will refuse. It may be
+    /// empty.
     ///
     /// # Errors
-    /// If the manifest is not signed, by another key, or not as it stands, or if any collateral fails verification.
+    /// If the manifest is unsigned, signed by another key or altered, or if any collateral fails verification.
     pub fn new(
         verifier: Verifier,
         manifest: SignedManifest,
@@ -58,7 +59,7 @@ impl TdxGate {
         Ok(Self { verifier, policy, key, collateral: newest(collateral), early: newest(early) })
     }
 
-    /// Whether anything can be judged with this at a time, so that a mistake is found before it refuses everybody.
+    /// Checks that the gate is usable at `now`, so that a misconfiguration is found before it refuses every peer.
     ///
     /// # Errors
     /// If the manifest or any collateral is from the future, or if all collateral has expired.
@@ -75,7 +76,7 @@ impl TdxGate {
         expired.pop().filter(|_| !is_usable).map_or(Ok(()), Err)
     }
 
-    /// The manifest.
+    /// The verified manifest.
     #[must_use]
     pub const fn manifest(&self) -> &Manifest {
         self.policy.manifest()
@@ -108,7 +109,7 @@ impl Gate for TdxGate {
         let early = if self.early.is_empty() {
             None
         } else {
-            // Early collateral that cannot be judged with says nothing of what the next one refuses.
+            // Missing or invalid early collateral predicts nothing about the quote, so it raises no warning.
             let refused = self.attest(quote, &self.early, &expected, now).err();
             refused.filter(|refused| !is_about_collateral(refused.reason())).map(Rejection::from)
         };
@@ -148,12 +149,12 @@ fn newest(mut all: Vec<Verified>) -> Vec<Collateral> {
     by_platform.into_values().collect()
 }
 
-/// Whether the collateral is the reason, rather than what is judged with it.
+/// Whether the refusal is due to the collateral rather than the quote.
 const fn is_about_collateral(reason: Reason) -> bool {
     matches!(reason, Reason::NoCollateral | Reason::CollateralExpired | Reason::CollateralFromTheFuture)
 }
 
-/// What is said of a quote that is over without any part of it saying why.
+/// The fallback reason for a quote's expiry, used if verifying it at that time gives no refusal.
 fn over(until: Date) -> Refused {
     Refused::new(
         Reason::CollateralExpired,

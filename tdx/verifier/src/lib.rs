@@ -1,22 +1,22 @@
-//! Is this TDX quote acceptable? Quote, collateral, policy and time go in; [`verifier::Attested`] or
-//! [`refused::Refused`] comes out.
+//! Verifies Intel TDX quotes. The inputs are a quote, collateral, a policy and the time; the result is
+//! [`verifier::Attested`] or [`refused::Refused`].
 //!
-//! Pure: no clock, no file, no network, so a verdict can be repeated years later from what was recorded. What a quote
-//! proves and what it does not stands in `docs/operating/attestation.md`.
+//! The crate uses no clock, file or network, so a verdict can be reproduced years later from recorded inputs.
+//! `docs/operating/attestation.md` explains what a quote does and does not prove.
 //!
 //! Start at [`verifier::Verifier::judge`].
 //!
-//! - [`verifier`]: the verdict.
-//! - [`policy`]: what is asked of a genuine quote: image, state of the platform, time.
-//! - [`manifest`]: which images a release key admits, and how it says so.
-//! - [`gate`]: what nodes have each other's quotes judged by.
-//! - [`refused`]: every reason, with what was found, what is needed, and what helps.
-//! - [`quote`]: a quote as it is written, which proves nothing yet.
-//! - [`collateral`]: what Intel says about a kind of platform, and for how long.
-//! - [`tcb`]: how up to date a platform is, and in what it falls short.
-//! - [`firmware`]: what MR_TD a firmware image will have.
+//! - [`verifier`]: verifies a quote's signatures and applies the policy.
+//! - [`policy`]: the requirements on a genuine quote's image, TCB status and time.
+//! - [`manifest`]: the signed list of admitted images.
+//! - [`gate`]: the adapter through which nodes verify each other's quotes.
+//! - [`refused`]: every reason for a refusal, with its remedy.
+//! - [`quote`]: parses a quote without verifying it.
+//! - [`collateral`]: Intel's signed, expiring data about a platform type.
+//! - [`tcb`]: a platform's TCB status and its outdated components.
+//! - [`firmware`]: predicts the MR_TD of a firmware image.
 //! - [`uki`]: the RTMR1 and RTMR2 that booting a unified kernel image will produce.
-//! - [`certificate`], [`date`], [`measurement`]: what these are made of.
+//! - [`certificate`], [`date`], [`measurement`]: supporting types.
 
 pub mod certificate;
 pub mod collateral;

@@ -1,8 +1,8 @@
-//! Which images are admitted: a list that a release key has signed. An operator's own list would let each operator
-//! admit anything to his own node.
+//! The release manifest: the list of admitted images, signed by a release key. Without the signature, each operator
+//! could make their own node admit any image.
 //!
-//! It is a file of JSON. The signature covers the values and not their spelling, so it survives another indentation;
-//! `docs/protocol.md` has the fields in their order.
+//! The file is JSON. The signature covers the values rather than the text, so it survives reformatting.
+//! `docs/protocol.md` lists the signed fields in order.
 
 use core::fmt;
 use core::str::FromStr;
@@ -17,61 +17,62 @@ use crate::measurement::{Measurement, Platform};
 use crate::refused::{Reason, Refused};
 use crate::tcb::Status;
 
-/// The longest file that is read.
+/// The size limit of a manifest file.
 pub const MANIFEST_BYTES_MAX: usize = 256 << 10;
 
-/// The most entries of a list.
+/// The maximum number of entries in each list.
 const ENTRIES_MAX: usize = 1_000;
-/// The longest label, and the longest name of an advisory, in bytes.
+/// The maximum length of a label or an advisory id, in bytes.
 const LABEL_BYTES_MAX: usize = 100;
 /// The newest version of the file. Version 2 adds `rtmr0` and `grace_until`; see [`Manifest::format`].
 pub const FORMAT: u32 = 2;
 
-/// What is admitted.
+/// The images and platform states that a release key admits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Manifest {
-    /// Rises with every manifest of a key. Whoever has seen one takes none with a lower number.
+    /// Increases with each manifest that a key signs. To prevent rollback, a node that has seen one number refuses
+    /// lower ones.
     pub number: u64,
-    /// When it was written. No time before that is believed.
+    /// When it was written. A clock that shows an earlier time is rejected.
     pub issued: Date,
-    /// The images. None: nobody is admitted.
+    /// The admitted images. An empty list admits no guest.
     pub releases: Vec<Release>,
-    /// The machines, if not every machine will do. An empty list admits nobody.
+    /// The admitted machines, or `None` to admit any. An empty list admits none.
     pub platforms: Option<Vec<Platform>>,
-    /// Collateral must take at least so many recoveries into account.
+    /// The lowest accepted TCB evaluation data number of collateral.
     pub evaluation_number_min: u32,
-    /// States of a platform that will do.
+    /// The accepted TCB statuses.
     pub accepted_statuses: Vec<Status>,
-    /// Weaknesses of a platform that will do.
+    /// The ids of the Intel security advisories that a platform may be affected by.
     pub accepted_advisories: Vec<String>,
-    /// How long after its date a level that is out of date will do, if its state is among those accepted.
+    /// For how many days after its TCB date an outdated level is admitted, provided that its status is accepted.
     pub grace_days: u16,
     /// The last moment at which an outdated level with an accepted status is admitted. It replaces `grace_days`,
     /// which counts from a date that is often over a year old when Intel supersedes the level.
     pub grace_until: Option<Date>,
 }
 
-/// An image that is admitted for a time.
+/// An image and the period in which it is admitted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Release {
-    /// What people call it.
+    /// A human-readable name.
     pub label: String,
-    /// The firmware and what it commits to.
+    /// The measurement of the firmware and of anything that it commits to.
     pub mr_td: Measurement,
     /// The accepted values of RTMR0, if it is pinned. RTMR0 covers the firmware's variables and the virtual machine
     /// (memory layout, ACPI tables), so it differs by image, QEMU version and machine size.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rtmr0: Option<Vec<Measurement>>,
-    /// The kernel, if it is pinned.
+    /// The measurement of the kernel, if it is pinned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rtmr1: Option<Measurement>,
-    /// Command line and initrd, if they are pinned.
+    /// The measurement of the command line and initrd, if it is pinned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rtmr2: Option<Measurement>,
-    /// The first moment.
+    /// The first moment at which it is admitted.
     pub not_before: Date,
-    /// The last moment.
+    /// The last moment at which it is admitted.
     pub not_after: Date,
 }
 
@@ -89,7 +90,7 @@ struct Header {
     format: u32,
 }
 
-/// As the file has it.
+/// The JSON form of a manifest and its signature.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object with the fields of a manifest")]
 struct File {
@@ -112,7 +113,7 @@ struct File {
 }
 
 impl Manifest {
-    /// One with nothing in it, which admits nobody and accepts nothing but platforms that are up to date.
+    /// An empty manifest, which admits no guest until releases and accepted statuses are added.
     #[must_use]
     pub const fn new(number: u64, issued: Date) -> Self {
         Self {
@@ -136,7 +137,7 @@ impl Manifest {
         if pins_rtmr0 || self.grace_until.is_some() { 2 } else { 1 }
     }
 
-    /// What the release key signs.
+    /// The digest that the release key signs.
     #[must_use]
     pub fn digest(&self) -> Digest {
         let Self {
@@ -203,17 +204,17 @@ impl Manifest {
         fields.digest()
     }
 
-    /// Signs it.
+    /// Validates and signs the manifest.
     ///
     /// # Errors
-    /// If it breaks a rule, so that nobody would read it.
+    /// If the manifest is invalid, in which case nodes would refuse to load it.
     pub fn sign(self, secret: &ReleaseSecret) -> Result<SignedManifest, ManifestError> {
         self.check()?;
         let signature = secret.0.sign(&self.digest().0).to_bytes();
         Ok(SignedManifest { manifest: self, signed: Some((secret.public(), signature)) })
     }
 
-    /// The rules that the types do not have.
+    /// Checks the rules that the types do not enforce.
     fn check(&self) -> Result<(), ManifestError> {
         let fail = |text: String| Err(ManifestError(text));
         let lists = [
@@ -275,7 +276,7 @@ fn is_label(text: &str) -> bool {
     !text.is_empty() && text.len() <= LABEL_BYTES_MAX && text.trim() == text && text.chars().all(seen)
 }
 
-/// A manifest as it came, signed or not. [`crate::policy::Policy::new`] finds out.
+/// A manifest with an optional, unverified signature. [`crate::policy::Policy::new`] verifies it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SignedManifest {
     manifest: Manifest,
@@ -283,10 +284,10 @@ pub struct SignedManifest {
 }
 
 impl SignedManifest {
-    /// Reads a file.
+    /// Parses and validates a manifest file, without verifying its signature.
     ///
     /// # Errors
-    /// If it is no manifest, with the place and what is expected there.
+    /// If the text is not a valid manifest. The error says where, and what was expected.
     pub fn from_json(text: &str) -> Result<Self, ManifestError> {
         if text.len() > MANIFEST_BYTES_MAX {
             return Err(ManifestError(format!("{} bytes exceed {MANIFEST_BYTES_MAX}", text.len())));
@@ -329,7 +330,7 @@ impl SignedManifest {
         Ok(Self { manifest, signed })
     }
 
-    /// As it is written, with a newline at its end.
+    /// The contents of the manifest file, with a trailing newline.
     #[must_use]
     pub fn to_json(&self) -> String {
         let Manifest {
@@ -361,22 +362,22 @@ impl SignedManifest {
         text + "\n"
     }
 
-    /// What it says, which nobody may have signed.
+    /// The contents, without verifying the signature.
     #[must_use]
     pub const fn unproven(&self) -> &Manifest {
         &self.manifest
     }
 
-    /// By whom it says that it is signed.
+    /// The key that the file names as its signer. This is unverified.
     #[must_use]
     pub fn signed_by(&self) -> Option<ReleaseKey> {
         self.signed.map(|(key, _)| key)
     }
 
-    /// What this key has signed.
+    /// Verifies that `key` signed the manifest, and returns the contents.
     ///
     /// # Errors
-    /// If it has not signed this.
+    /// If the manifest is unsigned, signed by another key, or altered.
     pub fn open(self, key: &ReleaseKey) -> Result<Manifest, Refused> {
         let Some((signer, signature)) = self.signed else {
             return Err(Refused::new(
@@ -413,7 +414,8 @@ impl From<Manifest> for SignedManifest {
     }
 }
 
-/// Who releases images: an ed25519 public key. Whoever judges by it has it as configuration, which is part of the image.
+/// The Ed25519 public key that signs manifests. A verifying node has it in its configuration, which is part of the
+/// measured image.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct ReleaseKey(pub [u8; 32]);
 
@@ -452,18 +454,18 @@ impl<'de> Deserialize<'de> for ReleaseKey {
     }
 }
 
-/// What a release is signed with.
+/// The secret key that signs manifests.
 #[derive(Clone)]
 pub struct ReleaseSecret(SigningKey);
 
 impl ReleaseSecret {
-    /// From 32 bytes that nobody can guess.
+    /// Derives the key from a secret, uniformly random seed.
     #[must_use]
     pub fn from_seed(seed: &[u8; 32]) -> Self {
         Self(SigningKey::from_bytes(seed))
     }
 
-    /// The public half.
+    /// The corresponding public key.
     #[must_use]
     pub fn public(&self) -> ReleaseKey {
         ReleaseKey(self.0.verifying_key().to_bytes())
@@ -476,7 +478,7 @@ impl fmt::Debug for ReleaseSecret {
     }
 }
 
-/// Why a text is no manifest.
+/// Why a manifest or a release key is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("read the manifest: {0}")]
 pub struct ManifestError(String);

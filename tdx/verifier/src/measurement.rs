@@ -1,4 +1,4 @@
-//! Values of fixed length that people write as hexadecimal digits.
+//! Fixed-length values from quotes and certificates, whose text form is hexadecimal.
 
 use core::fmt;
 use core::str::FromStr;
@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use zipnet_core::signatures::attestation::report_data;
 use zipnet_core::types::id::{PeerId, UniqueId};
 
-/// Defines a value of so many bytes whose text is its hexadecimal digits.
+/// Defines a byte-array newtype that is parsed, printed and serialized as hexadecimal.
 macro_rules! digits {
     ($(#[$doc:meta])* $name:ident, $len:literal) => {
         $(#[$doc])*
@@ -15,7 +15,7 @@ macro_rules! digits {
         pub struct $name(pub [u8; $len]);
 
         impl $name {
-            /// Whether every byte is 0: what the platform reports where nothing was measured.
+            /// Whether every byte is 0, which is what the platform reports for a register without measurements.
             #[must_use]
             pub fn is_zero(&self) -> bool {
                 self.0.iter().all(|byte| *byte == 0)
@@ -63,31 +63,31 @@ digits! {
     Measurement, 48
 }
 digits! {
-    /// One machine, by the PPID in its PCK certificate.
+    /// Identifies one machine by the PPID in its PCK certificate.
     Platform, 16
 }
 digits! {
-    /// The kind of a platform: processor family, model and stepping. Intel's collateral is for one of them.
+    /// A platform type: processor family, model and stepping. Intel issues collateral per type.
     Fmspc, 6
 }
 digits! {
-    /// What a trust domain had put into its quote.
+    /// The 64 bytes that a trust domain chose to include in its quote.
     ReportData, 64
 }
 
 impl ReportData {
-    /// What a process must have had put into its quote: [`report_data`].
+    /// The report data that binds a quote to one process; see [`report_data`].
     #[must_use]
     pub fn of(instance: &UniqueId, peer: &PeerId, boot_key: &[u8; 32]) -> Self {
         Self(report_data(instance, peer, boot_key))
     }
 }
 
-/// Why a text is none of these values.
+/// The error for text that is not hexadecimal or has the wrong length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected {digits} hexadecimal digits")]
 pub struct NoDigits {
-    /// How many there should be.
+    /// The expected number of digits.
     pub digits: usize,
 }
 

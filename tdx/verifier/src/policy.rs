@@ -1,4 +1,4 @@
-//! What is asked of a genuine quote: which image, on a platform in which state, at what time.
+//! Applies a release manifest to a genuine quote: checks the image, the platform's TCB status and the time.
 
 use core::slice;
 
@@ -9,7 +9,7 @@ use crate::refused::{Reason, Refused};
 use crate::tcb::Shortfall;
 use crate::verifier::Genuine;
 
-/// What is asked. Only a manifest that the expected key has signed makes one.
+/// The requirements on a genuine quote. It can only be built from a manifest that the expected key has signed.
 #[derive(Clone, Debug)]
 pub struct Policy {
     manifest: Manifest,
@@ -17,52 +17,52 @@ pub struct Policy {
 }
 
 impl Policy {
-    /// Takes a manifest that this key has signed. `floor` is the newest date that was ever seen signed: a guest's clock is
-    /// its host's, and no time before the floor is believed.
+    /// Verifies that `key` signed the manifest. `floor` is the latest date seen in any signed document. The untrusted
+    /// host controls a guest's clock, so earlier times are rejected.
     ///
     /// # Errors
-    /// If the manifest is not signed, by another key, or not as it stands.
+    /// If the manifest is unsigned, signed by another key, or altered.
     pub fn new(manifest: SignedManifest, key: &ReleaseKey, floor: Date) -> Result<Self, Refused> {
         let manifest = manifest.open(key)?;
         let floor = floor.max(manifest.issued);
         Ok(Self { manifest, floor })
     }
 
-    /// What the key has signed.
+    /// The verified manifest.
     #[must_use]
     pub const fn manifest(&self) -> &Manifest {
         &self.manifest
     }
 
-    /// No time before this is believed.
+    /// The earliest time that is accepted as the current time.
     #[must_use]
     pub const fn floor(&self) -> Date {
         self.floor
     }
 
-    /// Whether it can be this time.
+    /// Checks that `now` is not before the floor.
     ///
     /// # Errors
-    /// If something has happened that is dated later.
+    /// If `now` precedes the date of a signed document.
     pub fn check_time(&self, now: Date) -> Result<(), Refused> {
         check_floor(self.floor, now)
     }
 
-    /// Whether the guest runs an admitted release on an accepted platform. Returns the release, and the first moment in
-    /// which that is not so any more, if nothing is given anew.
+    /// Checks that the guest runs an admitted release on an accepted platform. Returns the release, and the time at
+    /// which the admission lapses unless the manifest or collateral is renewed.
     ///
     /// # Errors
-    /// If not.
+    /// As [`Self::check_image`] and [`Self::check_platform`].
     pub fn check(&self, genuine: &Genuine, now: Date) -> Result<(&Release, Date), Refused> {
         let release = self.check_image(genuine, now)?;
         let last = self.check_platform(genuine, now)?.min(release.not_after);
         Ok((release, genuine.until().min(last.after(1))))
     }
 
-    /// Whether the guest runs a release that is admitted at this time, and which one.
+    /// Finds the release that admits the guest at `now`.
     ///
     /// # Errors
-    /// If not: with the reason of the release that comes nearest.
+    /// If there is none. The reason is that of the closest match.
     pub fn check_image(&self, genuine: &Genuine, now: Date) -> Result<&Release, Refused> {
         let releases = &self.manifest.releases;
         let refusal = |release: &Release| check_release(release, genuine, now).err();
@@ -73,7 +73,7 @@ impl Policy {
                 Some(refused) => refusals.push(refused),
             }
         }
-        // An image that is right at another time is nearer than one that is none of ours.
+        // A release that matches except for its dates is a closer match than one whose registers differ.
         refusals.sort_by_key(|refused| !matches!(refused.reason(), Reason::NotYet | Reason::Retired));
         Err(refusals.into_iter().next().unwrap_or_else(|| {
             let need = format_args!(
@@ -85,10 +85,12 @@ impl Policy {
         }))
     }
 
-    /// Whether the platform is in a state that is accepted, and until when it is, if nothing else changes.
+    /// Checks the platform against the manifest. Returns the end of its grace period, or the maximum date if it needs
+    /// none.
     ///
     /// # Errors
-    /// If not.
+    /// If the machine is not listed, the collateral's evaluation number is too low, the TCB status or an advisory is
+    /// not accepted, or the grace period has ended.
     pub fn check_platform(&self, genuine: &Genuine, now: Date) -> Result<Date, Refused> {
         let Manifest {
             platforms,
@@ -154,7 +156,7 @@ impl Policy {
     }
 }
 
-/// Whether it can be this time, if something signed is dated `floor`.
+/// Detects a clock that was turned back: `now` cannot precede `floor`, the date of a signed document.
 pub(crate) fn check_floor(floor: Date, now: Date) -> Result<(), Refused> {
     if now < floor {
         let need = format_args!("{floor} or later, the date of a signed document");
@@ -163,7 +165,7 @@ pub(crate) fn check_floor(floor: Date, now: Date) -> Result<(), Refused> {
     Ok(())
 }
 
-/// Whether a release of this MR_TD admits the guest.
+/// Checks the pinned registers and the validity period of a release whose MR_TD matches the guest's.
 fn check_release(release: &Release, genuine: &Genuine, now: Date) -> Result<(), Refused> {
     let Release { label, mr_td: _, rtmr0, rtmr1, rtmr2, not_before, not_after } = release;
     let registers =

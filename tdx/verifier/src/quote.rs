@@ -1,4 +1,4 @@
-//! A quote as it is written. Nothing here is proven: whoever made the bytes chose them.
+//! Parses the binary format of a TDX quote. No signature is checked here, so every field may be attacker-controlled.
 
 use dcap_qvl::intel::parse_pck_extension;
 pub use zipnet_core::signatures::attestation::QUOTE_BYTES_MAX;
@@ -19,12 +19,12 @@ const ENCLAVE_REPORT: usize = 384;
 
 const TEE_TDX: u32 = 0x81;
 const KEY_ECDSA_P256: u16 = 2;
-/// Certification data: the quoting enclave's report, and behind it its own certification data.
+/// The certification data type that holds the quoting enclave's report, followed by nested certification data.
 const CERTIFIED_BY_REPORT: u16 = 6;
-/// The certificates from the PCK certificate to the root, as PEM.
+/// The certification data type that holds the PEM chain from the PCK certificate to the root.
 const CERTIFIED_BY_CHAIN: u16 = 5;
 
-/// A quote, with every length in it checked against what is there.
+/// An unverified quote whose length fields have all been checked.
 #[derive(Clone, Debug)]
 pub struct Quote<'a> {
     bytes: &'a [u8],
@@ -35,13 +35,12 @@ pub struct Quote<'a> {
 }
 
 impl<'a> Quote<'a> {
-    /// Reads the structure and allocates nothing.
+    /// Parses the structure without copying it.
     ///
-    /// Platforms give quotes in buffers of a fixed size: zeros behind the end are left out, anything else there is
-    /// refused.
+    /// Platforms return quotes in fixed-size buffers, so trailing zeros are ignored. Other trailing bytes are refused.
     ///
     /// # Errors
-    /// If there are too many bytes, if they end too early or go on too long, or if they are a quote of another kind.
+    /// If the input is too long, truncated or followed by other data, or is not a supported kind of TDX quote.
     pub fn read(bytes: &'a [u8]) -> Result<Self, Refused> {
         if bytes.len() > QUOTE_BYTES_MAX {
             let have = format_args!("{} bytes", bytes.len());
@@ -99,55 +98,55 @@ impl<'a> Quote<'a> {
         Ok(Self { bytes: &bytes[..end], version, body, enclave_report, chain })
     }
 
-    /// The bytes, without zeros behind the end.
+    /// The quote's bytes, without the zero padding.
     #[must_use]
     pub const fn bytes(&self) -> &'a [u8] {
         self.bytes
     }
 
-    /// 4 or 5.
+    /// The format version: 4 or 5.
     #[must_use]
     pub const fn version(&self) -> u16 {
         self.version
     }
 
-    /// What the platform measured before the guest ran.
+    /// The measurement of the guest's initial memory.
     #[must_use]
     pub fn mr_td(&self) -> Measurement {
         self.register(136)
     }
 
-    /// What the guest measured while it booted: RTMR0 to RTMR3.
+    /// The runtime measurement registers RTMR0 to RTMR3, which the guest extends while it boots.
     #[must_use]
     pub fn rtmr(&self) -> [Measurement; 4] {
         [328, 376, 424, 472].map(|at| self.register(at))
     }
 
-    /// What the guest had put into the quote.
+    /// The data that the guest chose to include.
     #[must_use]
     pub fn report_data(&self) -> ReportData {
         ReportData(array(self.body, 520))
     }
 
-    /// Debug, migratable and the like.
+    /// The trust domain's attribute bits, such as debug and migratable.
     #[must_use]
     pub fn attributes(&self) -> [u8; 8] {
         array(self.body, 120)
     }
 
-    /// The versions of TDX module and its loader when the guest was started.
+    /// The security versions of the TDX module and its loader when the guest was started.
     #[must_use]
     pub fn tee_tcb_svn(&self) -> [u8; 16] {
         array(self.body, 0)
     }
 
-    /// The version of the enclave that signs quotes.
+    /// The security version of the quoting enclave.
     #[must_use]
     pub fn enclave_svn(&self) -> u16 {
         u16_at(self.enclave_report, 258)
     }
 
-    /// The certificates from the PCK certificate on, as PEM.
+    /// The PEM certificate chain, starting with the PCK certificate.
     #[must_use]
     pub const fn chain(&self) -> &'a [u8] {
         self.chain
@@ -171,7 +170,7 @@ impl<'a> Quote<'a> {
     }
 }
 
-/// What of a part is not read yet.
+/// A cursor over the unread bytes of one part of a quote.
 struct Rest<'a> {
     bytes: &'a [u8],
     whole: usize,
@@ -187,14 +186,14 @@ impl<'a> Rest<'a> {
         Ok(taken)
     }
 
-    /// A part with its length before it.
+    /// Reads a part with a 32-bit length prefix.
     fn counted(&mut self, what: &str) -> Result<Self, Refused> {
         let len = u32_at(self.take(4, "a length")?, 0) as usize;
         let bytes = self.take(len, what)?;
         Ok(Self { bytes, whole: len })
     }
 
-    /// Certification data of a type.
+    /// Reads certification data, which must be of type `kind`.
     fn certified(&mut self, kind: u16) -> Result<Self, Refused> {
         let found = u16_at(self.take(2, "the type of certification data")?, 0);
         if found != kind {

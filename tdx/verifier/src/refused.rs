@@ -1,4 +1,4 @@
-//! Why a quote, or a manifest, is refused: by name, with what was found, what is needed, and what helps.
+//! Why a quote or a manifest is refused: a stable reason name, what was found, what is required, and a remedy.
 
 use core::fmt;
 
@@ -7,17 +7,18 @@ use serde::{Serialize, Serializer};
 /// Defines the table of reasons.
 macro_rules! reasons {
     ($($(#[$doc:meta])* $name:ident = $text:literal, $remedy:literal;)*) => {
-        /// What is wrong. Names are an interface: they stand in logs, in metrics and in `docs/reference/attestation.md`.
+        /// The reason for a refusal. The names are a stable interface: they appear in logs, in metrics and in
+        /// `docs/reference/attestation.md`.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Reason {
             $($(#[$doc])* $name,)*
         }
 
         impl Reason {
-            /// All of them.
+            /// Every reason.
             pub const ALL: &[Self] = &[$(Self::$name),*];
 
-            /// The name.
+            /// The stable kebab-case name.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self {
@@ -25,7 +26,7 @@ macro_rules! reasons {
                 }
             }
 
-            /// What helps.
+            /// What an operator can do about it.
             #[must_use]
             pub const fn remedy(self) -> &'static str {
                 match self {
@@ -37,89 +38,89 @@ macro_rules! reasons {
 }
 
 reasons! {
-    /// More bytes than a quote may have.
+    /// The quote exceeds the size limit.
     TooLong = "quote-too-long", "send only the quote, as the platform returns it";
-    /// Not a quote that this verifier reads.
+    /// The quote is malformed or has an unsupported format.
     Undecodable = "quote-unreadable",
         "use a quote of version 4 or 5 that includes the certificate chain, as configfs-tsm and Intel's quote service \
          return it";
-    /// A quote of something else than a trust domain.
+    /// The quote is not from a TDX trust domain.
     NotTdx = "not-tdx", "generate the quote inside a TDX guest";
-    /// The time that was given lies before something that has certainly happened.
+    /// The current time precedes the date of a signed document.
     ClockTurnedBack = "clock-turned-back",
         "correct the clock of the verifying machine; if it is correct, a manifest or collateral has a \
          wrong date";
-    /// Collateral, or a certificate, that is not valid yet.
+    /// Collateral or a certificate is not valid yet.
     CollateralFromTheFuture = "collateral-from-the-future",
         "correct the clock of the verifying machine; if it is correct, fetch the collateral again";
-    /// Collateral, or a certificate, whose time is over. There is no grace.
+    /// Collateral or a certificate has expired. There is no grace period.
     CollateralExpired = "collateral-expired",
         "fetch the collateral again and distribute it to every verifying machine; find out why it was not \
          refreshed in time";
-    /// No collateral at hand is for this kind of platform.
+    /// No loaded collateral covers this platform type.
     NoCollateral = "no-collateral-for-platform", "fetch collateral for this FMSPC and add it";
-    /// Collateral that its signer has not signed, or that is not what it should be.
+    /// The collateral has an invalid signature or is otherwise inconsistent.
     CollateralUnsound = "collateral-unsound", "fetch it again, from Intel or from a cache that you trust";
-    /// Signed by somebody whom this verifier has no reason to believe.
+    /// A certificate or CRL does not chain to the trusted root.
     ForeignRoot = "foreign-root",
         "use the quote and collateral of a real platform; if you already do, the machine is not \
          provisioned with Intel's keys";
-    /// A certificate that was taken back.
+    /// A certificate has been revoked.
     CertificateRevoked = "certificate-revoked", "the keys of this machine are no longer trusted: replace the machine";
-    /// A signature in the quote that does not fit: it was altered, or put together from several.
+    /// A signature in the quote is invalid: the quote was altered, or spliced together from several.
     BadSignature = "bad-signature", "generate a new quote; if that is refused too, it is being altered in \
          transit";
-    /// The enclave that signs quotes is not Intel's, or is too old.
+    /// The quoting enclave is not Intel's, or is too old.
     QuotingEnclave = "quoting-enclave", "update Intel's quote service (the TD quoting enclave) on the host";
-    /// A trust domain whose memory its host can read.
+    /// The trust domain is in debug mode, so its host can read its memory.
     DebugTd = "debug-td", "start the guest without the debug attribute";
-    /// A trust domain that its host can move to another machine.
+    /// The host can migrate the trust domain to another machine.
     MigratableTd = "migratable-td", "start the guest without the migratable attribute";
-    /// Other attributes that weaken a trust domain.
+    /// Another attribute weakens the trust domain.
     TdAttributes = "td-attributes",
         "start the guest with sept-ve-disable, and without profiling, service TDs or undefined attributes";
     /// The TDX module is not Intel's, or is older than anything that Intel lists.
     TdxModule = "tdx-module", "update the TDX module on the host, and restart the guest";
-    /// The platform is older than anything that Intel lists.
+    /// The platform is below every TCB level that Intel lists.
     BelowEveryLevel = "tcb-below-every-level", "update BIOS, microcode and TDX module of the host";
-    /// Intel has taken back its trust in platforms of this state.
+    /// Intel has revoked the platform's TCB level.
     TcbRevoked = "tcb-revoked", "update BIOS, microcode and TDX module of the host, and have it provisioned again";
-    /// Another rule that Intel's evidence breaks.
+    /// Verification failed for a reason that has no name of its own.
     NotVerified = "not-verified", "read the reported error; generate a new quote and fetch new collateral";
-    /// The quote speaks for another process.
+    /// The quote is bound to another process.
     ReportData = "report-data",
         "generate the quote in the process that presents it; if you did, the peer is presenting another \
          process's quote";
-    /// An image that nobody has released.
+    /// The manifest lists no release with this MR_TD.
     UnknownMeasurement = "measurement-unknown",
         "run a released image, or release this one: add it to the manifest, sign it, and distribute it to every node";
     /// The manifest pins a register in which nothing was measured.
     RegisterAbsent = "register-absent",
         "boot the image so that the kernel and its command line are measured; clouds that do not measure them cannot \
          run it";
-    /// A register is not what the manifest pins.
+    /// A register differs from the value that the manifest pins.
     RegisterDiffers = "register-differs",
         "boot the released kernel, initrd and command line with this firmware; for RTMR0, use a listed QEMU version \
          and machine configuration, or add the value with `zipnet-tdx manifest new --rtmr0`";
-    /// A release whose time has not come.
+    /// The release's validity period has not started.
     NotYet = "release-not-yet", "run the image that the manifest admits today, or sign an earlier start date";
-    /// A release whose time is over.
+    /// The release's validity period has ended.
     Retired = "release-retired", "roll this machine to a release that the manifest admits";
-    /// Collateral from before a recovery that the manifest asks for.
+    /// The collateral predates a TCB recovery that the manifest requires.
     EvaluationNumber = "evaluation-number", "fetch newer collateral; with `update=early` if the standard one has a lower number";
-    /// The platform's state is not one that the manifest accepts.
+    /// The manifest does not accept the platform's TCB status.
     TcbStatus = "tcb-status", "update the outdated component; `zipnet-tdx tcb-status` names it";
-    /// The state is one that the manifest accepts for a while, and the while is over.
+    /// The platform is out of date, and the manifest's grace period has ended.
     GraceOver = "grace-over", "update the outdated component; `zipnet-tdx tcb-status` names it";
-    /// A weakness of the platform that the manifest does not accept.
+    /// The platform is affected by a security advisory that the manifest does not accept.
     Advisory = "advisory", "follow the advisory, or accept it by name in the manifest";
-    /// A machine that the manifest does not list.
+    /// The manifest does not list this machine.
     PlatformNotListed = "platform-not-listed", "use a listed machine, or add this one to `platforms` in the manifest";
-    /// A manifest that nobody has signed.
+    /// The manifest has no signature.
     ManifestUnsigned = "manifest-unsigned", "sign it: `zipnet-tdx manifest sign`";
-    /// A manifest that another key has signed.
+    /// The manifest is signed by another key.
     ManifestKey = "manifest-key", "use the manifest of your release key, or have the expected key sign it";
-    /// A manifest that was changed after it was signed.
+    /// The manifest was changed after it was signed.
     ManifestSignature = "manifest-signature", "use the manifest as it was published, or sign the changed one";
 }
 
@@ -135,10 +136,10 @@ impl Serialize for Reason {
     }
 }
 
-/// So many characters of what was found are repeated.
+/// The length, in characters, to which `have` and `need` are truncated.
 const CHARS_MAX: usize = 400;
 
-/// A refusal. What is in it may be shown: it is short, and holds nothing that acts on a terminal.
+/// A refusal with its details. It is safe to print: the texts are truncated and contain no control characters.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}: have {have}; need {need}; remedy: {}", .reason.remedy())]
 pub struct Refused {
@@ -155,7 +156,7 @@ impl Refused {
         Self { reason, have: tame(have.to_string()), need: tame(need.to_string()) }
     }
 
-    /// The name.
+    /// The reason for the refusal.
     #[must_use]
     pub const fn reason(&self) -> Reason {
         self.reason
@@ -167,13 +168,13 @@ impl Refused {
         &self.have
     }
 
-    /// What is needed.
+    /// What was required.
     #[must_use]
     pub fn need(&self) -> &str {
         &self.need
     }
 
-    /// What helps.
+    /// What an operator can do about it.
     #[must_use]
     pub const fn remedy(&self) -> &'static str {
         self.reason.remedy()

@@ -1,4 +1,4 @@
-//! How up to date a platform is, and in what it falls short of what Intel lists last.
+//! The status of a platform's trusted computing base (TCB), and the components that are below Intel's newest TCB level.
 
 use core::fmt;
 
@@ -10,31 +10,31 @@ use serde_json::Value;
 use crate::collateral::Collateral;
 use crate::quote::Quote;
 
-/// What Intel calls the state of a platform.
+/// A platform's TCB status, as Intel names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Status {
-    /// Nothing is missing.
+    /// The platform needs no update.
     UpToDate,
-    /// Software in the guest has to defend itself.
+    /// Software in the guest must apply mitigations.
     SWHardeningNeeded,
-    /// A setting of the platform is missing.
+    /// The platform needs a configuration change.
     ConfigurationNeeded,
-    /// Both.
+    /// Both a configuration change and software mitigations are needed.
     ConfigurationAndSWHardeningNeeded,
-    /// An update is missing.
+    /// The platform needs an update.
     OutOfDate,
-    /// An update and a setting are missing.
+    /// The platform needs an update and a configuration change.
     OutOfDateConfigurationNeeded,
-    /// The guest was started before an update that the platform has.
+    /// The platform was updated after the guest started.
     TDRelaunchAdvised,
-    /// The same, and a setting is missing.
+    /// The platform was updated after the guest started, and needs a configuration change.
     TDRelaunchAdvisedConfigurationNeeded,
-    /// Intel trusts platforms of this state no more.
+    /// Intel has revoked this TCB level.
     Revoked,
 }
 
 impl Status {
-    /// A number that stays.
+    /// The stable number that represents the status in a manifest's digest.
     #[must_use]
     pub const fn code(self) -> u8 {
         match self {
@@ -50,7 +50,7 @@ impl Status {
         }
     }
 
-    /// Whether an update is missing, so that time counts.
+    /// Whether the platform needs an update, in which case the manifest's grace period applies.
     #[must_use]
     pub const fn is_out_of_date(self) -> bool {
         matches!(self, Self::OutOfDate | Self::OutOfDateConfigurationNeeded)
@@ -72,19 +72,19 @@ impl Status {
 }
 
 impl fmt::Display for Status {
-    /// As Intel writes it, which is as the variants are called.
+    /// Writes Intel's spelling, which is the name of the variant.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Debug::fmt(self, f)
     }
 }
 
-/// What lifts a component.
+/// The update that raises a component's security version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Lift {
     /// An update of BIOS or microcode.
     Firmware,
-    /// An update of the TDX module, and a new start of the guest.
+    /// An update of the TDX module, followed by a restart of the guest.
     TdxModule,
     /// An update of Intel's quote service on the host.
     QuoteService,
@@ -100,16 +100,16 @@ impl fmt::Display for Lift {
     }
 }
 
-/// A component whose version is lower than that of the newest level.
+/// A component whose security version is below that of the newest TCB level.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Shortfall {
-    /// Intel's name for it, with its place.
+    /// Intel's name for the component, with its index if it has one.
     pub component: String,
-    /// Its version.
+    /// The platform's version.
     pub have: u16,
     /// The version of the newest level.
     pub need: u16,
-    /// What lifts it.
+    /// The update that raises it.
     pub lift: Lift,
 }
 
@@ -120,8 +120,8 @@ impl fmt::Display for Shortfall {
     }
 }
 
-/// In what the platform of a quote falls short of the newest level of some collateral. Empty if the quote's own claims
-/// about the platform cannot be compared with it.
+/// Lists the components of a quote's platform that are below the newest TCB level in `collateral`. Components that
+/// cannot be compared are omitted.
 pub(crate) fn shortfalls(
     quote: &Quote<'_>,
     platform: &PckExtension,
@@ -156,7 +156,7 @@ pub(crate) fn shortfalls(
     found
 }
 
-/// What a module of this version has to be at least; `None` if Intel lists no such module.
+/// The lowest version that Intel lists for this TDX module family, or `None` if the family is not listed.
 pub(crate) fn module_version_min(info: &TcbInfo, tee: &[u8; 16]) -> Option<u8> {
     let module = info.tdx_module_identity(tee).ok().flatten()?;
     module.tcb_levels.iter().map(|level| level.tcb.isvsvn).min()
@@ -180,7 +180,7 @@ fn plain(missing: SvnShortfall, name: &str, lift: Lift) -> Shortfall {
     Shortfall { component: name.to_owned(), have: missing.have, need: missing.needs, lift }
 }
 
-/// What Intel calls a component: its type, or else its category. The library leaves both out.
+/// Intel's name for a component: its type, or else its category. `dcap-qvl` drops both, so the JSON is parsed again.
 fn component_name(collateral: &Collateral, level: &TcbLevel, list: &str, place: usize) -> String {
     let info: Value = serde_json::from_str(&collateral.inner().tcb_info).unwrap_or_default();
     let at = collateral.tcb_info().tcb_levels.iter().position(|one| one == level).unwrap_or_default();

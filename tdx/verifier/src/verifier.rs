@@ -1,4 +1,5 @@
-//! The verdict about a quote.
+//! Verifies a quote. `dcap-qvl` checks its signatures and TCB level against collateral, which yields [`Genuine`]. The
+//! report data and the [`Policy`] are checked next, which yields [`Attested`].
 
 use core::fmt;
 
@@ -18,7 +19,7 @@ use crate::tcb::{Shortfall, Status, module_version_min, shortfalls};
 /// Intel's SGX root CA. `dcap-qvl` has the same certificate, but does not export it.
 const INTEL_ROOT: &[u8] = include_bytes!("intel-root.der");
 
-/// Proof that a quote was judged and admitted. Only [`Verifier::judge`] makes one, and it cannot be copied.
+/// Proof that a quote was verified and admitted. Only [`Verifier::judge`] creates one, and it cannot be cloned.
 #[derive(Debug)]
 #[must_use]
 pub struct Attested {
@@ -28,7 +29,7 @@ pub struct Attested {
 }
 
 impl Attested {
-    /// The label of the release that it runs.
+    /// The label of the release that the guest runs.
     #[must_use]
     pub fn release(&self) -> &str {
         &self.release
@@ -39,16 +40,15 @@ impl Attested {
         &self.genuine
     }
 
-    /// The first moment in which it is not admitted any more if nothing is given anew: the release is retired, collateral
-    /// has expired, or a grace is over.
+    /// When the admission lapses unless the manifest or collateral is renewed: the release is retired, the collateral
+    /// expires, or a grace period ends.
     #[must_use]
     pub const fn until(&self) -> Date {
         self.until
     }
 }
 
-/// A quote that a platform of the root has signed, and what it proves. Whether that is what one wants to see is another
-/// question, which [`Policy`] answers.
+/// The claims of a quote whose signatures chain to the trusted root. [`Policy`] decides whether they are acceptable.
 #[derive(Debug)]
 #[must_use]
 pub struct Genuine {
@@ -60,7 +60,7 @@ pub struct Genuine {
     pub(crate) status: Status,
     pub(crate) advisories: Vec<String>,
     pub(crate) evaluation_number: u32,
-    /// The date of each level that is out of date: the platform's, the quoting enclave's.
+    /// The TCB dates of the platform's and the quoting enclave's levels, for each that is out of date.
     pub(crate) out_of_date: Vec<Date>,
     pub(crate) shortfalls: Vec<Shortfall>,
     newest: Date,
@@ -68,89 +68,89 @@ pub struct Genuine {
 }
 
 impl Genuine {
-    /// What the platform measured before the guest ran.
+    /// The measurement of the guest's initial memory.
     #[must_use]
     pub const fn mr_td(&self) -> Measurement {
         self.mr_td
     }
 
-    /// What the guest measured while it booted.
+    /// The runtime measurement registers RTMR0 to RTMR3.
     #[must_use]
     pub const fn rtmr(&self) -> &[Measurement; 4] {
         &self.rtmr
     }
 
-    /// What the guest had put into the quote.
+    /// The data that the guest chose to include in the quote.
     #[must_use]
     pub const fn report_data(&self) -> ReportData {
         self.report_data
     }
 
-    /// The machine.
+    /// The machine's PPID.
     #[must_use]
     pub const fn platform(&self) -> Platform {
         self.platform
     }
 
-    /// Its kind.
+    /// The platform type.
     #[must_use]
     pub const fn fmspc(&self) -> Fmspc {
         self.fmspc
     }
 
-    /// Its state.
+    /// The platform's TCB status.
     #[must_use]
     pub const fn status(&self) -> Status {
         self.status
     }
 
-    /// The weaknesses that Intel lists for its state.
+    /// The ids of the security advisories that Intel lists for the platform's TCB level.
     #[must_use]
     pub fn advisories(&self) -> &[String] {
         &self.advisories
     }
 
-    /// How many recoveries the collateral takes into account.
+    /// The TCB evaluation data number of the collateral that was used.
     #[must_use]
     pub const fn evaluation_number(&self) -> u32 {
         self.evaluation_number
     }
 
-    /// In what it falls short of the newest level.
+    /// The components that are below the newest TCB level.
     #[must_use]
     pub fn shortfalls(&self) -> &[Shortfall] {
         &self.shortfalls
     }
 
-    /// The newest date that Intel has signed in what this was judged with. Time has come so far: keep the latest one, and
-    /// give it to [`Policy::new`] as the floor.
+    /// The latest issue date in the collateral that was used. It is a signed lower bound on the current time: store the
+    /// latest one, and pass it to [`Policy::new`] as the floor.
     #[must_use]
     pub const fn newest(&self) -> Date {
         self.newest
     }
 
-    /// When the first part of what this was judged with expires.
+    /// The earliest expiry date in the collateral that was used.
     #[must_use]
     pub const fn until(&self) -> Date {
         self.until
     }
 }
 
-/// Judges quotes of the platforms below one root.
+/// Verifies quotes and collateral against one root certificate.
 #[derive(Clone)]
 pub struct Verifier {
-    /// None is Intel's, which comes with the library.
+    /// The root certificate in DER. `None` selects Intel's root.
     root: Option<Vec<u8>>,
 }
 
 impl Verifier {
-    /// Intel's root, which is the only one that anything real is below.
+    /// A verifier that trusts Intel's root, to which all real hardware chains.
     #[must_use]
     pub const fn intel() -> Self {
         Self { root: None }
     }
 
-    /// Another root, as a certificate in DER. For simulated platforms.
+    /// A verifier for simulated platforms, which trusts this root certificate in DER.
     #[must_use]
     pub const fn new(root: Vec<u8>) -> Self {
         Self { root: Some(root) }
@@ -164,14 +164,14 @@ impl Verifier {
         Verified::new(collateral, self.root.as_deref().unwrap_or(INTEL_ROOT))
     }
 
-    /// Whether a process that shows this quote is to be admitted: the quote is genuine, speaks for the process with this
-    /// report data (see [`ReportData::of`]), and satisfies the policy.
+    /// Decides whether to admit a process that presents this quote. The quote must be genuine, carry the `expected`
+    /// report data (see [`ReportData::of`]), and satisfy the policy.
     ///
     /// The newest valid collateral for the quote's platform is used, and the quote is refused if that is forged.
     /// [`crate::collateral::Selection`] filters out forged files.
     ///
     /// # Errors
-    /// If not, with the first reason that was found. Whatever is missing is a reason.
+    /// With the first check that fails. Verification fails closed: missing data is a refusal too.
     pub fn judge(
         &self,
         quote: &[u8],
@@ -189,11 +189,11 @@ impl Verifier {
         Ok(Attested { release: release.label.clone(), until, genuine })
     }
 
-    /// Whether a platform of the root has signed this quote, for a guest that its host can neither read nor move, and in
-    /// a state that Intel has not given up. Says nothing about what the guest runs.
+    /// Checks that the quote chains to the root, that the host can neither debug nor migrate the guest, and that the
+    /// platform's TCB level is listed and not revoked. It does not check what the guest runs.
     ///
     /// # Errors
-    /// If not, with the first reason that was found.
+    /// With the first check that fails.
     pub fn examine(&self, quote: &[u8], collateral: &[Collateral], now: Date) -> Result<Genuine, Refused> {
         let quote = Quote::read(quote)?;
         let (chain, platform, ca) = pck_chain(&quote)?;
@@ -257,7 +257,8 @@ fn genuine(
     let different =
         |what: &str| Refused::new(Reason::NotVerified, what, "the same result from both quote parsers");
     let body = claims.report.as_td10().ok_or_else(|| different("no report of a trust domain"))?;
-    // What was verified and what is judged must be the same bytes, whoever reads them.
+    // `dcap-qvl` and `Quote` parse the bytes separately. Comparing them ensures that the policy is applied to the
+    // values whose signature was verified.
     let same = body.mr_td == quote.mr_td().0
         && body.report_data == quote.report_data().0
         && [body.rt_mr0, body.rt_mr1, body.rt_mr2, body.rt_mr3] == quote.rtmr().map(|register| register.0);
@@ -296,8 +297,8 @@ fn genuine(
     })
 }
 
-/// What the library's words mean, in the order in which they are looked for, and what is needed. It has no kinds of errors,
-/// and is pinned to the patch. Words that are not here are a refusal as well, by the name [`Reason::NotVerified`].
+/// Maps substrings of `dcap-qvl`'s error messages to a reason and a requirement; the first match wins. The library has
+/// no typed errors, so its exact version is pinned. Any other message is refused as [`Reason::NotVerified`].
 const WORDS: &[(&str, Reason, &str)] = &[
     ("CertRevoked", Reason::CertificateRevoked, "a certificate that is not revoked"),
     ("root CA CRL: InvalidCrlSignature", Reason::ForeignRoot, LEADS_TO_ROOT),
@@ -344,7 +345,7 @@ const AS_SIGNED: &str = "collateral with a valid signature from Intel";
 const AS_GIVEN: &str = "a quote with a valid signature from the platform";
 const INTELS_ENCLAVE: &str = "Intel's quoting enclave, at a version that Intel lists";
 
-/// The refusal for what the library has said.
+/// Converts an error message of `dcap-qvl` into a refusal.
 fn refusal(words: &str, quote: &Quote<'_>, platform: &PckExtension, collateral: &Collateral) -> Refused {
     let known = WORDS.iter().find(|(known, ..)| words.contains(known));
     let (reason, need) = known

@@ -1,4 +1,5 @@
-//! The guest's network, as the host describes it. Addresses are fixed: others know a server by its own.
+//! Configures the guest's network from the host's description. Addresses are static, because peers find a server by its
+//! address.
 
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -8,14 +9,14 @@ use rtnetlink::{Handle, LinkUnspec, RouteMessageBuilder, new_connection};
 const LOOPBACK: &str = "lo";
 const CARD: &str = "eth0";
 
-/// What the host says: addresses with the length of their prefix, and gateways without.
+/// The host's network description: addresses with a prefix length, and gateways without one.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Description {
     addresses: Vec<(IpAddr, u8)>,
     gateways: Vec<IpAddr>,
 }
 
-/// Brings up loopback, and the card as the text says, like `10.0.2.15/24 10.0.2.2`.
+/// Brings up loopback, and configures the network card from a text like `10.0.2.15/24 10.0.2.2`.
 pub(crate) async fn set_up(text: &str) -> Result<(), String> {
     let description = read(text)?;
     let (connection, handle, _) =
@@ -64,7 +65,7 @@ async fn apply(handle: &Handle, description: &Description) -> Result<(), String>
     Ok(())
 }
 
-/// Switches an interface on, and gives its number.
+/// Brings an interface up, and returns its index.
 async fn switch_on(handle: &Handle, name: &str) -> Result<u32, String> {
     let number = fs::read_to_string(format!("/sys/class/net/{name}/ifindex")).ok();
     let number = number.and_then(|number| number.trim().parse().ok());

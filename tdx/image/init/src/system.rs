@@ -1,4 +1,4 @@
-//! Mounts, drivers and devices.
+//! Prepares the guest's mounts, drivers and devices before the node starts.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _};

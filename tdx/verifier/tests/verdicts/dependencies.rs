@@ -1,4 +1,4 @@
-//! What the verifier and what ships may be built with.
+//! Checks the dependency graph: the verifier's version and features, and that no shipped package links the mock.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").canonicalize().unwrap()
 }
 
-/// What cargo knows of the workspace and of everything that it is built with.
+/// The output of `cargo metadata` for the workspace and all its dependencies.
 fn metadata() -> Value {
     let output = Command::new(env!("CARGO"))
         .args(["metadata", "--locked", "--all-features", "--format-version", "1"])
@@ -36,7 +36,7 @@ fn nothing_can_override_what_intel_says() {
     let metadata = metadata();
     let verifier: Vec<_> = list(&metadata["packages"]).filter(|one| one["name"] == "dcap-qvl").collect();
     assert_eq!(verifier.len(), 1, "one version of it is in the workspace");
-    // The words of its errors are read, so it is pinned to the patch.
+    // The verifier matches on its error messages, so the exact version is pinned.
     assert_eq!(verifier[0]["version"], "0.7.1");
     let known = verifier[0]["features"].as_object().unwrap();
     assert!(known.contains_key("danger-allow-tcb-override"), "the feature has another name: {known:?}");
@@ -57,7 +57,7 @@ fn nothing_that_ships_is_built_with_the_simulated_platform() {
         list(&metadata["packages"]).map(|one| (text(&one["id"]), one)).collect();
     let nodes: BTreeMap<&str, &Value> =
         list(&metadata["resolve"]["nodes"]).map(|one| (text(&one["id"]), one)).collect();
-    // Everything that is linked into a package: what it depends on, tests aside.
+    // The packages that are linked into a package: its transitive dependencies, without dev-dependencies.
     let linked = |from: &str| {
         let (mut reached, mut next) = (BTreeSet::new(), vec![from.to_owned()]);
         while let Some(id) = next.pop() {
@@ -98,7 +98,7 @@ fn nothing_that_ships_is_built_with_the_simulated_platform() {
         let member = members.iter().find(|member| name(member) == package).unwrap();
         assert!(linked(member).iter().all(|id| name(id) != absent), "{package} links {absent}");
     }
-    // The search finds what is there: the verifier's own tests have it.
+    // As a positive control, the search must find the mock among the verifier's dev-dependencies.
     let verifier = members.iter().find(|member| name(member) == "zipnet-tdx").unwrap();
     let tests = list(&nodes[*verifier]["deps"]).map(|one| name(text(&one["pkg"])));
     assert!(tests.collect::<BTreeSet<_>>().contains(MOCK));

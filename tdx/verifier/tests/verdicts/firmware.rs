@@ -1,4 +1,4 @@
-//! What firmware measures: small images made here, the values of a second implementation, and its answers.
+//! Tests MR_TD prediction on small generated images, against the values of a second implementation.
 
 use std::path::Path;
 use std::process::Command;
@@ -58,7 +58,7 @@ fn a_value_covers_what_is_measured_and_nothing_else() {
     assert_eq!(changed(|sections| sections[4].memory += 4_096), known);
 }
 
-/// What is said about an image, and how it comes to that.
+/// An expected error message, and the change to the sections that causes it.
 type Wrong = (&'static str, fn(&mut Vec<Section>));
 
 #[test]

@@ -1,4 +1,4 @@
-//! Verdicts about real quotes and simulated ones, and what holds whatever is judged.
+//! The verifier's integration tests, with real quotes, simulated quotes and mutated inputs.
 
 #![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
 

@@ -1,4 +1,4 @@
-//! Manifests: what is read, what is signed, and what is said about what is wrong.
+//! Tests the parsing, signing and error messages of release manifests.
 
 use serde_json::Value;
 use zipnet_tdx::date::Date;
@@ -13,7 +13,7 @@ fn secret() -> ReleaseSecret {
     ReleaseSecret::from_seed(&[7; 32])
 }
 
-/// With something in every field.
+/// A manifest with a value in every field.
 fn full() -> Manifest {
     let mut pinned = release("v1.2 page-by-page", Measurement([1; 48]));
     pinned.rtmr1 = Some(Measurement([2; 48]));
@@ -78,7 +78,7 @@ fn what_was_signed_is_what_is_read() {
         assert_eq!(unsigned.to_json().parse(), Ok(unsigned.clone()));
         assert_eq!(unsigned.unproven(), &manifest);
     }
-    // The values are signed, not their spelling.
+    // The signature covers the values, not the formatting.
     let text = full().sign(&secret()).unwrap().to_json();
     let spelt: SignedManifest = format!("\u{feff}{}", text.replace("\n", "\r\n    ")).parse().unwrap();
     assert!(spelt.open(&secret().public()).is_ok());
@@ -135,7 +135,7 @@ fn the_digest_is_what_the_page_says() {
         vec![1],
         word(1_780_272_000),
     ];
-    // Up to the days of grace, which are 0 here.
+    // The last field, `grace_days`, is replaced, because it is 0 here.
     let fields = [fields[..fields.len() - 1].concat(), extension.concat()].concat();
     assert_eq!(format_2().digest().0, blake3::derive_key("zipnet v1 release manifest", &fields));
 }
@@ -166,7 +166,7 @@ fn every_value_is_signed() {
     let kept: SignedManifest = text.parse().unwrap();
     let stranger = ReleaseSecret::from_seed(&[8; 32]);
     assert_eq!(kept.open(&stranger.public()).unwrap_err().reason(), Reason::ManifestKey);
-    // Somebody else's name beside the right signature, and the other way round.
+    // The file names another signer but keeps the original signature. Neither key may accept it.
     let key = secret().public().to_string();
     let claimed: SignedManifest = text.replace(&key, &stranger.public().to_string()).parse().unwrap();
     assert_eq!(claimed.clone().open(&stranger.public()).unwrap_err().reason(), Reason::ManifestSignature);

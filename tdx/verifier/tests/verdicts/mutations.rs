@@ -1,4 +1,4 @@
-//! Bytes that somebody has changed: nothing panics, and nothing that was not signed is admitted.
+//! Property tests with mutated inputs: nothing panics, and nothing that was not signed is admitted.
 
 use proptest::prelude::*;
 use zipnet_tdx::collateral::Collateral;
@@ -12,7 +12,7 @@ use zipnet_tdx_mock::platform::Form;
 use crate::real::{V4, V4_TIME, V5, v4_collateral, v4_policy, v4_report_data};
 use crate::scene::Scene;
 
-/// Changes at places that are drawn: a byte becomes another one, some are left out or put in.
+/// Random edits that replace, delete or insert bytes.
 fn changes() -> impl Strategy<Value = Vec<(u16, u8, u8)>> {
     prop::collection::vec(any::<(u16, u8, u8)>(), 1..8)
 }
@@ -70,7 +70,7 @@ proptest! {
     #[test]
     fn changed_collateral_admits_nobody_more(changes in changes()) {
         let mut scene = Scene::new();
-        // What would be refused stays refused.
+        // The platform is out of date, and no mutation may get it admitted.
         scene.bulletin.levels[0].status = zipnet_tdx::tcb::Status::OutOfDate;
         let changed = change(scene.vendor.collateral(&scene.bulletin).into_bytes(), &changes);
         if let Ok(collateral) = Collateral::from_json(&String::from_utf8_lossy(&changed)) {

@@ -1,4 +1,4 @@
-//! Quotes saved as text, and what they say without verification.
+//! Tests the decoding of quotes saved as text, and the fields that can be read without verification.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};

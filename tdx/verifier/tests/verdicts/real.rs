@@ -1,4 +1,4 @@
-//! Quotes of real machines, under Intel's root. Their licence lies beside them.
+//! Verifies quotes from real machines against Intel's root. Their license is stored with the samples.
 
 use zipnet_tdx::collateral::{Collateral, Validity};
 use zipnet_tdx::date::{DAY, Date};
@@ -17,9 +17,9 @@ pub(crate) const V4_COLLATERAL: &str = include_str!("../data/v4_td10.collateral.
 pub(crate) const V5: &[u8] = include_bytes!("../data/v5_td15_azure_outdated.quote.bin");
 pub(crate) const V5_COLLATERAL: &str = include_str!("../data/v5_td15_azure_outdated.collateral.json");
 
-/// When the collateral of the first one was current.
+/// A time at which the version 4 quote's collateral was valid.
 pub(crate) const V4_TIME: Date = Date(1_750_329_148);
-/// The same of the second one.
+/// A time at which the version 5 quote's collateral was valid.
 const V5_TIME: Date = Date(1_771_600_000);
 
 const V4_MR_TD: &str =
@@ -74,7 +74,7 @@ fn a_real_quote_is_admitted_at_its_time() {
     assert!(genuine.advisories().is_empty() && genuine.shortfalls().is_empty());
     assert_eq!(attested.until(), "2025-07-19T10:00:35Z".parse().unwrap());
     assert_eq!(genuine.newest(), "2025-06-19T10:32:27Z".parse().unwrap());
-    // It came in a buffer for the longer form.
+    // The sample is padded to the buffer size of the longer format.
     assert_eq!((V4.len(), Quote::read(V4).unwrap().bytes().len()), (5_006, 4_936));
 }
 
@@ -105,7 +105,7 @@ fn a_real_quote_is_refused_at_another_time() {
 
 #[test]
 fn a_real_quote_is_refused_with_any_of_64_bytes_changed() {
-    // Behind the last beginning stands the root, which nobody takes from a quote.
+    // The last certificate is the root. The verifier uses its own copy, so those bytes are not mutated.
     let mut begins = V4.windows(27).enumerate().filter(|(_, text)| *text == b"-----BEGIN CERTIFICATE-----");
     let (root, _) = begins.next_back().unwrap();
     for place in (0..64).map(|number| number * root / 64) {
@@ -125,7 +125,7 @@ fn the_roots_do_not_know_each_other() {
     assert_eq!(refused.reason(), Reason::ForeignRoot, "{refused}");
     let simulated = Verifier::intel().examine(&scene.bytes(), &[scene.collateral()], scene.now).unwrap_err();
     assert_eq!(simulated.reason(), Reason::ForeignRoot, "{simulated}");
-    // A real quote with simulated collateral, for those who would mix them.
+    // A real quote must not verify with simulated collateral.
     let mut mixed = Scene::new();
     mixed.bulletin.fmspc = v4_collateral().fmspc();
     mixed.bulletin.issued = V4_TIME;

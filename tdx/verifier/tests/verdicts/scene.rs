@@ -1,4 +1,4 @@
-//! A machine, a guest on it, and what it is judged by. As it begins, nothing is wrong with it.
+//! The shared fixture: a machine, a guest, collateral and a manifest. Its quote is admitted until a test changes it.
 
 use zipnet_core::types::id::{PeerId, UniqueId};
 use zipnet_tdx::collateral::Collateral;
@@ -16,7 +16,7 @@ use zipnet_tdx_mock::vendor::{Bulletin, Vendor};
 pub(crate) const SINCE: Date = Date(1_767_225_600);
 /// When collateral was issued.
 pub(crate) const ISSUED: Date = SINCE.after(100 * DAY);
-/// When it is judged.
+/// The time of verification.
 pub(crate) const NOW: Date = ISSUED.after(DAY);
 
 pub(crate) const IMAGE: Measurement = Measurement([0x11; 48]);
@@ -82,7 +82,7 @@ impl Scene {
         Collateral::from_json(&(self.collateral)(self.vendor.collateral(&self.bulletin))).unwrap()
     }
 
-    /// The manifest, signed, and then as somebody has altered the file.
+    /// Signs the manifest, then applies the scene's alteration to the file.
     pub(crate) fn signed(&self) -> SignedManifest {
         let signed = self.manifest.clone().sign(&self.signer).unwrap();
         (self.file)(signed.to_json()).parse().unwrap()

@@ -1,4 +1,4 @@
-//! Evidence with one thing wrong, each refused by its own reason.
+//! Introduces one defect at a time into simulated evidence, and checks the reason for the refusal.
 
 use std::collections::BTreeSet;
 
@@ -129,7 +129,7 @@ const WRONG: &[Wrong] = &[
     }),
 ];
 
-/// The platform went out of date some days ago, and the manifest gives it some.
+/// Makes the platform out of date since `days_ago`, and sets the manifest's grace period.
 fn out_of_date(scene: &mut Scene, days_ago: u64, grace_days: u16) {
     scene.bulletin.levels[0].status = Status::OutOfDate;
     scene.bulletin.levels[0].date = Date(NOW.0 - days_ago * DAY);
@@ -138,7 +138,7 @@ fn out_of_date(scene: &mut Scene, days_ago: u64, grace_days: u16) {
     scene.manifest.grace_days = grace_days;
 }
 
-/// The root's list stands in the place of the platform CA's, as if the collateral were for machines of another issuer.
+/// Replaces the PCK CRL with the root CRL, as if the collateral were for machines of another issuer.
 fn root_list_twice(file: String) -> String {
     let mut file: serde_json::Value = serde_json::from_str(&file).unwrap();
     file["pck_crl"] = file["root_ca_crl"].clone();
@@ -155,7 +155,7 @@ fn unsigned(file: String) -> String {
 fn each_thing_that_is_wrong_is_refused_by_its_own_reason() {
     for (what, reason, spoil) in WRONG {
         for form in [Form::V4, Form::V5, Form::V5Td15] {
-            // The two places that are altered by their number are those of version 4.
+            // These cases alter bytes at offsets that are specific to version 4.
             if form != Form::V4 && *reason == Reason::BadSignature {
                 continue;
             }
@@ -169,7 +169,7 @@ fn each_thing_that_is_wrong_is_refused_by_its_own_reason() {
     }
     let shown: BTreeSet<_> = WRONG.iter().map(|(_, reason, _)| *reason).collect();
     let all: BTreeSet<_> = Reason::ALL.iter().copied().collect();
-    // By this name goes what the library says in words that nobody has met yet.
+    // `NotVerified` is the fallback for unknown errors of `dcap-qvl`, so no case produces it.
     assert_eq!(all.difference(&shown).collect::<Vec<_>>(), [&Reason::NotVerified]);
 }
 
@@ -191,10 +191,10 @@ fn what_is_right_is_admitted() {
     }
 }
 
-/// What is unusual, and how it comes to that.
+/// The name of a boundary case, and how to set it up.
 type Right = (&'static str, fn(&mut Scene));
 
-/// What lies just inside a limit is admitted, so that the refusals above are refusals of what they say.
+/// Values just inside each limit are admitted, which shows that the refusals above are due to those limits.
 #[test]
 fn limits_belong_to_what_is_admitted() {
     let right: &[Right] = &[

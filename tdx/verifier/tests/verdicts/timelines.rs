@@ -1,4 +1,4 @@
-//! The same machine over time, judged with what it would have fetched.
+//! Verifies one machine over time, with the collateral that it would have fetched on each day.
 
 use zipnet_tdx::collateral::{Collateral, Validity};
 use zipnet_tdx::date::{DAY, Date};
@@ -13,7 +13,7 @@ const fn day(number: u64) -> Date {
     SINCE.after(number * DAY)
 }
 
-/// A recovery that is published on day 100 and asked of everybody on day 300.
+/// A recovery that enters the early collateral on day 100 and the standard collateral on day 300.
 fn recovery() -> Timeline {
     let mut level = Level::default_at(day(90));
     level.sgx[1] = 6;
@@ -28,7 +28,7 @@ fn recovery() -> Timeline {
     }
 }
 
-/// What becomes of the machine on a day, with collateral of an earlier one.
+/// The verdict at `now`, with collateral that was fetched earlier.
 fn verdict(timeline: &Timeline, update: Update, fetched: Date, now: Date) -> Result<(), Reason> {
     let scene = Scene { bulletin: timeline.fetch(fetched, update), now, ..Scene::new() };
     scene.judge().map(drop).map_err(|refused| refused.reason())
@@ -52,7 +52,7 @@ fn the_early_collateral_tells_what_the_standard_one_will_refuse() {
         assert_eq!(verdict(&timeline, Update::Standard, now, now), standard, "day {number}");
         assert_eq!(verdict(&timeline, Update::Early, now, now), early, "day {number}");
     }
-    // Collateral from before the day hides it, but not from a manifest that asks for the number.
+    // Collateral from before the recovery hides it, unless the manifest requires the higher evaluation number.
     let mut scene =
         Scene { bulletin: timeline.fetch(day(299), Update::Standard), now: day(301), ..Scene::new() };
     assert!(scene.judge().is_ok());
@@ -69,14 +69,14 @@ fn who_stops_fetching_is_warned_a_week_before_the_first_refusal() {
     let refused = first(&|now| verdict(&timeline, Update::Standard, day(10), now).is_err());
     assert_eq!((warned, refused), (26, 40));
     assert!(warned + 7 <= refused);
-    // Who fetches every day is never warned.
+    // A node that fetches daily is never warned.
     assert!((10..300).all(|number| collateral(&timeline, day(number)).standing(day(number)) == Validity::Ok));
 }
 
 #[test]
 fn a_list_that_comes_late_refuses_nobody_before_the_old_one_is_over() {
     let mut timeline = Timeline::quiet(FMSPC, SINCE);
-    // The second one comes a week after the first one is over.
+    // The second CRL is issued a week after the first one expires.
     timeline.pck_lists = vec![(day(0), day(30)), (day(37), day(67))];
     for (number, expected) in [
         (8, Ok(())),
