@@ -44,7 +44,7 @@ tests:
       - expr: count by (alertname) (ALERTS)
         eval_time: 60m
         exp_samples: []
-      # The numbers are there: silence is not for want of them.
+      # The recorded series exist, so the silence is not due to missing data.
       - expr: count by (__name__) ({__name__=~"zipnet:.*"})
         eval_time: 60m
         exp_samples:
@@ -84,7 +84,7 @@ tests:
       - {series: 'zipnet_round_stalled_seconds{instance_name="acme",instance="a:9100"}', values: '3+15x40'}
       - {series: 'zipnet_round_stalled_seconds{instance_name="acme",instance="b:9100"}', values: '4+15x40'}
       - {series: 'zipnet_round_stalled_seconds{instance_name="acme",instance="c:9100"}', values: '5 20 35 5 20 35 5 20 35 5 20 35 5 20 35 5 20 35 5 20 35 5 20 35 5 20 35 5 20 35 5 20 35 5 20 35 5 20 35 5'}
-      # Nobody of this one has finished a round since its start.
+      # No server of this instance has finalized a round since its start.
       - {series: 'zipnet_rounds_finalized_total{instance_name="fresh",instance="d:9100"}', values: '0x40'}
       - {series: 'zipnet_rounds_finalized_total{instance_name="fresh",instance="e:9100"}', values: '0x40'}
       - {series: 'zipnet_round_stalled_seconds{instance_name="fresh",instance="d:9100"}', values: '3+15x40'}
@@ -100,7 +100,7 @@ tests:
     interval: 15s
     input_series:
       - {series: 'up{job="zipnet",instance="a:9100"}', values: '1x40'}
-      # Away for a while, and counted by another process since.
+      # This node was down for a while, and its counter belongs to a later process.
       - {series: 'up{job="zipnet",instance="b:9100"}', values: '0x8 1x31'}
       - {series: 'zipnet_rejected_total{instance_name="acme",instance="a:9100",kind="hello",reason="duplicate-identity"}', values: '7x40'}
       - {series: 'zipnet_rejected_total{instance_name="acme",instance="b:9100",kind="hello",reason="two-logs"}', values: '_x9 7x31'}
@@ -121,7 +121,7 @@ tests:
       # Another instance goes on.
       - {series: 'zipnet_round_stalled_seconds{instance_name="other",instance="d:9100"}', values: '18x20'}
     alert_rule_test:
-      # 18 s are just what a round may take; from then on a minute.
+      # A round may take 18 s, and the alert waits another minute.
       - {alertname: ZipnetRoundsStalled, eval_time: 1m15s, exp_alerts: []}
       - alertname: ZipnetRoundsStalled
         eval_time: 2m
@@ -153,14 +153,14 @@ tests:
     interval: 15s
     input_series:
       - {series: 'up{job="zipnet",instance="a:9100"}', values: '1x20'}
-      # The servers of this one stall and say so. Nobody is woken once more for each node that waits for them.
+      # This instance's servers report the stall, so the nodes that wait for them raise no further alerts.
       - {series: 'zipnet_rounds_finalized_total{instance_name="all",instance="a:9100"}', values: '70x20'}
       - {series: 'zipnet_round_stalled_seconds{instance_name="all",instance="a:9100"}', values: '30+15x20'}
       - {series: 'zipnet_build_info{instance_name="all",instance="a:9100",role="server",version="0.1.0"}', values: '1x20'}
       - {series: 'zipnet_build_info{instance_name="all",instance="b:9100",role="aggregator",version="0.1.0"}', values: '1x20'}
       - {series: 'zipnet_round_stall_cause{instance_name="all",instance="a:9100",cause="unsigned"}', values: '1x20'}
       - {series: 'zipnet_round_stall_cause{instance_name="all",instance="b:9100",cause="no-header"}', values: '1x20'}
-      # Those of this one go on: an aggregator is left behind, and so is a client, for two causes.
+      # This instance's servers keep running, but an aggregator has stalled, and so has a client, for two causes.
       - {series: 'zipnet_rounds_finalized_total{instance_name="own",instance="c:9100"}', values: '70+5x20'}
       - {series: 'zipnet_round_stalled_seconds{instance_name="own",instance="c:9100"}', values: '2x20'}
       - {series: 'zipnet_build_info{instance_name="own",instance="c:9100",role="server",version="0.1.0"}', values: '1x20'}
@@ -169,17 +169,17 @@ tests:
       - {series: 'zipnet_round_stall_cause{instance_name="own",instance="d:9100",cause="not-approved"}', values: '1x20'}
       - {series: 'zipnet_round_stall_cause{instance_name="own",instance="e:9100",cause="connect-timeout"}', values: '1x20'}
       - {series: 'zipnet_round_stall_cause{instance_name="own",instance="e:9100",cause="aggregator-unreachable"}', values: '1x20'}
-      # No server of this one is watched, and nobody has rounds.
+      # No server of this instance is scraped, and every scraped node has stalled.
       - {series: 'zipnet_build_info{instance_name="none",instance="f:9100",role="aggregator",version="0.1.0"}', values: '1x20'}
       - {series: 'zipnet_build_info{instance_name="none",instance="g:9100",role="client",version="0.1.0"}', values: '1x20'}
       - {series: 'zipnet_round_stall_cause{instance_name="none",instance="f:9100",cause="no-header"}', values: '1x20'}
       - {series: 'zipnet_round_stall_cause{instance_name="none",instance="g:9100",cause="no-broadcast"}', values: '1x20'}
-      # Nor of this one, where one of two clients has.
+      # No server of this instance is scraped either, but one of its two clients has rounds.
       - {series: 'zipnet_build_info{instance_name="some",instance="h:9100",role="client",version="0.1.0"}', values: '1x20'}
       - {series: 'zipnet_build_info{instance_name="some",instance="i:9100",role="client",version="0.1.0"}', values: '1x20'}
       - {series: 'zipnet_round_stall_cause{instance_name="some",instance="h:9100",cause="barred"}', values: '1x20'}
       - {series: 'zipnet_round_stall_cause{instance_name="some",instance="i:9100",cause="no-broadcast"}', values: '0x20'}
-      # It did not last.
+      # This stall is too short for an alert.
       - {series: 'zipnet_build_info{instance_name="short",instance="j:9100",role="client",version="0.1.0"}', values: '1x20'}
       - {series: 'zipnet_round_stall_cause{instance_name="short",instance="j:9100",cause="no-broadcast"}', values: '1x3 0x16'}
     alert_rule_test:
@@ -340,7 +340,7 @@ tests:
       - {series: 'zipnet_rejected_total{instance_name="acme",instance="a:9100",kind="hello",reason="wire-version"}', values: '_x60 3x20'}
       - {series: 'zipnet_rejected_total{instance_name="acme",instance="a:9100",kind="hello",reason="machine-signature"}', values: '_x60 3x20'}
       - {series: 'zipnet_rejected_total{instance_name="acme",instance="a:9100",kind="voter",reason="not-listed"}', values: '_x60 1+1x20'}
-      # Strangers at the door, and refused messages of the protocol, are no alarm.
+      # Refused unregistered peers and refused protocol messages raise no alert.
       - {series: 'zipnet_rejected_total{instance_name="acme",instance="a:9100",kind="hello",reason="malformed"}', values: '_x60 3x20'}
       - {series: 'zipnet_rejected_total{instance_name="acme",instance="a:9100",kind="partial",reason="wrong-round"}', values: '0+9x80'}
     promql_expr_test:

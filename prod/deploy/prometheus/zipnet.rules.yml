@@ -1,9 +1,10 @@
 # Alerts for operators of a zipnet instance, on the metrics of docs/reference/metrics.md.
 #
-# Prometheus scrapes each node's ZIPNET_METRICS in a job called `zipnet` (see prometheus.yml beside this file). Who runs only
-# some servers of an instance sees only those: the rules that need all of them are silent then.
+# Prometheus scrapes each node's ZIPNET_METRICS in a job called `zipnet` (see prometheus.yml beside this file). If it
+# scrapes only some servers of an instance, the rules that need all of them stay silent.
 #
-# severity: `critical` is for someone who is woken, `warning` for the morning. The annotation `runbook` names the procedure.
+# severity: `critical` should page an operator, and `warning` can wait until morning. The annotation `runbook` names the
+# procedure.
 groups:
   - name: zipnet-numbers
     rules:
@@ -27,8 +28,8 @@ groups:
           max by (instance_name) (mosaik_groups_committed_index)
           - on (instance_name) group_right () mosaik_groups_committed_index
 
-      # Refused connections of the last ten minutes. A reason that was not there ten minutes ago has no value to rise from:
-      # it counts from zero, if the node was seen without it. What a node had counted before it was watched says nothing.
+      # Refused connections in the last ten minutes. A series that appeared in that time counts from zero, provided that
+      # the node was scraped without it. Refusals from before a node was first scraped are ignored.
       - record: zipnet:hello_rejected:increase10m
         expr: |
           (
@@ -40,8 +41,8 @@ groups:
 
   - name: zipnet-rounds
     rules:
-      # How long an instance had no round. A server counts from its own start: one that has finished none since then knows
-      # nothing of the time before, so that those which have are asked, and if there are none, the one that waits longest.
+      # How long an instance has had no round. A server counts from its own start, so servers that have finalized a
+      # round since then are preferred. If there are none, the longest wait is used.
       - record: zipnet:round_stalled_seconds
         expr: |
           min by (instance_name) (
@@ -72,7 +73,8 @@ groups:
           action: Ask that server `zipnet status`. Compare its ZIPNET_BOOTSTRAP and ZIPNET_ADVERTISE, and whether its UDP port is reachable.
           runbook: docs/procedures/diagnose-stalled-rounds.md
 
-      # How many aggregators and clients of an instance say that they have no rounds. Who runs no server has no other number.
+      # How many aggregators and clients of an instance report a stall. An operator without a server has no other
+      # signal.
       - record: zipnet:nodes_stalled
         expr: |
           count by (instance_name) (
@@ -80,7 +82,7 @@ groups:
             and on (instance_name, instance) zipnet_build_info{role!="server"}
           )
 
-      # All that are watched, and no server among them: it is the instance that stalls, and nothing above says so.
+      # Every scraped node is stalled and none is a server, so the server alerts above cannot fire.
       - alert: ZipnetNoRoundsSeen
         expr: |
           zipnet:nodes_stalled
@@ -155,7 +157,7 @@ groups:
 
   - name: zipnet-committee
     rules:
-      # None is an alarm only where every registered server is watched; two are one in any case.
+      # No leader is an alarm only if every registered server is scraped. Two leaders always are.
       - alert: ZipnetNotOneLeader
         expr: |
           sum by (instance_name) (mosaik_groups_leader_is_local) > 1
@@ -182,7 +184,7 @@ groups:
           action: "`zipnet members` shows which. Start it again with the same secrets and its state folder; rounds wait for it."
           runbook: docs/procedures/handle-a-server-outage.md
 
-      # Further behind than the committee has come in five minutes.
+      # The lag exceeds the committee's progress in the last five minutes.
       - alert: ZipnetCommittedIndexDiverges
         expr: |
           zipnet:committed_index_lag
@@ -231,7 +233,8 @@ groups:
           action: Start clients, or find out why they do not reach the aggregator. Do not lower the floor for it.
           runbook: docs/procedures/diagnose-stalled-rounds.md
 
-  # The line `refused peer=… reason=…` names the peer. Whoever reaches the port can cause the alerts about secret and build.
+  # The log line `refused peer=… reason=…` names the peer. Any host that reaches the port can trigger the alerts about
+  # the secret and the build.
   - name: zipnet-refused
     rules:
       - alert: ZipnetWrongCommitteeSecret
@@ -263,7 +266,7 @@ groups:
           action: Two servers were started as the first. Decide which log goes on and restart the others with ZIPNET_BOOTSTRAP.
           runbook: docs/procedures/start-an-instance.md
 
-      # Counted at each gossip cycle for as long as it lasts, by servers that have a list.
+      # Servers with an allow-list count this in every gossip cycle while it lasts.
       - alert: ZipnetUnlistedVoter
         expr: increase(zipnet_rejected_total{kind="voter",reason="not-listed"}[10m]) > 0
         labels:
@@ -306,7 +309,7 @@ groups:
           action: A compatibility boundary was crossed. Such an upgrade replaces the instance; it cannot be rolled.
           runbook: docs/procedures/replace-an-instance.md
 
-      # Nodes say it two weeks ahead.
+      # Nodes report this two weeks in advance.
       - alert: ZipnetEvidenceEnding
         expr: max by (instance_name, reason) (zipnet_evidence_ending) > 0
         for: 10m

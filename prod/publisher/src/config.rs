@@ -1,4 +1,4 @@
-//! Which instance, by whom it is found, and whom to trust.
+//! The configuration of publishers and readers: which instance to join, how to reach it, and which servers to trust.
 
 use core::num::NonZeroU32;
 use core::time::Duration;
@@ -28,13 +28,12 @@ use zipnet_transport::{environment, platform};
 
 use crate::warning::{Warn, Warning};
 
-/// What a [`crate::Publisher`] or a [`crate::Reader`] is told.
+/// The settings of a [`crate::Publisher`] or a [`crate::Reader`].
 ///
-/// [`Config::new`] and [`Config::from_variables`] check everything, so that later steps cannot fail for a mistake that was
-/// made here.
+/// [`Config::new`] and [`Config::from_variables`] validate their input, so that its mistakes do not surface later.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Of a client.
+    /// Always a client's configuration.
     node: NodeConfig,
     pub(crate) connect_timeout: Duration,
     pub(crate) from: Option<Round>,
@@ -42,7 +41,7 @@ pub struct Config {
     earlier: Vec<Position>,
     archives: Vec<Location>,
     archive_wait: Duration,
-    /// About the variables, before any setter.
+    /// The warnings about the variables, from before any setter was called.
     warnings: Vec<NodeWarning>,
     /// About the lines of the configuration file that are ignored.
     file_warnings: Vec<String>,
@@ -60,17 +59,17 @@ impl core::fmt::Debug for Location {
     }
 }
 
-/// Every mistake in a configuration, a line each.
+/// Every error in a configuration. It is displayed with one error per line.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))]
 pub struct Mistakes(pub Vec<ConfigError>);
 
 impl Config {
-    /// Of the instance of this name, like `acme.mixer.mainnet`. Unless more is said: a fresh identity, nobody to start
-    /// from, no pinned servers, a port of the system's choice, and no state folder.
+    /// A configuration for the instance with this name, such as `acme.mixer.mainnet`. The defaults are a fresh
+    /// identity, no bootstrap peers, no pinned servers, a port chosen by the system, and no state folder.
     ///
     /// # Errors
-    /// If the name is not one.
+    /// If the name is not a valid instance name.
     pub fn new(instance: &str) -> Result<Self, Mistakes> {
         Self::from_variables(&BTreeMap::from([("ZIPNET_INSTANCE".to_owned(), instance.to_owned())]))
     }
@@ -85,11 +84,12 @@ impl Config {
         Self::from_variables(&BTreeMap::from([(DESCRIPTOR.to_owned(), path)]))
     }
 
-    /// Reads a client's settings as `zipnet-client` does; `docs/reference/settings.md` lists them. The variables of this
-    /// process win over the file that `ZIPNET_CONFIG` names, and that over `zipnet-secret` in `CREDENTIALS_DIRECTORY`.
+    /// Reads a client's settings as `zipnet-client` does; `docs/reference/settings.md` lists them. Environment
+    /// variables override the file that `ZIPNET_CONFIG` names, which overrides `zipnet-secret` in
+    /// `CREDENTIALS_DIRECTORY`.
     ///
     /// # Errors
-    /// Every mistake in them.
+    /// With every invalid or missing setting.
     pub fn from_env() -> Result<Self, Mistakes> {
         let unreadable = |UnreadableFile { path, reasons }| {
             let mistake = |why| ConfigError::Unreadable { file: CONFIG, path: path.clone(), why };
@@ -104,10 +104,10 @@ impl Config {
         Ok(Self { file_warnings, ..config })
     }
 
-    /// From a map of variables alone. An empty value counts as unset; `…_FILE` variables are read.
+    /// Reads the settings from this map alone. An empty value counts as unset, and `…_FILE` variables are read.
     ///
     /// # Errors
-    /// Every mistake in it.
+    /// With every invalid or missing setting.
     pub fn from_variables(variables: &BTreeMap<String, String>) -> Result<Self, Mistakes> {
         let mut variables = variables.clone();
         read_named_files(Role::Client, &mut variables).map_err(Mistakes)?;
@@ -128,7 +128,7 @@ impl Config {
         })
     }
 
-    /// Another universe than `mosaik.universe`: only for federations that must not meet others.
+    /// Replaces the default universe, `mosaik.universe`. Only federations that must be isolated from others need this.
     #[must_use]
     pub fn universe(mut self, name: &str) -> Self {
         self.node.universe = UniqueId::from_text(name);
@@ -169,9 +169,9 @@ impl Config {
         Ok(self)
     }
 
-    /// Who this node is. Without it, a fresh identity is drawn: nobody can tell that two runs are of one publisher, and
-    /// each run registers anew. [`NodeSecret::from_legacy_text`] gives the identity that a text had in release d345382.
-    /// A reader always draws a fresh identity, so it can share a publisher's configuration.
+    /// Sets this node's identity. By default each run draws a fresh one, so it cannot be linked to other runs by its
+    /// identity, and has to register again. [`NodeSecret::from_legacy_text`] gives the identity that a text had in
+    /// release d345382. A reader always draws a fresh identity, so it can share a publisher's configuration.
     #[must_use]
     pub fn secret(mut self, secret: NodeSecret) -> Self {
         self.node.secret = Some(Arc::new(secret));
@@ -180,8 +180,8 @@ impl Config {
         self
     }
 
-    /// A node to start from: any server or the aggregator, as it prints itself behind `peer=` at its start. Call it for
-    /// each; the text is parsed with `"…@host:port".parse()`.
+    /// Adds a bootstrap peer: any server or the aggregator. Parse the `peer=` value that the node prints at startup, as
+    /// in `"…@host:port".parse()`.
     #[must_use]
     pub fn bootstrap(mut self, peer: PeerAddress) -> Self {
         self.node.bootstrap.push(peer);
@@ -198,8 +198,8 @@ impl Config {
         self
     }
 
-    /// A server that must be in every roster. Call it for each. Without any, anonymity rests on the network's word about
-    /// who the servers are, and a reader believes the first roster that it sees.
+    /// Pins a server, which must then be in every roster. Call it for each. Without pins, anonymity depends on what the
+    /// network claims about the servers, and a reader trusts the first roster that it sees.
     #[must_use]
     pub fn server(mut self, server: PeerId) -> Self {
         if let Part::Client(part) = &mut self.node.part {
@@ -209,7 +209,8 @@ impl Config {
         self
     }
 
-    /// The smallest roster. Without it: as many servers as are pinned; without pins, the largest that was accepted.
+    /// Sets the minimum roster size. The default is the number of pins or, without pins, the largest roster accepted so
+    /// far.
     #[must_use]
     pub fn min_servers(mut self, count: NonZeroU32) -> Self {
         let least = self.node.descriptor.as_ref().and_then(|descriptor| descriptor.min_servers);
@@ -231,7 +232,7 @@ impl Config {
         self
     }
 
-    /// Messages go into every n-th round, 1 unless said otherwise; the others carry cover traffic. A reader ignores
+    /// Sends messages only in every n-th round, and cover traffic in the others. The default is 1, and a reader ignores
     /// it. A value above 1 causes a warning, because a cadence that few clients share can identify them.
     #[must_use]
     pub fn cadence(mut self, rounds: NonZeroU32) -> Self {
@@ -260,29 +261,29 @@ impl Config {
         self
     }
 
-    /// Where the socket is bound (UDP). Unless said otherwise, `[::]:0`: IPv4 and IPv6.
+    /// Sets the address of the UDP socket. The default is `[::]:0`, which covers IPv4 and IPv6.
     #[must_use]
     pub fn listen(mut self, address: SocketAddr) -> Self {
         self.node.listen = Address(address.to_string());
         self
     }
 
-    /// Where to keep the address book. Without it: below the user's state folder, and removed at the end if there is no
-    /// [`Config::secret`] either. A reader uses its subfolder `reader`.
+    /// Sets the state folder, which holds the address book. By default, a node with a [`Config::secret`] uses a folder
+    /// below the user's state folder, and one without keeps no state. A reader uses the subfolder `reader`.
     #[must_use]
     pub fn state_dir(mut self, folder: &Path) -> Self {
         self.node.state_dir = Some(folder.to_string_lossy().into_owned());
         self
     }
 
-    /// How long [`crate::Publisher::connect`] and [`crate::Reader::connect`] may take, 30 seconds unless said otherwise.
+    /// Sets how long [`crate::Publisher::connect`] and [`crate::Reader::connect`] may take. The default is 30 seconds.
     #[must_use]
     pub const fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.connect_timeout = timeout;
         self
     }
 
-    /// Which round a reader begins with. Without it: the oldest that the nodes keep. A publisher ignores it.
+    /// Sets a reader's first round. The default is the oldest that the nodes keep. A publisher ignores it.
     ///
     /// To continue where an earlier reader has stopped, use [`Config::resume_after`]: a round number cannot tell logs apart.
     #[must_use]
@@ -291,9 +292,9 @@ impl Config {
         self
     }
 
-    /// A reader continues behind this broadcast, whatever [`Config::from`] says. If the instance has begun another log
-    /// since, the reader warns and reads that one from its first round. With an [archive](Config::archive), the rest of the
-    /// old log comes first.
+    /// Makes a reader continue after this broadcast, overriding [`Config::from`]. If the instance has begun another log
+    /// since, the reader warns and reads that one from its first round. With an [archive](Config::archive), the rest of
+    /// the old log comes first.
     #[must_use]
     pub const fn resume_after(mut self, position: Position) -> Self {
         self.after = Some(position);
@@ -365,30 +366,30 @@ impl Config {
         self
     }
 
-    /// What is unsafe or doubtful in this configuration for a publisher, such as missing pins.
+    /// The unsafe or questionable settings for a publisher, such as missing pins.
     #[must_use]
     pub fn warnings(&self) -> Vec<Warning> {
         let of_file = self.file_warnings.iter().map(|text| Warning::new("config", text));
         of_file.chain(self.warnings.iter().map(|warning| Warning::new("config", warning))).collect()
     }
 
-    /// The most bytes of a message.
+    /// The maximum length of a message, in bytes.
     #[must_use]
     pub const fn payload_bytes(&self) -> usize {
         self.node.build.params.payload_bytes()
     }
 
-    /// Reports the warnings, and gives the node's configuration.
+    /// Reports the warnings, and returns the node configuration of a publisher.
     pub(crate) fn publisher(mut self) -> NodeConfig {
         self.warnings().iter().for_each(|warning| self.warn.tell(warning));
         if let Part::Client(part) = &mut self.node.part {
-            // What a publisher publishes, it is given with a receipt.
+            // `ZIPNET_MESSAGE` is ignored: a publisher's messages come from `send`, which returns a receipt.
             part.message = None;
         }
         self.node
     }
 
-    /// The same for a reader.
+    /// Like [`Self::publisher`], for a reader.
     pub(crate) fn reader(self) -> NodeConfig {
         self.file_warnings.iter().for_each(|text| self.warn.tell(&Warning::new("config", text)));
         for warning in self.warnings.iter().filter(|it| !matches!(it, NodeWarning::Cadence { .. })) {

@@ -1,8 +1,9 @@
 //! Publish into a zipnet instance and read its broadcasts, from any program.
 //!
 //! A [`Publisher`] is a client of the instance: it takes part in every round, with a message or with cover traffic, and
-//! says what became of each message. A [`Reader`] takes no part: it follows the broadcasts and checks every signature. Both
-//! run the driver that the binaries and the simulator run, inside the calling process, on its tokio runtime.
+//! reports the outcome of each message. A [`Reader`] takes no part: it follows the broadcasts and checks every
+//! signature. Both use the same driver as the binaries and the simulator, inside the calling process, on its tokio
+//! runtime.
 //!
 //! **Keep a publisher running for as long as the program runs**, and pin the servers. Who takes part in a round is public, so
 //! a publisher that connects, sends and leaves is identified as the author.
@@ -24,14 +25,15 @@
 //! # }
 //! ```
 //!
-//! What a publisher may promise its users stands in `docs/concepts/threat-model.md`, what each outcome means in `docs/publishing.md`.
+//! `docs/concepts/threat-model.md` states what a publisher can promise its users, and `docs/publishing.md` explains
+//! each outcome.
 //!
-//! - [`Config`]: which instance, by whom it is found, and whom to trust.
+//! - [`Config`]: which instance to join, how to reach it, and which servers to trust.
 //! - [`Publisher`]: sends messages; each has a [`Receipt`].
 //! - [`Reader`]: a stream of [`Broadcast`]s, which can resume at a [`Position`].
-//! - [`InclusionProof`]: shows to anybody that a message was broadcast.
+//! - [`InclusionProof`]: proves to a third party that a message was broadcast.
 //! - [`Warning`] and [`Status`]: what to show an operator.
-//! - [`ConnectError`]: why neither could begin.
+//! - [`ConnectError`]: why a publisher or a reader could not start.
 #![forbid(unsafe_code)]
 
 mod attestation;

@@ -1,4 +1,4 @@
-//! Sending messages.
+//! The [`Publisher`], which runs a client inside the calling program, and the receipts for its messages.
 
 use core::future::Future;
 use core::pin::Pin;
@@ -22,10 +22,10 @@ use crate::warning::{Status, Warn, Warning};
 
 /// A client of an instance. It takes part in every round, with a message or with cover traffic, and the two look the same.
 ///
-/// That it takes part is public. So connect long before the first message and stay long after the last: a publisher that
-/// comes for one message is the one new participant of that message's round.
+/// Participation is public, so connect long before the first message and stay long after the last. A publisher that
+/// connects for a single message stands out as the one new participant of that round.
 ///
-/// Dropping it stops the client in order, without waiting for that.
+/// Dropping it starts a graceful stop, without waiting for it.
 #[derive(Debug)]
 pub struct Publisher {
     running: Running,
@@ -33,7 +33,7 @@ pub struct Publisher {
     timeout: Duration,
     counted_in: watch::Receiver<bool>,
     last: AtomicU64,
-    /// For how many rounds it has sealed an envelope.
+    /// The number of rounds for which it has sealed an envelope.
     rounds: Arc<AtomicU64>,
     warn: Warn,
 }
@@ -43,10 +43,10 @@ const SHORT_LIFE: u64 = 10;
 
 impl Publisher {
     /// Starts a client and waits until it is linked with the aggregator of the instance. Call it within a tokio runtime
-    /// with network and time.
+    /// that has I/O and time enabled.
     ///
     /// # Errors
-    /// See [`ConnectError`]; after an error nothing runs any more.
+    /// See [`ConnectError`]. Nothing is left running after an error.
     pub async fn connect(config: Config) -> Result<Self, ConnectError> {
         let timeout = config.connect_timeout;
         let (counting, counted_in) = watch::channel(false);
@@ -71,7 +71,7 @@ impl Publisher {
         Ok(Self { running, instance, timeout, counted_in, last: AtomicU64::new(0), rounds, warn })
     }
 
-    /// Waits until a round counts this publisher in, so that the next one can take its messages. An instance that lacks
+    /// Waits until a round includes this publisher, so that the next one can take its messages. An instance that lacks
     /// servers or clients opens no round, and a retired one never will.
     ///
     /// # Errors
@@ -83,7 +83,7 @@ impl Publisher {
         let waited = tokio::time::timeout(self.timeout, waiting).await.map(|counted_in| counted_in.is_ok());
         match waited {
             Ok(true) => Ok(()),
-            // Whoever would tell is gone.
+            // The sender was dropped, so the node has ended.
             Ok(false) => {
                 let stopped = ExitCode::Stopped;
                 let in_order = Ended { code: stopped, reason: stopped.sentence().to_owned() };
@@ -112,7 +112,7 @@ impl Publisher {
     /// instance delivers its exact bytes, and reports the outcome once the round and its repeats are over.
     ///
     /// # Errors
-    /// If the client does not take it; nothing was sent then.
+    /// If the client does not accept the message. Nothing is sent in that case.
     pub async fn send(&self, payload: impl Into<Vec<u8>>) -> Result<Receipt, SendError> {
         self.submit(payload.into()).await.map(|(_, receipt)| receipt)
     }
@@ -150,11 +150,11 @@ impl Publisher {
         }
     }
 
-    /// Stops the client in order and waits for its end. Receipts that are still open then say [`Outcome::Unknown`]:
+    /// Stops the client gracefully and waits for it to end. Pending receipts then resolve to [`Outcome::Unknown`], so
     /// await them first.
     ///
     /// # Errors
-    /// If the client had ended by itself, or did not end in order.
+    /// If the client had already ended by itself, or did not stop cleanly.
     pub async fn close(mut self) -> Result<(), Ended> {
         self.running.end().await
     }
@@ -173,7 +173,7 @@ impl Drop for Publisher {
     }
 }
 
-/// Resolves to what became of a message. Dropping it takes nothing back.
+/// Resolves to the outcome of a message. Dropping it does not cancel the message.
 #[derive(Debug)]
 pub struct Receipt(control::Receipt);
 
@@ -214,10 +214,10 @@ pub struct Delivery {
     pub participants: Option<u32>,
 }
 
-/// What became of a message, and in which round.
+/// The outcome of a message, and its round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Publication {
-    /// What became of it. In a coded instance, [`Outcome::Collided`] means that no round of its series delivered it.
+    /// The outcome. In a coded instance, [`Outcome::Collided`] means that no round of its series delivered it.
     pub outcome: Outcome,
     /// The round that it landed in, or else the last one that it was sealed for, not counting repeats. `None` if the
     /// publisher ended before that was known: the outcome is [`Outcome::Unknown`] then. Also `None` if its deadline passed
@@ -225,7 +225,7 @@ pub struct Publication {
     pub round: Option<Round>,
 }
 
-/// Why a message was not taken.
+/// Why a message was not accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SendError {
     /// It is longer than [`Config::payload_bytes`].
@@ -234,15 +234,15 @@ pub enum SendError {
          ZIPNET_SLOT_BYTES or ZIPNET_MAX_MESSAGE_BYTES sets for the whole instance"
     )]
     TooLong {
-        /// Bytes of the message.
+        /// The length of the message.
         bytes: usize,
-        /// The most bytes of a message.
+        /// The maximum length.
         payload_bytes: usize,
     },
-    /// As many messages wait as may: one leaves with each round of the cadence.
+    /// The queue is full. One message leaves it in each round of the cadence.
     #[error("send a message: the queue is full ({queue_max} messages)")]
     QueueFull {
-        /// How many may wait.
+        /// The capacity of the queue.
         queue_max: usize,
     },
     /// The publisher has ended.

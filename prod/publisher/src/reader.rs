@@ -1,4 +1,4 @@
-//! Reading broadcasts.
+//! The [`Reader`], which follows an instance's broadcasts and verifies them, and the items of its stream.
 
 use core::pin::Pin;
 use core::task::{Context, Poll, ready};
@@ -34,12 +34,12 @@ use crate::warning::{Status, Warn, Warning};
 
 mod thread;
 
-/// Follows the broadcasts of an instance without taking part, as a stream. Every signature, the chain of records and the
-/// rosters are checked; what does not hold is an item as well, a [`Doubt`], and the stream goes on behind it.
+/// A stream of an instance's broadcasts, which takes no part in rounds. It verifies every signature, the chain of
+/// records and the rosters. A failed check appears in the stream as a [`Doubt`], and the stream continues after it.
 ///
-/// Broadcasts come in the order of their rounds. One that lacks signatures after some seconds comes as provisional, and once
-/// more when it is confirmed. The stream ends when the node ends. What is not read waits in memory, up to 4,096 broadcasts
-/// of the default size; what came beyond that is reported as [`Doubt::Behind`].
+/// Broadcasts arrive in round order. One that still lacks signatures after a few seconds is delivered as provisional,
+/// and again once it is confirmed. The stream ends when the node ends. Up to 4,096 unread broadcasts of the default
+/// size are buffered in memory; any overflow is reported as [`Doubt::Behind`].
 ///
 /// With [archives](Config::archive), gaps are filled from them, including those that slow reading causes. What they cannot
 /// supply and verify is reported as [`Doubt::Missing`], after a [`Warning`] with the cause. It comes before any later
@@ -47,7 +47,7 @@ mod thread;
 ///
 /// The stream is silent while no round finishes. That is reported as a [`Warning`], and by [`Reader::status`].
 ///
-/// Dropping it stops the reader in order, without waiting for that.
+/// Dropping it starts a graceful stop, without waiting for it.
 #[derive(Debug)]
 pub struct Reader {
     /// `None` offline.
@@ -60,11 +60,11 @@ pub struct Reader {
 type Open = fn(NodeConfig, &BTreeMap<String, String>, Trust) -> Result<Embedded, StartupError>;
 
 impl Reader {
-    /// Starts a reader and waits until it is linked with a server or the aggregator of the instance. Call it within a tokio
-    /// runtime with network and time.
+    /// Starts a reader and waits until it is linked with a server or the aggregator of the instance. Call it within a
+    /// tokio runtime that has I/O and time enabled.
     ///
     /// # Errors
-    /// See [`ConnectError`]; after an error nothing runs any more.
+    /// See [`ConnectError`]. Nothing is left running after an error.
     pub async fn connect(config: Config) -> Result<Self, ConnectError> {
         Self::start(config, Embedded::beside_publisher).await
     }
@@ -139,7 +139,7 @@ impl Reader {
         Some(self.next_delivered().await?.map(|delivered| (delivered.record, *delivered.note)))
     }
 
-    /// The next broadcast or doubt; `None` once the node has ended. Giving the future up loses nothing.
+    /// The next broadcast or doubt, or `None` once the node has ended. Cancel-safe.
     pub async fn next(&mut self) -> Option<Result<Broadcast, Doubt>> {
         core::future::poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
     }
@@ -154,10 +154,10 @@ impl Reader {
         self.running.as_ref()?.status().await
     }
 
-    /// Stops the reader in order and waits for its end.
+    /// Stops the reader gracefully and waits for it to end.
     ///
     /// # Errors
-    /// If it had ended by itself, or did not end in order.
+    /// If it had already ended by itself, or did not stop cleanly.
     pub async fn close(self) -> Result<(), Ended> {
         drop(self.items);
         let Some(mut running) = self.running else { return Ok(()) };
@@ -198,16 +198,16 @@ impl Stream for Reader {
     }
 }
 
-/// What one round has said.
+/// The published result of one round.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broadcast {
     /// The log. An instance begins another one only after it has lost the last.
     pub log: LogId,
     /// The round. Numbers rise within a log; those of abandoned rounds are left out.
     pub round: Round,
-    /// Of the record.
+    /// The digest of the round's record.
     pub digest: Digest,
-    /// Of the record before it; zero for the first of a log.
+    /// The digest of the preceding record, or zero for the first record of a log.
     pub previous: Digest,
     /// Every server of the roster has signed it, including the pinned ones. Otherwise it is provisional, and may come again.
     pub confirmed: bool,
@@ -224,7 +224,7 @@ pub struct Broadcast {
     pub note: Note,
 }
 
-/// A message. Nobody knows whose.
+/// An anonymous message of a broadcast.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Message {
     /// Its position in the broadcast, from 0: a random slot, or its index among the messages of a coded round.
@@ -243,17 +243,17 @@ impl Message {
 }
 
 impl Broadcast {
-    /// What to save in order to [resume](Config::resume_after) behind this broadcast.
+    /// The position to save in order to [resume](Config::resume_after) after this broadcast.
     #[must_use]
     pub const fn position(&self) -> Position {
         Position::new(self.log, self.round, self.digest)
     }
 
-    /// For each of its messages, a receipt that anybody can verify. Nobody is asked for them. They have the signatures of
-    /// the whole roster if the broadcast is confirmed.
+    /// An inclusion proof for each message, which any third party can verify. The proofs are computed locally, and
+    /// carry the signatures of the whole roster if the broadcast is confirmed.
     ///
     /// # Errors
-    /// If the servers have signed other messages than these. No honest one does.
+    /// If the messages differ from those that the servers signed, which honest servers never cause.
     pub fn proofs(&self) -> Result<Vec<InclusionProof>, NoProof> {
         InclusionProof::all(&self.payloads(), &self.note)
     }
@@ -291,11 +291,11 @@ impl Broadcast {
     }
 }
 
-/// Something that a reader cannot vouch for.
+/// A gap in a reader's stream, or data that failed verification.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Doubt {
-    /// Nobody has given records that are wanted. The next broadcast does not follow the one before it. Rounds in between
-    /// may have been abandoned as well.
+    /// Neither a node nor an archive supplied some records, so the next broadcast does not follow the previous one.
+    /// Some of the rounds in between may have been abandoned.
     #[error("{} in log {}", missing(*.from, *.oldest), .log.short())]
     Missing {
         /// The log.
@@ -305,7 +305,7 @@ pub enum Doubt {
         /// The round after the last missing one. It equals `from` if the extent of the gap is unknown.
         oldest: Round,
     },
-    /// Servers have signed two records of one round. This must never happen: the committee, or some of it, lies.
+    /// Servers have signed two different records for one round, which shows that some of them are dishonest.
     #[error(
         "two signed records of {round} in log {}: {seen} and {other}, the latter signed by {}",
         .log.short(),
@@ -316,25 +316,25 @@ pub enum Doubt {
         log: LogId,
         /// The round.
         round: Round,
-        /// Of the record that was believed.
+        /// The digest of the record that was accepted.
         seen: Digest,
-        /// Of the other one.
+        /// The digest of the conflicting record.
         other: Digest,
-        /// Who signed the other one.
+        /// The servers that signed the conflicting record.
         servers: Vec<PeerId>,
-        /// Both signatures of those who signed both: they convince also whoever was not there. Each server once for each
-        /// round.
+        /// An equivocation proof for each server that signed both records, which a third party can verify. A server is
+        /// reported once per round.
         evidence: Vec<Contradiction>,
     },
-    /// A peer sent a record or a signature that does not hold.
+    /// A peer sent an invalid record or signature.
     #[error("a record from {} was refused: {reason}", .from.short())]
     Refused {
-        /// Why.
+        /// Why it was refused.
         reason: Refused,
-        /// Who sent it.
+        /// The peer that sent it.
         from: PeerId,
     },
-    /// Whoever reads was too slow.
+    /// The application read too slowly, so items were dropped.
     #[error("{lost} broadcasts were dropped: the application reads them too slowly")]
     Behind {
         /// How many items were lost.

@@ -1,4 +1,4 @@
-//! A node inside this process, from its first link to its end.
+//! Starts and stops the in-process node behind a publisher or a reader, and turns its events into warnings and errors.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -20,32 +20,32 @@ use crate::attestation::{self, Refusals};
 use crate::config::Mistakes;
 use crate::warning::{Status, Warn, Warning};
 
-/// Why a publisher or a reader could not begin. Nothing runs any more.
+/// Why a publisher or a reader could not start. Nothing is left running.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
-    /// A value is wrong or missing.
+    /// A setting is invalid or missing.
     #[error(transparent)]
     Config(#[from] Mistakes),
-    /// The state folder or the port cannot be had, or a peer to start from has no address.
+    /// The state folder or the port is unavailable, or a bootstrap peer has no address.
     #[error(transparent)]
     Ground(StartupError),
-    /// Nobody of the instance answered in time: it was retired, or never existed under this name, or the peers to start
-    /// from are not reachable. Or somebody answered, and no round counted the publisher in.
+    /// No node of the instance answered in time: the instance was retired or never existed under this name, or the
+    /// bootstrap peers are unreachable. Alternatively, a node answered but no round included the publisher.
     #[error("ConnectTimeout: {}", timeout_text(.instance, .after, *.answered))]
     ConnectTimeout {
         /// The instance's name.
         instance: String,
-        /// How long it was tried.
+        /// The timeout that passed.
         after: Duration,
-        /// Whether somebody of the instance answered.
+        /// Whether a node of the instance answered.
         answered: bool,
     },
-    /// Whoever answered does not talk to this node, and nobody else did in time.
+    /// A peer refused this node, and no other peer accepted it in time.
     #[error("refused by {} ({}): {}", .peer.short(), .reason.name(), refusal_text(*.reason))]
     Refused {
-        /// Who.
+        /// The peer that refused.
         peer: PeerId,
-        /// Why.
+        /// The reason that it gave.
         reason: Refusal,
     },
     /// The node ended before it was linked.
@@ -69,17 +69,17 @@ fn timeout_text(instance: &str, after: &Duration, answered: bool) -> String {
     }
 }
 
-/// The node did not end in order.
+/// The node did not stop cleanly.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the node exited with code {code}: {reason}")]
 pub struct Ended {
-    /// What its process would have ended with.
+    /// The exit code that a standalone node would have returned.
     pub code: ExitCode,
     /// Why, as a sentence.
     pub reason: String,
 }
 
-/// A running node. Dropping it asks for an orderly stop, and does not wait for it.
+/// A running node. Dropping it starts a graceful stop, without waiting for it.
 #[derive(Debug)]
 pub(crate) struct Running {
     pub(crate) handle: Handle,
@@ -87,7 +87,7 @@ pub(crate) struct Running {
     task: Option<JoinHandle<Exit>>,
 }
 
-/// What concerns the first link.
+/// The events that matter while waiting for the first link.
 #[derive(Debug)]
 enum News {
     Linked(Role),
@@ -126,7 +126,7 @@ impl Running {
                 _ => None,
             };
             if let Some(first) = first {
-                // Nobody listens after the first link.
+                // The receiver is dropped after the first link.
                 told.send(first).ok();
             }
         };
@@ -149,7 +149,7 @@ impl Running {
                             ));
                         }
                     }
-                    // The node is gone, and with it whoever tells.
+                    // The channel is closed, so the node has ended.
                     None => return false,
                 }
             }
@@ -168,12 +168,12 @@ impl Running {
         })
     }
 
-    /// How the node stands; `None` if it has ended.
+    /// The node's status, or `None` if it has ended.
     pub(crate) async fn status(&self) -> Option<Status> {
         Some(Status(status::Status::of(&self.handle.view().await?)))
     }
 
-    /// Stops the node in order and waits for its end.
+    /// Stops the node gracefully and waits for it to end.
     pub(crate) async fn end(&mut self) -> Result<(), Ended> {
         self.handle.stop();
         let Some(task) = self.task.take() else { return Ok(()) };
@@ -191,7 +191,7 @@ impl Running {
     }
 }
 
-/// What a program should hear of an event.
+/// The warning that an event causes, if any.
 fn warning_of(event: &Event) -> Option<Warning> {
     match event {
         Event::Stalled { causes } => {

@@ -1,4 +1,4 @@
-//! What a program should show its operator, and how a node stands.
+//! The warnings and the status that a program can show to its operator.
 
 use core::fmt;
 use core::time::Duration;
@@ -73,7 +73,7 @@ impl fmt::Debug for Warn {
     }
 }
 
-/// How a publisher or a reader stands. It is displayed as `zipnet status` prints it.
+/// The status of a publisher or a reader. It is displayed as `zipnet status` prints it.
 #[derive(Clone, Debug)]
 pub struct Status(pub(crate) status::Status);
 

@@ -89,7 +89,7 @@ impl Network {
         self.nodes.push(Node { peer, handle, task });
     }
 
-    /// Of a client that starts from the first server, with its state in a folder of this name.
+    /// The configuration of a client that bootstraps from the first server, with a state folder of this name.
     fn config(&self, name: &str) -> Config {
         Config::new(INSTANCE)
             .unwrap()
@@ -118,10 +118,10 @@ async fn next(reader: &mut Reader) -> Result<Broadcast, Doubt> {
         .expect("the reader runs")
 }
 
-/// Reads until every text was said and all of it is confirmed. Returns the rounds.
+/// Reads until every text has appeared and all broadcasts are confirmed. Returns the broadcasts.
 async fn read(reader: &mut Reader, texts: &[&str]) -> Vec<Broadcast> {
     let mut missing: BTreeSet<Vec<u8>> = texts.iter().map(|text| text.as_bytes().to_vec()).collect();
-    // One that was provisional comes again.
+    // A provisional broadcast is delivered again.
     let mut broadcasts: BTreeMap<Round, Broadcast> = BTreeMap::new();
     while !missing.is_empty() || broadcasts.values().any(|broadcast| !broadcast.confirmed) {
         let broadcast = next(reader).await.expect("nothing to doubt");
@@ -142,7 +142,7 @@ async fn a_publisher_without_others_gets_no_round() {
     assert!(matches!(refused, ConnectError::ConnectTimeout { answered: true, .. }), "{refused}");
     assert!(refused.to_string().contains("no round included this client for 15000 ms"), "{refused}");
 
-    // A message that is under way when its publisher ends has no known fate.
+    // A message that is pending when its publisher stops has an unknown outcome.
     let receipt = alone.send("too late").await.unwrap();
     alone.close().await.unwrap();
     assert_eq!(receipt.await.outcome, Outcome::Unknown);
@@ -180,7 +180,7 @@ async fn what_is_published_lands_and_is_read() {
     assert_eq!((last.confirmed, last.servers.len()), (true, 3));
     assert!(last.participants >= 2);
 
-    // Too long by one, with both sizes.
+    // A message that is one byte too long is refused, and the error has both sizes.
     let payload_bytes = network.config("none").payload_bytes();
     let refused = one.send(vec![b'x'; payload_bytes + 1]).await.expect_err("too long");
     assert_eq!(refused, SendError::TooLong { bytes: payload_bytes + 1, payload_bytes });
@@ -189,7 +189,7 @@ async fn what_is_published_lands_and_is_read() {
         "{refused}"
     );
 
-    // One that comes later has the rounds before, and is told which of those that it wants are gone.
+    // A reader that connects later can still get earlier rounds.
     let from = broadcasts[0].round;
     let mut late = Reader::connect(network.config("late").from(from)).await.unwrap();
     let first = next(&mut late).await.unwrap();
@@ -262,7 +262,7 @@ async fn whoever_can_not_connect_is_told_why() {
     let refused = other.expect_err("another instance");
     assert!(matches!(refused, ConnectError::Refused { reason: Refusal::Instance, .. }), "{refused}");
 
-    // Nobody is there at all.
+    // No node listens at this address.
     let unused = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
     let nobody = format!("{}@{}", "ab".repeat(32), unused.local_addr().unwrap());
     let timeout = Duration::from_millis(700);
@@ -280,7 +280,7 @@ async fn whoever_can_not_connect_is_told_why() {
         refused.to_string(),
         "ConnectTimeout: no node of instance test.retired answered for 700 ms; it may have been retired"
     );
-    // The folder was let go.
+    // The state folder was released.
     let refused = Reader::connect(config("nobody").from(Round(1))).await.expect_err("nobody serves it");
     assert!(matches!(refused, ConnectError::ConnectTimeout { .. }), "{refused}");
 

@@ -149,7 +149,7 @@ impl Client {
 /// Reads a body. The limit applies after decompression.
 ///
 /// # Errors
-/// The reader's, or [`io::ErrorKind::FileTooLarge`].
+/// If reading fails, or with [`io::ErrorKind::FileTooLarge`] if the body exceeds the limit.
 pub fn read_limited(body: impl io::Read, bytes_max: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     if io::Read::read_to_end(&mut body.take(bytes_max.saturating_add(1)), &mut bytes)? as u64 > bytes_max {

@@ -1,7 +1,7 @@
-//! A quote from the platform that a guest runs on.
+//! Obtains quotes for the TDX guest that this process runs in.
 //!
-//! There are two ways. Straight to the host's quote service it takes milliseconds, where that listens on vsock; over the kernel it
-//! takes about a second and needs nothing but the kernel. The first is tried first.
+//! The host's quote service is tried first: it answers in milliseconds, but only if it listens on vsock. The fallback
+//! is the kernel's configfs-tsm interface, which takes about a second.
 
 use core::fmt;
 use std::io;
@@ -31,24 +31,24 @@ use service::{Report, Service};
 #[cfg(not(target_os = "linux"))]
 use unsupported as os;
 
-/// How long a quote for a node may take. After a minute, the node gives it up.
+/// The timeout of a node's quote request. It is below the minute after which the node itself gives up.
 const FOR_A_NODE: Duration = Duration::from_secs(50);
 
-/// What the nodes that ship trust: platforms below Intel's root, and the one of this machine for their own quotes.
+/// The trust settings of shipped nodes: Intel's root for verifying quotes, and this machine for generating them.
 #[must_use]
 pub fn trust() -> Trust {
     let platform = Platform::new("/".into(), Service::HOST);
     Trust { verifier: Verifier::intel(), platform: Some(Arc::new(platform)) }
 }
 
-/// Where a guest asks for quotes. Tests put folders of files, a service and a processor of their own in these places.
+/// The sources of a guest's quotes. Tests substitute a plain folder, a mock service and a mock processor.
 #[derive(Clone, Debug)]
 pub struct Platform {
-    /// Where the folders `dev` and `sys` are.
+    /// The folder that contains `dev` and `sys`.
     pub root: PathBuf,
     /// The host's quote service.
     pub service: Service,
-    /// Has the processor report on this guest, with these data in the report.
+    /// Gets the processor's report on this guest, with the given report data.
     pub report: fn(&Path, &ReportData) -> io::Result<Report>,
 }
 
@@ -59,20 +59,21 @@ impl Platform {
         Self { root, service, report: service::report }
     }
 
-    /// Asks for a quote with this in it. Works in a thread of its own, which ends whatever it began, however long that takes.
+    /// Requests a quote with this report data. The request runs on its own thread, which finishes it even after a
+    /// timeout.
     ///
     /// # Errors
-    /// If there is none within this time; the reason is that of the kernel, which was asked last.
+    /// If the request times out, or both sources fail. In that case the error is the kernel's, which is tried last.
     pub fn quote(&self, report_data: &ReportData, within: Duration) -> Result<(Vec<u8>, Way), QuoteError> {
         let (platform, asked) = (self.clone(), *report_data);
         let (done, answer) = channel();
         let work = move || {
-            // Time is left for the kernel.
+            // The service gets a third of the time, so that the kernel can still be tried.
             let taken = match platform.ask_service(&asked, within / 3) {
                 Ok(quote) => Ok((quote, Way::Service)),
                 Err(_) => kernel::take(&platform.root, &asked).map(|quote| (quote, Way::Kernel)),
             };
-            // Nobody waits any more if it is late.
+            // The receiver is gone if the caller has timed out.
             drop(done.send(taken));
         };
         thread::Builder::new()
@@ -104,7 +105,7 @@ impl node::Platform for Platform {
     }
 }
 
-/// Over which way a quote came.
+/// The source of a quote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Way {
     /// From the host's quote service.
@@ -122,7 +123,7 @@ impl fmt::Display for Way {
     }
 }
 
-/// What came, if it is the quote that was asked for. Whether it is genuine is another question.
+/// Checks that the response is a quote with the requested report data. Its signatures are not verified.
 fn checked(quote: Vec<u8>, asked: &ReportData) -> Result<Vec<u8>, QuoteError> {
     if quote.is_empty() {
         return Err(QuoteError::Empty);
@@ -134,38 +135,38 @@ fn checked(quote: Vec<u8>, asked: &ReportData) -> Result<Vec<u8>, QuoteError> {
     Ok(quote)
 }
 
-/// Why there is no quote.
+/// Why no quote could be obtained.
 #[derive(Debug, thiserror::Error)]
 pub enum QuoteError {
-    /// The folder for entries is not there.
+    /// The configfs folder for report entries is missing.
     #[error("{} is missing: mount configfs, and load the modules tsm and tdx-guest", .0.display())]
     NoReports(PathBuf),
     /// The kernel has no provider of quotes.
     #[error("this is not a TDX guest: its kernel has no quote provider")]
     NotTdx,
-    /// The kernel asks another platform.
+    /// The kernel's quote provider is not TDX.
     #[error("the platform is {0:?} and not {ours}: load the module tdx-guest", ours = kernel::PROVIDER)]
     Provider(String),
-    /// The platform gave nothing.
+    /// The platform returned an empty quote.
     #[error(
         "the quote is empty: the host's quote service does not answer, or the host is not registered with Intel"
     )]
     Empty,
-    /// Somebody else wrote to the entry.
+    /// Another process wrote to the configfs entry during the request.
     #[error(
         "another process is using the configfs entry: its generation is {0}, which is not that of this request"
     )]
     Generation(String),
-    /// The quote service refuses; its number for the reason.
+    /// The quote service returned this error code.
     #[error("the quote service refuses with error {0:#x}: see its log on the host")]
     Refused(u32),
-    /// It took too long.
+    /// The request timed out.
     #[error("no quote within {} s: the host's quote service hangs", .0.as_secs())]
     Late(Duration),
-    /// What came is no quote, or one that says something else.
+    /// The response is not a quote, or has other report data.
     #[error("the response is not the requested quote: {0}")]
     Foreign(String),
-    /// The operating system refused something.
+    /// A system call failed.
     #[error("failed to {0}: {1}")]
     System(&'static str, #[source] io::Error),
 }

@@ -13,15 +13,15 @@ use zipnet_link::config::{content_key, read_files};
 
 use crate::environment::{self, Setting};
 
-/// The variable of `--config`, which no configuration holds.
+/// The variable for `--config`. It names the configuration file, and is not a setting itself.
 pub const CONFIG: &str = "ZIPNET_CONFIG";
 /// Where systemd puts the credentials of a unit.
 const CREDENTIALS: &str = "CREDENTIALS_DIRECTORY";
-/// Secrets that may be a credential, and its name.
+/// The secrets that systemd can supply, each with the name of its credential.
 const CREDENTIAL_NAMES: [(&str, &str); 2] =
     [("ZIPNET_SECRET", "zipnet-secret"), ("ZIPNET_COMMITTEE_SECRET", "zipnet-committee-secret")];
 
-/// Where a value comes from. The later wins.
+/// Where a value comes from. Later variants take precedence.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Origin {
     /// A file that systemd handed to the unit.
@@ -115,14 +115,14 @@ impl Sources {
         Ok(settings)
     }
 
-    /// Takes in a value from an origin that is stronger than all before it. A secret and the file that holds it are the
-    /// same setting: the stronger one replaces the other, and only two of one origin contradict each other.
+    /// Adds a value whose origin takes precedence over all earlier ones. A secret and its `…_FILE` variable are one
+    /// setting: the higher origin replaces the other, and the two conflict only if they have the same origin.
     pub fn put(&mut self, name: &str, value: String, origin: Origin) {
         let twin = match name.strip_suffix("_FILE") {
             Some(secret) => secret.to_owned(),
             None => format!("{name}_FILE"),
         };
-        // Lines of one file are of one origin.
+        // All lines of a file count as one origin.
         let weaker = |other: &Origin| {
             *other < origin && !matches!((other, &origin), (Origin::File(..), Origin::File(..)))
         };
@@ -204,7 +204,7 @@ pub fn read(path: &Path) -> Result<Vec<Setting>, UnreadableFile> {
         .map_err(|mistakes| unreadable(mistakes.iter().map(ToString::to_string).collect()))
 }
 
-/// A path that was given, unless it is something else.
+/// The path for use in messages, or a placeholder if it is unsafe to print.
 fn shown(path: &Path) -> String {
     let path = path.display().to_string();
     if is_plain_value(&path) { path } else { "(not shown)".to_owned() }

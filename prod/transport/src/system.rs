@@ -29,7 +29,7 @@ pub fn threads() -> usize {
 /// Fresh secret randomness of the operating system.
 ///
 /// # Panics
-/// If there is none: nothing that needs a secret can be done then.
+/// If the operating system provides none, since no secret can be generated then.
 #[must_use]
 pub fn random() -> [u8; 32] {
     let mut bytes = [0; 32];

@@ -1,4 +1,5 @@
-//! The state folder of a node of any role: databases that appear whole or not at all, and are never deleted.
+//! Adds databases to a node's state folder. They are created atomically, and a node sets them aside rather than
+//! deleting them.
 
 use std::fs::{self, File};
 use std::io;
@@ -30,8 +31,8 @@ impl Deref for Folder {
     }
 }
 
-/// What a node makes in its state folder, besides its databases, in the order in which it is removed: whatever is left by
-/// a removal that is cut short still shows whose folder it is.
+/// The files that a node creates besides its databases, in removal order. After an interrupted removal, the remaining
+/// files still identify the folder's owner.
 const FILES: [&str; 12] = [
     zipnet_node::remembered::FILE,
     zipnet_node::succession::FILE,
@@ -47,22 +48,22 @@ const FILES: [&str; 12] = [
     LOCK,
 ];
 
-/// What stands in a state folder.
+/// The entries of a state folder, classified by whether a node created them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Content {
-    /// What a node made, as paths in the folder; files stand before the folders that hold them.
+    /// The relative paths that a node created. Files come before the folders that contain them.
     pub known: Vec<PathBuf>,
-    /// What it did not.
+    /// All other entries.
     pub foreign: Vec<PathBuf>,
-    /// Whether there is something that only a node makes: a database of one, or where it is reached.
+    /// Whether the folder has a file that only a node creates: a database, or the file with its address.
     is_of_a_node: bool,
 }
 
 impl Content {
-    /// Looks at a folder.
+    /// Lists and classifies the entries of a folder.
     ///
     /// # Errors
-    /// What the file system says.
+    /// If the file system reports an error.
     pub fn of(folder: &Path) -> io::Result<Self> {
         let mut content = Self::default();
         for entry in fs::read_dir(folder)? {
@@ -113,10 +114,10 @@ impl Content {
 }
 
 impl Folder {
-    /// Removes what a node made, and the folder if nothing else is in it. What is left, afterwards.
+    /// Removes the files that a node created, and then the folder if it is empty. Returns what is left.
     ///
     /// # Errors
-    /// What the file system says.
+    /// If the file system reports an error.
     pub fn wipe(self) -> io::Result<Content> {
         let path = self.path().to_owned();
         for known in Content::of(&path)?.known {
@@ -129,7 +130,8 @@ impl Folder {
         }
         let left = Content::of(&path)?;
         if left == Content::default() {
-            // A volume, or a folder whose parent belongs to another user, stays: empty, it is wiped all the same.
+            // A mount point, or a folder whose parent belongs to another user, cannot be removed. Emptying it is
+            // enough.
             drop(fs::remove_dir(&path));
         }
         Ok(left)
@@ -232,7 +234,7 @@ impl Disk for Folder {
         fs::DirBuilder::new().mode(0o700).create(&aside)?;
         for name in exist {
             fs::rename(self.path().join(name), aside.join(name))?;
-            // One after the other: whatever the power failure leaves, the order holds.
+            // Each rename is synced before the next, so that a power failure cannot reorder them.
             File::open(&aside)?.sync_all()?;
             File::open(self.path())?.sync_all()?;
         }

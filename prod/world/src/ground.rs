@@ -1,4 +1,4 @@
-//! What a process holds before its node begins: the state folder, the port, and a configuration that both complete.
+//! Acquires what a node needs before it starts: the state folder, the port and the completed configuration.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -16,26 +16,27 @@ use crate::derivation;
 use crate::disk::Folder;
 use crate::network::QuicLink;
 
-/// A node that could begin.
+/// The resources of a node that is ready to start.
 #[derive(Debug)]
 pub struct Ground {
-    /// With a secret, and with an address for every peer to start from.
+    /// The configuration, with a secret and with an address for every bootstrap peer.
     pub config: Config,
-    /// Held until the last clone of it is dropped.
+    /// The state folder, which stays locked until its last clone is dropped.
     pub folder: Folder,
-    /// Listens already, or, for a client, only dials.
+    /// The endpoint, which is already listening. A client's endpoint only dials.
     pub link: QuicLink,
-    /// Who the node is.
+    /// The node's peer id.
     pub me: PeerId,
-    /// The folder of a node that nobody will be again.
+    /// The state folder to remove afterwards, if the identity is ephemeral.
     pub passing: Passing,
-    /// What evidence is judged by, if it is asked for, and what is told of that. [`Criteria::watch`] follows the files.
+    /// The attestation policy, if evidence is required, and the event that describes it. [`Criteria::watch`] reloads
+    /// it.
     pub criteria: Option<(Criteria, Fact)>,
     /// Warnings about the derivation of text secrets, and about ignored collateral files.
     pub derivation_warnings: Vec<String>,
 }
 
-/// The state folder of a client without a secret: nobody will be this client again.
+/// The state folder of a client without a secret, whose identity is never used again.
 #[derive(Clone, Debug, Default)]
 pub struct Passing(Option<PathBuf>);
 
@@ -43,18 +44,18 @@ impl Passing {
     /// Removes it, if there is one. Call it once the node has ended.
     pub fn forget(self) {
         if let Some(path) = self.0 {
-            // What cannot be removed does no harm.
+            // A leftover folder is harmless.
             drop(std::fs::remove_dir_all(path));
         }
     }
 }
 
-/// What a node would begin with, found out without taking or changing anything.
+/// A node's startup settings, resolved without locking or changing anything.
 #[derive(Debug)]
 pub struct Resolved {
-    /// With a secret.
+    /// The configuration, with a secret.
     pub config: Config,
-    /// Of that secret.
+    /// The identity derived from that secret.
     pub identity: Identity,
     /// The state folder, which need not exist.
     pub path: PathBuf,
@@ -68,7 +69,7 @@ impl Resolved {
     /// The first part of [`Ground::take`].
     ///
     /// # Errors
-    /// If manifest or collateral will not do, or nothing says where state belongs.
+    /// If the manifest or the collateral is not acceptable, or no state folder can be determined.
     pub fn of(
         config: Config,
         environment: &BTreeMap<String, String>,
@@ -81,11 +82,12 @@ impl Resolved {
 }
 
 impl Ground {
-    /// Takes the state folder and the port, and completes the configuration by what both say, and by release manifest and
-    /// collateral. Call it within a runtime. Of `environment` it looks at `HOME` and `XDG_STATE_HOME`.
+    /// Locks the state folder, opens the port, loads the manifest and collateral, and completes the configuration from
+    /// them. Call it within a runtime. It reads `HOME` and `XDG_STATE_HOME` from `environment`.
     ///
     /// # Errors
-    /// If manifest or collateral will not do, the folder or the port cannot be had, or a peer to start from has no address.
+    /// If the manifest or the collateral is not acceptable, the folder or the port is unavailable, or a bootstrap peer
+    /// has no address.
     pub fn take(
         config: Config,
         environment: &BTreeMap<String, String>,
@@ -106,7 +108,7 @@ impl Ground {
         }
     }
 
-    /// What an operator should know about where this node is reached.
+    /// A warning if this node has to guess the address that it advertises.
     #[must_use]
     pub fn warning(&self) -> Option<String> {
         guess_warning(&self.config, &self.link.address())

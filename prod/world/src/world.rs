@@ -1,4 +1,4 @@
-//! Everything that one process gives to its node.
+//! The production implementation of a node's environment: its transport, disk, clock and event sink.
 
 use core::fmt;
 use core::future::Future;
@@ -20,11 +20,11 @@ use crate::disk::Folder;
 use crate::network::QuicLink;
 use crate::runtime::Runtime;
 
-/// Is told everything that the node observes, in order. Must not block.
+/// Receives every event of the node, in order. Must not block.
 pub type Sink = Arc<dyn Fn(Event) + Send + Sync>;
 
-/// The world of one process. Clones are the same world. `D` is a [`Folder`] in production; tests put a disk of their own
-/// in its place.
+/// The environment of one process, which clones share. `D` is a [`Folder`] in production; tests substitute their own
+/// disk.
 pub struct RealWorld<D = Folder> {
     link: QuicLink,
     disk: D,
@@ -34,7 +34,7 @@ pub struct RealWorld<D = Folder> {
 }
 
 impl<D: Disk> RealWorld<D> {
-    /// Puts a world together. Time begins now.
+    /// Creates the environment. Its monotonic clock starts at zero.
     #[must_use]
     pub fn new(link: QuicLink, disk: D, sink: Sink) -> Self {
         Self { link, disk, started: Instant::now(), sink, build_name: env!("CARGO_PKG_VERSION").into() }
@@ -67,8 +67,8 @@ impl<D> fmt::Debug for RealWorld<D> {
 
 /// Runs a node in this world, with every rule enforced, until it is stopped, refused or broken.
 ///
-/// The same as [`zipnet_node::node::run`], compiled here once: whoever calls that compiles consensus and database anew, which
-/// takes minutes.
+/// This is [`zipnet_node::node::run`], instantiated once here. Each crate that calls the generic function compiles
+/// consensus and the database again, which takes minutes.
 #[must_use]
 pub fn run(
     world: RealWorld,

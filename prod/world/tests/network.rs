@@ -1,4 +1,4 @@
-//! Connections over real sockets: between two links, and with strangers who keep no rules.
+//! Tests QUIC connections over real sockets: between two links, and with peers that violate the protocol.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::time::{Duration, Instant};
@@ -20,9 +20,9 @@ use stranger::{Shows, Stranger};
 
 /// How long anything may take on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// The vector of the default round.
+/// The limits for the default vector size.
 const LIMITS: Limits = Limits { vector_bytes: 16 << 10 };
-/// The longest message of a stranger under [`LIMITS`].
+/// The longest message that an untrusted peer may send under [`LIMITS`].
 const STRANGER_MESSAGE: usize = (16 << 10) + (16 << 10);
 
 /// A loopback port that the system chooses.
@@ -51,7 +51,7 @@ async fn meet(
     soon("a connection", async { tokio::join!(one.dial(&address), other.accept()) }).await
 }
 
-/// Two links and a connection between them: who dialled, and who was dialled.
+/// Two links, and the dialling and the accepting end of a connection between them.
 async fn connected() -> (QuicLink, QuicLink, QuicConnection, QuicConnection) {
     let (one, other) = (link("one"), link("other"));
     let (dialled, accepted) = meet(&one, &other).await;
@@ -119,7 +119,7 @@ async fn messages_of_a_channel_keep_their_order_in_both_directions() {
 async fn a_snapshot_that_is_under_way_does_not_hold_up_control() {
     let (_one, _other, dialled, accepted) = connected().await;
     accepted.trust();
-    // More than waits at the receiver and on the way as long as nobody receives.
+    // More than the receiver and the network can buffer while the receiver does not read.
     const COUNT: usize = 60;
     for _ in 0..COUNT {
         let chunk = Bytes::from(vec![1; 500 << 10]);
@@ -157,7 +157,7 @@ async fn half_a_snapshot_does_not_hold_up_control() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_was_queued_before_a_close_arrives() {
-    // A receiver that does not look for a while; then one that looks, but slowly.
+    // First a receiver that does not read for a while, then one that reads slowly.
     for (count, first, pause) in [(12, 1_500, 0), (40, 0, 1)] {
         let (_one, _other, dialled, accepted) = connected().await;
         accepted.trust();
@@ -172,7 +172,7 @@ async fn what_was_queued_before_a_close_arrives() {
             let (_, message) = next(&accepted).await.unwrap_or_else(|error| panic!("{number}: {error}"));
             assert_eq!((message.len(), message[0]), (10_000, number));
         }
-        // The code comes last, and whoever has read everything need not wait for it.
+        // The close code comes last, and a receiver that has read everything may close before it arrives.
         let end = next(&accepted).await;
         assert!(matches!(end, Err(LinkError::Closed(0 | 7))), "{end:?}");
     }
@@ -188,12 +188,12 @@ async fn a_peer_that_does_not_take_messages_fills_its_own_queue_only() {
             Ok(()) => sent += 1,
             Err(error) => break error,
         }
-        // As many as the network and the other end may hold besides the queue.
+        // The bound allows for what the network and the other end buffer besides the queue.
         assert!(sent < 200, "nothing bounds the queue");
         tokio::task::yield_now().await;
     };
     assert_eq!(refused, LinkError::Full);
-    // Others are not concerned.
+    // Other connections are not affected.
     let third = link("third");
     let (to_other, from_third) = meet(&third, &other).await;
     let to_other = to_other.unwrap();
@@ -230,7 +230,7 @@ async fn a_stranger_may_send_what_a_client_needs_and_a_trusted_peer_a_snapshot()
     let (channel, snapshot) = next(&accepted).await.unwrap();
     assert_eq!((channel, snapshot.len()), (Channel::Bulk, MESSAGE_BYTES_MAX));
     assert!(snapshot.iter().all(|byte| *byte == 2));
-    // Frames are short, whoever sends them.
+    // The size limit of control frames applies to every sender.
     dialled.send(Channel::Control, Bytes::from(vec![1; FRAME_BYTES_MAX])).unwrap();
     assert_eq!(next(&accepted).await.unwrap().1.len(), FRAME_BYTES_MAX);
     dialled.send(Channel::Control, Bytes::from(vec![1; FRAME_BYTES_MAX + 1])).unwrap();
@@ -260,7 +260,7 @@ async fn a_stranger_is_held_to_a_rate() {
     drop(sending.await);
 }
 
-/// What a stranger does with its connection.
+/// One kind of misbehavior on a connection.
 type Deed = fn(Stranger) -> std::pin::Pin<Box<dyn Future<Output = Stranger> + Send>>;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -320,10 +320,10 @@ async fn streams_are_few_and_of_one_kind() {
         let byte = channel_byte(channel).unwrap();
         stranger = stranger.says(&[byte]).await;
     }
-    // The node grants no more than these, and none in both directions.
+    // The node grants no further streams, and no bidirectional ones.
     assert!(!stranger.gets_another_stream().await);
     assert!(!stranger.gets_a_stream_both_ways().await);
-    // What was granted works.
+    // The granted streams work.
     stranger.continues(0, &[&header(2).unwrap()[..], b"hi"].concat()).await;
     assert_eq!(next(&accepted).await, Ok((Channel::Control, Bytes::from_static(b"hi"))));
 }
@@ -396,7 +396,7 @@ fn a_peer_that_vanishes_is_noticed() {
         gone.block_on(async { dialled.send(Channel::Control, Bytes::from_static(b"last words")).unwrap() });
         let accepted = runtime.block_on(async { soon("a connection", accepting).await.unwrap().unwrap() });
         assert_eq!(runtime.block_on(next(&accepted)).unwrap().1, "last words");
-        // As a machine that loses its power: no farewell is sent.
+        // Like a machine that loses power, it sends no close frame.
         gone.shutdown_background();
         std::mem::forget((vanishes, dialled));
         (node, accepted)
@@ -412,7 +412,7 @@ fn a_peer_that_vanishes_is_noticed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn where_nobody_answers_is_unreachable_and_the_reason_is_kept() {
     let one = link("one");
-    // A port at which nobody speaks QUIC.
+    // A bound port that does not answer QUIC.
     let silent = UdpSocket::bind(ANY_PORT).unwrap();
     let silent = Address(silent.local_addr().unwrap().to_string());
     let nameless = Address("no-such-host.invalid:4000".to_owned());
@@ -424,7 +424,7 @@ async fn where_nobody_answers_is_unreachable_and_the_reason_is_kept() {
     let why = one.why_unreachable(&nameless).unwrap();
     assert!(why.starts_with("the name does not resolve"), "{why}");
 
-    // Once somebody listens there, there is no reason any more.
+    // An address at which a node listens has no recorded failure.
     let other = link("other");
     let address = other.address();
     assert_eq!(one.why_unreachable(&address), None);

@@ -1,7 +1,7 @@
-//! A quote from the kernel, over configfs-tsm.
+//! Obtains a quote from the kernel through configfs-tsm.
 //!
-//! An entry is a folder below `tsm/report`: what the guest wants to have in the quote is written to `inblob`, and reading
-//! `outblob` asks the platform. The base is a parameter, so that tests serve it from a folder of files.
+//! An entry is a folder below `tsm/report`. The report data is written to its `inblob`, and reading `outblob` requests
+//! the quote. The file system root is a parameter, so that tests can use a plain folder.
 //!
 //! Only root can create entries. In an image, init creates [`SHARED_ENTRY`] for the unprivileged node.
 
@@ -19,29 +19,29 @@ use zipnet_tdx::quote::QUOTE_BYTES_MAX;
 use super::service::DEVICE;
 use super::{QuoteError, checked};
 
-/// Where entries are made, below the root.
+/// The folder in which entries are created, relative to the root.
 pub const REPORTS: &str = "sys/kernel/config/tsm/report";
 
 /// The entry below [`REPORTS`] that a process uses if it may not create its own. It must be able to write its `inblob`.
 pub const SHARED_ENTRY: &str = "zipnet";
 
-/// What the kernel calls TDX.
+/// The kernel's name for the TDX quote provider.
 pub(super) const PROVIDER: &str = "tdx_guest";
 
-/// How long an attribute of an entry may take to be there.
+/// How long to wait for an entry's attribute files to appear.
 const ATTRIBUTES: Duration = Duration::from_secs(1);
 const LOOK: Duration = Duration::from_millis(5);
 
-/// No two entries of a process have one name.
+/// A counter that gives each entry of this process a unique name.
 static ENTRIES: AtomicU64 = AtomicU64::new(0);
 
 /// Held during a request to the shared entry, until the kernel answers, even if the caller has timed out.
 static SHARED_IN_USE: Mutex<()> = Mutex::new(());
 
-/// Asks the kernel for a quote with this in it. Takes about a second: the kernel looks once a second whether the host has answered.
+/// Requests a quote with this report data. It takes about a second, because the kernel polls the host once a second.
 ///
 /// # Errors
-/// If there is none.
+/// If the kernel returns no quote, or not the requested one.
 pub fn take(root: &Path, report_data: &ReportData) -> Result<Vec<u8>, QuoteError> {
     take_with(root, report_data, |entry| fs::create_dir(entry))
 }
@@ -99,7 +99,7 @@ fn ask(entry: &Path, before: u64, report_data: &ReportData) -> Result<Vec<u8>, Q
     checked(quote, report_data)
 }
 
-/// How often the entry was written to.
+/// The entry's generation counter, which each write increments.
 fn generation(entry: &Path) -> Result<u64, QuoteError> {
     const WHAT: &str = "read the generation of the entry";
     let text = attribute(entry, "generation", WHAT)?;
@@ -112,7 +112,7 @@ fn attribute(entry: &Path, name: &str, what: &'static str) -> Result<String, Quo
     Ok(text.trim().chars().take(40).collect())
 }
 
-/// Tries until it is there.
+/// Retries `look` while the file does not exist yet, for up to [`ATTRIBUTES`].
 fn soon<T>(look: impl Fn() -> io::Result<T>) -> io::Result<T> {
     let start = Instant::now();
     loop {
@@ -125,7 +125,7 @@ fn soon<T>(look: impl Fn() -> io::Result<T>) -> io::Result<T> {
     }
 }
 
-/// The kernel puts the attributes away with the entry. In a folder of files, they are files.
+/// Removes an entry. configfs removes its attributes with it, but in a test's plain folder they are ordinary files.
 fn put_away(entry: &Path) {
     if fs::remove_dir(entry).is_err() {
         drop(fs::remove_dir_all(entry));

@@ -30,7 +30,7 @@ const GET_REPORT: nix::sys::ioctl::ioctl_num_type =
 pub(super) fn td_report(device: &Path, report_data: [u8; 64]) -> io::Result<[u8; 1024]> {
     let device = File::open(device)?;
     let mut request = Request { report_data, report: [0; 1024] };
-    // SAFETY: the kernel reads and writes a structure of this form, and keeps no pointer to it.
+    // SAFETY: `Request` has the layout that the kernel reads and writes, and the kernel keeps no pointer to it.
     Errno::result(unsafe { libc::ioctl(device.as_raw_fd(), GET_REPORT, &raw mut request) })?;
     Ok(request.report)
 }

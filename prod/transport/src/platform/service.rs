@@ -1,7 +1,8 @@
-//! A quote from the host's quote service (Intel's `qgsd`), over vsock.
+//! Obtains a quote from the host's quote service (Intel's `qgsd`) over vsock.
 //!
-//! The processor reports on the guest, in a form that only this machine can check; the service checks it and makes a quote of it. A
-//! message is its length in big endian, a header of 16 bytes, and two lengths with what they are of.
+//! The processor creates a report on the guest that only this machine can verify. The service verifies it and turns it
+//! into a quote. A message consists of a big-endian length prefix, a 16-byte header, two lengths, and the two fields
+//! that they describe.
 
 use core::str::FromStr;
 use std::io::{self, Read as _, Write as _};
@@ -16,13 +17,13 @@ use zipnet_tdx::quote::QUOTE_BYTES_MAX;
 
 use super::{QuoteError, os};
 
-/// The device of a TDX guest, below the root.
+/// The TDX guest device, relative to the root.
 pub const DEVICE: &str = "dev/tdx_guest";
 
-/// What the processor says of a guest.
+/// The processor's report on a guest (`TDREPORT`).
 pub type Report = [u8; 1024];
 
-/// Header and both lengths.
+/// The size of the header and both lengths.
 const PRELUDE: usize = 24;
 /// Version 1.1, as QEMU speaks it.
 const VERSION: [u8; 4] = [1, 0, 1, 0];
@@ -32,19 +33,19 @@ const QUOTE: u32 = 1;
 /// Where a quote service listens.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Service {
-    /// On a port of a machine of vsock; the host is machine 2.
+    /// A vsock address. The host has context id 2.
     Vsock {
-        /// The machine.
+        /// The context id.
         cid: u32,
         /// The port.
         port: u32,
     },
-    /// On a socket of the file system.
+    /// The path of a Unix socket.
     Unix(PathBuf),
 }
 
 impl Service {
-    /// Where a guest finds that of its host.
+    /// The address at which a guest finds its host's quote service.
     pub const HOST: Self = Self::Vsock { cid: 2, port: 4_050 };
 }
 
@@ -66,10 +67,10 @@ impl FromStr for Service {
 }
 
 impl Service {
-    /// Connects.
+    /// Opens a connection to the service.
     ///
     /// # Errors
-    /// If nobody listens.
+    /// If the service is not listening.
     pub fn connect(&self) -> io::Result<OwnedFd> {
         match self {
             Self::Unix(path) => UnixStream::connect(path).map(OwnedFd::from),
@@ -77,10 +78,10 @@ impl Service {
         }
     }
 
-    /// Has a quote made of a report. Each step may take this long.
+    /// Asks the service to turn a report into a quote. `within` is the timeout of each step.
     ///
     /// # Errors
-    /// If nobody listens, or no quote comes.
+    /// If the service is not listening, or returns no quote.
     pub fn quote(&self, report: &Report, within: Duration) -> Result<Vec<u8>, QuoteError> {
         let failed = |reason| QuoteError::System("ask the quote service", reason);
         let mut stream = Socket::from(self.connect().map_err(failed)?);
@@ -103,7 +104,7 @@ fn request(report: &Report) -> Vec<u8> {
     let len = PRELUDE as u32 + report.len() as u32;
     let mut message = len.to_be_bytes().to_vec();
     message.extend(VERSION);
-    // Type, length, no error; the length of the report, and of a list of keys that is left out.
+    // The type, the total length, an error code of 0, the report's length, and that of the omitted list of keys.
     for word in [GET_QUOTE, len, 0, report.len() as u32, 0] {
         message.extend(word.to_le_bytes());
     }
@@ -129,10 +130,10 @@ fn read(answer: &[u8]) -> Result<Vec<u8>, QuoteError> {
     Ok(answer[PRELUDE..].to_vec())
 }
 
-/// Has the processor report on this guest.
+/// Gets the processor's report on this guest.
 ///
 /// # Errors
-/// If this is no TDX guest.
+/// If this process is not in a TDX guest.
 pub fn report(root: &Path, report_data: &ReportData) -> io::Result<Report> {
     os::td_report(&root.join(DEVICE), report_data.0)
 }

@@ -1,3 +1,5 @@
+//! Tests of the migration, on stored state folders of format 1.
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! Whoever is no zipnet node: QUIC by hand, with its own idea of keys and streams.
+//! A raw QUIC peer for tests, which can present the wrong keys and misuse streams.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -23,12 +23,12 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// How long a stranger waits for what it should not get.
 const IN_VAIN: Duration = Duration::from_millis(500);
 
-/// What a stranger shows of itself.
+/// The credentials that a stranger presents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Shows {
     /// Its key, as zipnet nodes do.
     Key,
-    /// Its key, to speak another protocol.
+    /// Its key, with another ALPN protocol.
     KeyForAnotherProtocol,
     /// The key of another node, while it signs with its own.
     AnothersKey,
@@ -69,10 +69,10 @@ impl Stranger {
         Ok(Self { _endpoint: endpoint, quic, streams: Vec::new() })
     }
 
-    /// Opens a stream and says something, but does not end.
+    /// Opens a stream and writes to it, without finishing it.
     pub(crate) async fn says(mut self, bytes: &[u8]) -> Self {
         let stream = timeout(PATIENCE, self.quic.open_uni()).await.expect("the first streams are granted");
-        // A node that has seen enough closes the connection under way.
+        // The node may close the connection before the write is complete.
         if let Ok(mut stream) = stream {
             drop(stream.write_all(bytes).await);
             self.streams.push(stream);
@@ -80,7 +80,7 @@ impl Stranger {
         self
     }
 
-    /// Opens a stream, says something and ends it.
+    /// Opens a stream, writes to it and finishes it.
     pub(crate) async fn says_and_ends(self, bytes: &[u8]) -> Self {
         let mut told = self.says(bytes).await;
         if let Some(stream) = told.streams.last_mut() {
@@ -89,7 +89,7 @@ impl Stranger {
         told
     }
 
-    /// Says more on a stream that was opened before.
+    /// Writes more to a stream that is already open.
     pub(crate) async fn continues(&mut self, stream: usize, bytes: &[u8]) {
         self.streams[stream].write_all(bytes).await.expect("the stream is open");
     }
@@ -111,7 +111,7 @@ impl Stranger {
     }
 }
 
-/// Listens as something that is no zipnet node, or as one.
+/// Listens with these credentials.
 pub(crate) fn server(name: &str, shows: Shows) -> (quinn::Endpoint, SocketAddr) {
     let provider = Arc::new(ring::default_provider());
     let resolver: Arc<dyn ResolvesServerCert> = match shows {
@@ -160,7 +160,7 @@ fn resolver(name: &str, shows: Shows) -> Option<Arc<dyn ResolvesClientCert>> {
     }
 }
 
-/// An ed25519 key as RFC 8410 has it, and what it signs with.
+/// An Ed25519 public key in the format of RFC 8410, with the signing key.
 fn raw_key(name: &str, shows: Shows) -> Arc<CertifiedKey> {
     let shown = if shows == Shows::AnothersKey { identity("somebody else") } else { identity(name) };
     let mut public = vec![0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
@@ -168,7 +168,7 @@ fn raw_key(name: &str, shows: Shows) -> Arc<CertifiedKey> {
     Arc::new(CertifiedKey::new(vec![CertificateDer::from(public)], signing(name)))
 }
 
-/// Something that is called a certificate: nobody who refuses certificates looks at more.
+/// A placeholder certificate. Nodes refuse certificates without parsing them.
 fn certificate(name: &str) -> CertifiedKey {
     CertifiedKey::new(vec![CertificateDer::from(b"a certificate".to_vec())], signing(name))
 }
@@ -180,7 +180,7 @@ fn signing(name: &str) -> Arc<dyn rustls::sign::SigningKey> {
     ring::sign::any_eddsa_type(&PrivatePkcs8KeyDer::from(pkcs8)).expect("every seed is a key")
 }
 
-/// Believes everything.
+/// A verifier that accepts every server.
 #[derive(Debug)]
 struct Credulous {
     raw: bool,
