@@ -1,5 +1,5 @@
-//! Vectors of the coded layout. Random bytes would almost never pass the directory, so the input is a list of actions that
-//! build a vector.
+//! Fuzzes the decoder of the coded layout. Random bytes would almost never form a valid directory, so the input is a
+//! list of actions that build a vector.
 
 use std::collections::BTreeSet;
 

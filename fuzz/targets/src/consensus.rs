@@ -1,4 +1,4 @@
-//! The frames that consensus sends and the values that it stores.
+//! Fuzzes the decoders of consensus frames and stored values.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use crate::memory::bounded;
 use crate::network::peer;
 use crate::wires::cut;
 
-/// A frame has one encoding, and what openraft takes for granted is true of it.
+/// Asserts that an accepted frame is canonical and satisfies what openraft assumes.
 pub(crate) fn frame(bytes: &[u8]) -> Verdict {
     let Ok(frame) = bounded(bytes, || codec::decode_frame(bytes)) else { return Verdict::Refused };
     assert_eq!(codec::encode_frame(&frame), bytes, "{frame:?} has two encodings");
@@ -32,7 +32,7 @@ pub(crate) fn frame(bytes: &[u8]) -> Verdict {
     Verdict::Taken
 }
 
-/// The first byte says which kind of value the others are. Each has one encoding.
+/// The first byte selects the kind of value. Asserts that an accepted value is canonical.
 pub(crate) fn value(bytes: &[u8]) -> Verdict {
     let Some((kind, value)) = bytes.split_first() else { return Verdict::Refused };
     match kind % 5 {

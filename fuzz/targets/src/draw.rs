@@ -1,6 +1,6 @@
-//! How bytes become decisions: from the front, one after the other, so that a change of one byte changes one decision.
+//! Turns fuzzer input into decisions. Bytes are consumed in order, so that changing one byte changes one decision.
 
-/// Bytes that were not used yet.
+/// The unconsumed input.
 pub(crate) struct Draw<'a>(&'a [u8]);
 
 impl<'a> Draw<'a> {
@@ -15,18 +15,18 @@ impl<'a> Draw<'a> {
         Some(*first)
     }
 
-    /// The next two bytes; what is missing is zero.
+    /// The next two bytes as a number. Missing bytes count as zero.
     pub(crate) fn short(&mut self) -> u16 {
         u16::from_le_bytes([self.byte().unwrap_or(0), self.byte().unwrap_or(0)])
     }
 
-    /// One of a list; `None` if it is empty.
+    /// Picks an element of a list, or `None` if it is empty.
     pub(crate) fn one<'l, T>(&mut self, list: &'l [T]) -> Option<&'l T> {
         let place = usize::from(self.short());
         list.get(place.checked_rem(list.len())?)
     }
 
-    /// So many bytes as the next two say, or as there are.
+    /// A chunk with a two-byte length prefix, truncated to the remaining input.
     pub(crate) fn chunk(&mut self) -> &'a [u8] {
         let len = usize::from(self.short()).min(self.0.len());
         let (chunk, rest) = self.0.split_at(len);

@@ -1,4 +1,4 @@
-//! What proves what a peer runs on, and what that is judged by: quotes, collateral, release manifests, firmware.
+//! Fuzzes the inputs of attestation: quotes, collateral, release manifests and firmware images.
 
 use std::sync::LazyLock;
 
@@ -23,15 +23,15 @@ const SINCE: Date = Date(1_767_225_600);
 const NOW: Date = SINCE.after(10 * DAY);
 const REPORT_DATA: ReportData = ReportData([5; 64]);
 
-/// More memory takes longer to measure than a run should.
+/// Larger images take too long to measure in a fuzzing run.
 const MEASURED_MAX: u64 = 16 << 20;
 
-/// A simulated platform whose guest is admitted, and what admits it.
+/// A simulated platform with an admitted guest, and the collateral and policy that admit it.
 struct Scene {
     quotes: Vec<(&'static str, Vec<u8>)>,
     verifier: Verifier,
     collateral: Collateral,
-    /// The same platform, said to be out of date.
+    /// Collateral that marks the same platform as out of date.
     out_of_date: String,
     manifest: Manifest,
     signed: SignedManifest,
@@ -74,7 +74,7 @@ static SCENE: LazyLock<Scene> = LazyLock::new(|| {
     }
 });
 
-/// What is admitted says what the platform has signed; what is refused is refused in words that may be shown.
+/// Asserts that an admitted quote has the measurements of a genuine one, and that a refusal is safe to print.
 pub(crate) fn quote(bytes: &[u8]) -> Verdict {
     let scene = &*SCENE;
     let read = bounded(bytes, || Quote::read(bytes));
@@ -95,7 +95,7 @@ pub(crate) fn quote(bytes: &[u8]) -> Verdict {
         Err(refused) => {
             check(&refused);
             assert_eq!(refused.reason() == Reason::TooLong, bytes.len() > QUOTE_BYTES_MAX);
-            // What can be read was looked at more closely.
+            // A quote that parses has reached the later checks.
             if read.is_ok() { Verdict::Taken } else { Verdict::Refused }
         }
     }
@@ -115,7 +115,7 @@ pub(crate) fn quote_seeds() -> Vec<(String, Vec<u8>)> {
     seeds
 }
 
-/// Collateral that somebody has changed makes no platform better than what was signed about it.
+/// Asserts that altered collateral cannot give a platform a better status than the signed one.
 pub(crate) fn collateral(bytes: &[u8]) -> Verdict {
     let text = String::from_utf8_lossy(bytes);
     let Ok(collateral) = bounded(bytes, || Collateral::from_json(&text)) else { return Verdict::Refused };
@@ -133,7 +133,7 @@ pub(crate) fn collateral_seeds() -> Vec<(String, Vec<u8>)> {
     vec![("out-of-date".to_owned(), whole), ("cut".to_owned(), cut)]
 }
 
-/// A manifest is written as it is read, and what a key has signed is what is in it.
+/// Asserts that a manifest survives a round trip, and that only the signed contents verify.
 pub(crate) fn manifest(bytes: &[u8]) -> Verdict {
     let text = String::from_utf8_lossy(bytes);
     let read = match bounded(bytes, || text.parse::<SignedManifest>()) {
@@ -160,7 +160,7 @@ pub(crate) fn manifest_seeds() -> Vec<(String, Vec<u8>)> {
     seeds.map(|(name, text)| (name.to_owned(), text.into_bytes())).to_vec()
 }
 
-/// Parts of an image lie within it, and it has the same value each time.
+/// Asserts that all sections lie within the image, and that its measurement is deterministic.
 pub(crate) fn firmware(bytes: &[u8]) -> Verdict {
     let Ok(firmware) = bounded(bytes, || Firmware::read(bytes)) else { return Verdict::Refused };
     for section in firmware.sections() {

@@ -1,4 +1,4 @@
-//! What two nodes say about their connection, and the peer entries that travel in it.
+//! Fuzzes control frames, and the address book that receives the peer entries in them.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
@@ -25,7 +25,7 @@ use crate::wires::cut;
 
 const EXPORTER: [u8; 32] = [7; 32];
 
-/// A frame has one encoding, and any hello can be judged.
+/// Asserts that an accepted frame is canonical, and that any hello can be validated without a panic.
 pub(crate) fn frame(bytes: &[u8]) -> Verdict {
     if let Ok(Some(known)) = bounded(bytes, || Frame::decode_on(LinkVersion::V2, bytes)) {
         assert!(bytes.starts_with(&known.encode()), "zipnet/2 skips more than trailing bytes of {known:?}");
@@ -133,15 +133,15 @@ fn entry(number: u16, sequence: u64) -> PeerEntry {
     PeerEntry::sign(&identity(number), INSTANCE, Role::Server, Some(address), sequence)
 }
 
-/// More than a book takes.
+/// More entries than a book holds.
 fn crowd() -> &'static [PeerEntry] {
     static CROWD: LazyLock<Vec<PeerEntry>> =
         LazyLock::new(|| (100..400).map(|number| entry(number, 1)).collect());
     &CROWD
 }
 
-/// A book among peers that send frames and sign whatever they like. It stays within its bounds, so that what it says
-/// fits a frame; an entry that is refused changes nothing in it.
+/// Feeds a book with arbitrary frames and signed entries. Asserts that it stays within its bounds, so that its answers
+/// fit in a frame, and that a refused entry changes nothing.
 pub(crate) fn peer_book(bytes: &[u8]) -> Verdict {
     const OWN: u16 = 0;
     let mut draw = Draw::new(bytes);
@@ -182,10 +182,10 @@ pub(crate) fn peer_book(bytes: &[u8]) -> Verdict {
             }
             4 => {
                 let from = usize::from(draw.short()) % crowd().len();
-                // Verifying takes time, and one crowd is more than a book takes.
+                // Verification is slow, and one pass over these entries already overfills the book.
                 let count = usize::from(draw.short()) % crowd().len().saturating_sub(crowded).max(1);
                 crowded += count;
-                // Told by somebody trusted, or by one stranger, or each by itself.
+                // The entries come from a trusted peer, from one untrusted peer, or each from its own untrusted signer.
                 let source = |entry: &PeerEntry| match from % 3 {
                     0 => Source { from: entry.peer, vouches: true },
                     1 => Source { from: identity(1).peer(), vouches: false },

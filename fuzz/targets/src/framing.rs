@@ -1,4 +1,4 @@
-//! How a stream of a real link is taken apart into messages.
+//! Fuzzes the deframer, which splits a QUIC stream into messages.
 
 use bytes::Bytes;
 use zipnet_node::world::Channel;
@@ -7,8 +7,8 @@ use zipnet_world::network::framing::{Deframer, Malformed, channel_byte, channel_
 use crate::Verdict;
 use crate::memory::bounded;
 
-/// The first byte says how long the pieces are in which the others arrive. However a stream is cut, the same messages
-/// come out of it; what comes out is all that went in; and a length that was only announced takes no memory.
+/// The first byte sets the size of the chunks in which the rest arrives. Asserts that the messages do not depend on the
+/// chunking, that they account for the input, and that a declared length alone allocates no memory.
 pub(crate) fn stream(bytes: &[u8]) -> Verdict {
     let Some((piece, stream)) = bytes.split_first() else { return Verdict::Refused };
     let piece = usize::from(*piece).max(1);
@@ -25,7 +25,7 @@ pub(crate) fn stream(bytes: &[u8]) -> Verdict {
     if messages.is_empty() { Verdict::Refused } else { Verdict::Taken }
 }
 
-/// As short as in a test for one channel, as long as for a vector of the largest round on another.
+/// The message size limit of each channel.
 fn limit(channel: Channel) -> usize {
     match channel {
         Channel::Control => 16,

@@ -2,23 +2,23 @@
 //! it and asserts what must hold.
 //!
 //! They are plain functions, so that the fuzzer on nightly (`fuzz/fuzz_targets`) and the replay of the corpus on stable
-//! (`tests/corpus.rs`) run the same code. `docs/internals/fuzzing.md` says how to run them and what each one holds.
+//! (`tests/corpus.rs`) run the same code. `docs/internals/fuzzing.md` says how to run them and what each one asserts.
 //!
 //! Start at [`TARGETS`].
 //!
 //! - `wires`: protocol messages and commands.
-//! - `frames`: what two nodes say about their connection, and the peer entries in it.
+//! - `frames`: control frames and the address book.
 //! - `consensus`: the frames and stored values of consensus.
 //! - `snapshot`: the state of the committee, as a leader sends it or a disk returns it.
 //! - `coded`: vectors of the coded layout.
-//! - `framing`: a stream of a real link.
-//! - `rumours`: datagrams of gossip.
+//! - `framing`: the splitting of a stream into messages.
+//! - `rumours`: gossip datagrams.
 //! - `roles`: the role machines, fed with altered messages.
 //! - `texts`: variables and scenario files.
-//! - `evidence`: quotes, and what they are judged by.
-//! - `network`: a small honest network, whose conversation the seeds and the role targets are made of.
-//! - `draw`: how bytes become decisions.
-//! - [`memory`]: how much is allocated meanwhile.
+//! - `evidence`: quotes, collateral, manifests and firmware.
+//! - `network`: a small honest network, whose recorded history supplies seeds and starting states.
+//! - `draw`: turns input bytes into decisions.
+//! - [`memory`]: bounds what a decoder allocates.
 
 mod coded;
 mod consensus;
@@ -34,7 +34,7 @@ mod snapshot;
 mod texts;
 mod wires;
 
-/// What became of an input.
+/// Whether a target accepted an input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Verdict {
     /// Something in it was accepted.
@@ -46,18 +46,18 @@ pub enum Verdict {
 /// A decoder under test.
 #[derive(Clone, Copy, Debug)]
 pub struct Target {
-    /// Of the folder in `fuzz/corpus` and the file in `fuzz/fuzz_targets`.
+    /// The name of its folder in `fuzz/corpus` and of its file in `fuzz/fuzz_targets`.
     pub name: &'static str,
     /// Feeds the decoder and asserts what must hold.
     ///
     /// # Panics
-    /// If something does not hold. That is a finding.
+    /// If an assertion fails, which is a finding.
     pub run: fn(&[u8]) -> Verdict,
     /// Named inputs made of real values, from which a corpus starts.
     pub seeds: fn() -> Vec<(String, Vec<u8>)>,
 }
 
-/// All of them.
+/// Every fuzz target.
 pub const TARGETS: [Target; 20] = [
     Target { name: "wire_message", run: wires::message, seeds: wires::message_seeds },
     Target { name: "wire_command", run: wires::command, seeds: wires::command_seeds },

@@ -1,16 +1,16 @@
-//! How much a decoder allocates: an allocator that counts, and the bound that every decoder keeps.
+//! A counting allocator, and the allocation bound that every decoder must keep.
 //!
-//! A binary that wants the bound to be checked makes [`Meter`] its global allocator. Elsewhere nothing is counted and
-//! [`bounded`] only calls.
+//! To check the bound, a binary makes [`Meter`] its global allocator. Otherwise nothing is counted, and [`bounded`]
+//! only calls the decoder.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 
-/// What a decoder may allocate in any case. Lists are made with room for as many elements as they claim to have, but
-/// for no more than serde's 1 MiB, and no decoder has more than two of them open at a time.
+/// The allowance for any input. A list preallocates its declared length, up to serde's cap of 1 MiB, and no decoder has
+/// more than two lists open at a time.
 const ALWAYS: usize = 3 << 20;
 
-/// What it may allocate for each byte of its input: an element of a list takes more room in memory than on the wire.
+/// The allowance per input byte, because a list element is larger in memory than on the wire.
 const PER_BYTE: usize = 8;
 
 thread_local! {
@@ -18,12 +18,12 @@ thread_local! {
     static PEAK: Cell<usize> = const { Cell::new(0) };
 }
 
-/// The allocator of the system, with a count of what each thread holds.
+/// The system allocator, with a per-thread count of allocated bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct Meter;
 
 fn add(len: usize) {
-    // A thread that ends has no count any more.
+    // The counter may already be destroyed while a thread exits.
     let _gone = HELD.try_with(|held| {
         held.set(held.get().wrapping_add(len));
         PEAK.with(|peak| peak.set(peak.get().max(held.get())));
@@ -31,7 +31,7 @@ fn add(len: usize) {
 }
 
 fn subtract(len: usize) {
-    // What another thread allocated may be freed here: the count wraps, and back again at the next start.
+    // This thread may free memory that another one allocated, so the subtraction saturates.
     let _gone = HELD.try_with(|held| held.set(held.get().saturating_sub(len)));
 }
 
@@ -54,7 +54,7 @@ unsafe impl GlobalAlloc for Meter {
     }
 }
 
-/// Calls a decoder and asserts that it allocates no more than its input explains.
+/// Calls a decoder, and asserts that its peak allocation is within the bound for the input's length.
 ///
 /// # Panics
 /// If it allocates more.
@@ -62,7 +62,7 @@ pub fn bounded<T>(input: &[u8], decode: impl FnOnce() -> T) -> T {
     bounded_besides(0, input, decode)
 }
 
-/// The same for one that needs so many bytes on purpose, whatever its input.
+/// Like [`bounded`], for a decoder that needs `needed` more bytes regardless of its input.
 ///
 /// # Panics
 /// If it allocates more.

@@ -1,5 +1,5 @@
-//! A small network of honest nodes around a perfect log, and what was said in it: the seeds are made of that, and the
-//! machines under test start somewhere in it.
+//! Runs a small network of honest nodes on an ideal log, and records its history. Seeds are taken from that history,
+//! and each state machine under test starts at some point in it.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, LazyLock};
@@ -23,13 +23,13 @@ pub(crate) const LOG: LogId = LogId([0x10; 32]);
 pub(crate) const INSTANCE: UniqueId = UniqueId([0x40; 32]);
 const GROUP: GroupId = GroupId([0x30; 32]);
 const SERVERS: usize = 3;
-/// Its place among the nodes; the clients come behind it.
+/// The aggregator's index among the nodes. The clients follow it.
 pub(crate) const AGGREGATOR: usize = SERVERS;
 const CLIENTS: usize = 3;
 pub(crate) const NODES: usize = SERVERS + 1 + CLIENTS;
 pub(crate) const RESEND: Duration = Duration::from_secs(1);
 
-/// Small, so that inputs are.
+/// Small round parameters, which keep inputs short.
 pub(crate) fn params() -> RoundParams {
     RoundParams::new(4, 32, 8).expect("a valid shape")
 }
@@ -46,7 +46,7 @@ pub(crate) fn peer(place: usize) -> PeerId {
     PEERS[place]
 }
 
-/// What the node at this place is.
+/// The role of the node at this index.
 pub(crate) const fn role(place: usize) -> Role {
     match place {
         0..SERVERS => Role::Server,
@@ -55,13 +55,13 @@ pub(crate) const fn role(place: usize) -> Role {
     }
 }
 
-/// Whether the two ever talk to each other.
+/// Whether the two nodes ever exchange messages.
 fn acquainted(one: usize, other: usize) -> bool {
     one != other && (one.max(other) <= AGGREGATOR || one == AGGREGATOR || other == AGGREGATOR)
 }
 
-/// Enforces every rule, but takes everybody else's signature for good: the others are one adversary who holds all their
-/// keys, so that altered messages come further than the first check. Nobody can sign for the node itself.
+/// Enforces every rule, but accepts any signature of another node. This models an adversary with all other keys, so
+/// that altered messages get past the signature check. The node's own signatures are still verified.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Surrounded {
     pub(crate) me: PeerId,
@@ -77,7 +77,7 @@ impl Checks for Surrounded {
     }
 }
 
-/// Something that happens to a node of any role.
+/// An input to a node of any role.
 #[derive(Clone, Debug)]
 #[expect(clippy::large_enum_variant, reason = "each is moved once, into the machine that it happens to")]
 pub(crate) enum Event {
@@ -190,7 +190,7 @@ impl Node {
         }
     }
 
-    /// Feeds an event and what its jobs give; returns all other effects in order.
+    /// Feeds an event and the results of its jobs, and returns all other effects in order.
     pub(crate) fn feed(&mut self, now: Time, event: Event) -> Vec<Effect> {
         let (mut effects, mut out) = (Vec::new(), Outbox::new());
         self.handle(now, event, &mut out);
@@ -246,10 +246,10 @@ impl Node {
     }
 }
 
-/// Everything that was said and that happened.
+/// The recorded run of the honest network.
 #[derive(Debug, Default)]
 pub(crate) struct History {
-    /// What happened to each node, by place. Results of jobs are left out: a node does them again.
+    /// Each node's inputs, by index. Job results are omitted, because a node recomputes them.
     pub(crate) events: Vec<Vec<(Time, Event)>>,
     /// Messages, each with the places of sender and receiver.
     pub(crate) sent: Vec<(usize, usize, Vec<u8>)>,
@@ -259,7 +259,7 @@ pub(crate) struct History {
     pub(crate) snapshots: Vec<Vec<u8>>,
 }
 
-/// The same every time.
+/// The history, which is deterministic and computed once.
 pub(crate) fn history() -> &'static History {
     static HISTORY: LazyLock<History> = LazyLock::new(|| Network::new().live());
     &HISTORY
@@ -293,8 +293,8 @@ impl Network {
         }
     }
 
-    /// The life of the network: rounds, then one that is abandoned and disclaimed, a refusal of a stale bundle, then
-    /// servers that leave, die and stop.
+    /// Runs the script: normal rounds, an abandoned round with signed aborts, the refusal of a stale bundle, and
+    /// servers that leave, crash and stop.
     fn live(mut self) -> History {
         for place in 0..SERVERS {
             let voters = (0..SERVERS).map(peer).collect();
@@ -337,7 +337,7 @@ impl Network {
         }
     }
 
-    /// Takes a node's links away or gives them back.
+    /// Disconnects or reconnects a node.
     fn switch(&mut self, place: usize, up: bool) {
         if up {
             self.down.remove(&place)
@@ -356,7 +356,7 @@ impl Network {
         }
     }
 
-    /// Lets so much time pass; messages take none.
+    /// Advances the clock by `duration`. Messages are delivered instantly.
     fn run(&mut self, duration: Duration) {
         let end = self.now.after(duration);
         loop {
@@ -437,7 +437,7 @@ impl Network {
 }
 
 impl Node {
-    /// The node at this place as it was after so many of its events, and when that was.
+    /// The node at this index after replaying its first `events` inputs, and the time of the last one.
     pub(crate) fn after(place: usize, events: usize) -> (Self, Time) {
         let (mut node, mut now) = (Self::new(place), Time::default());
         for (at, event) in history().events[place].iter().take(events) {
@@ -447,7 +447,7 @@ impl Node {
         (node, now)
     }
 
-    /// Who it is.
+    /// The node's index.
     pub(crate) const fn place(&self) -> usize {
         self.place
     }

@@ -1,4 +1,4 @@
-//! The role machines, each somewhere in an honest life, fed with altered messages by everybody around it.
+//! Fuzzes each role's state machine. It starts at some point of an honest run, and all its peers send altered messages.
 
 use std::time::Duration;
 
@@ -14,9 +14,9 @@ use crate::Verdict;
 use crate::draw::{Draw, Script};
 use crate::network::{AGGREGATOR, Event, Machine, NODES, Node, history, peer, role};
 
-/// More would take longer than they tell.
+/// The most actions per input. Longer runs cost more time than they are worth.
 const DEEDS_MAX: usize = 32;
-/// How many bytes of a state the chain over the entries of the log takes.
+/// The size of the hash chain over the log entries in a snapshot.
 const CHAIN_BYTES: usize = 32;
 
 /// The server under test does not lead at first; it has retired at the end of the history.
@@ -35,20 +35,20 @@ pub(crate) fn client(bytes: &[u8]) -> Verdict {
     play(CLIENT, bytes)
 }
 
-/// A machine among adversaries.
+/// A state machine under test, whose peers are all adversarial.
 struct Play {
     node: Node,
     now: Time,
-    /// Of the log, as the server was told.
+    /// The log index of the next command that the server receives.
     index: u64,
-    /// What the server proposed and is not in the log.
+    /// The server's proposals that are not in the log yet.
     proposed: Vec<Command>,
     /// The newest header that was shown or opened.
     header: (Round, Digest),
     taken: bool,
 }
 
-/// The first two bytes say where in its life the machine is, the others what happens then.
+/// The first two bytes select the starting point in the history, and the rest select actions.
 fn play(place: usize, bytes: &[u8]) -> Verdict {
     let mut draw = Draw::new(bytes);
     let events = &history().events[place];
@@ -87,7 +87,7 @@ impl Play {
         }
     }
 
-    /// Somebody says something that was said before, perhaps with other bytes in it.
+    /// Replays a recorded message, possibly altered or from another sender.
     fn say(&mut self, draw: &mut Draw<'_>) {
         let place = self.node.place();
         let told: Vec<_> = history().sent.iter().filter(|(_, to, _)| role(*to) == role(place)).collect();
@@ -108,7 +108,7 @@ impl Play {
         self.hear(from, bytes);
     }
 
-    /// Makes an altered message agree with itself and with the newest header again, as its author would.
+    /// Makes an altered message consistent with itself and with the newest header, as a real sender would.
     fn reconcile(&self, message: &mut Message) {
         match message {
             Message::Live(live) => reconcile_live(live),
@@ -144,10 +144,10 @@ impl Play {
     }
 
     fn hear(&mut self, from: usize, bytes: Vec<u8>) {
-        // A message that is refused changes nothing; what time alone changes has to happen before.
+        // A refused message must change nothing, so changes that are due to time alone are applied first.
         self.feed(Event::Tick);
         let before = self.state();
-        // An aggregator works for the log that most servers speak of, whatever else it thinks of their messages.
+        // An aggregator follows the log that most servers name, and counts even their refused messages for that.
         let counts =
             self.node.place() == AGGREGATOR && role(from) == Role::Server && wire::decode(&bytes).is_ok();
         let effects = self.feed_once(Event::Received { from: peer(from), bytes });
@@ -164,7 +164,7 @@ impl Play {
         self.note(effects);
     }
 
-    /// Something comes into the log: the next command of the honest log, or another one that was altered.
+    /// Commits a command: the next one of the honest log, or an altered one.
     fn commit(&mut self, draw: &mut Draw<'_>) {
         let how = draw.byte().unwrap_or(0);
         let next = usize::try_from(self.index).ok().and_then(|index| history().log.get(index));
@@ -217,7 +217,7 @@ impl Play {
         }
     }
 
-    /// Everything that the server proposed comes into the log.
+    /// Commits all of the server's proposals.
     fn settle(&mut self) {
         for command in core::mem::take(&mut self.proposed) {
             self.append(wire::encode_command(&command).to_vec());
@@ -235,7 +235,7 @@ impl Play {
             matches!(report, Report::Refused { from: None, .. })
         };
         if decoded.is_err() || effects.iter().any(refused) {
-            // That it was there is in the chain of the next record, which stands at the end.
+            // A refused command still extends the hash chain at the end of the snapshot.
             let after = self.snapshot();
             let state = before.len().saturating_sub(CHAIN_BYTES);
             assert_eq!(before[..state], after[..state], "a refused command changed the committee");
@@ -245,7 +245,7 @@ impl Play {
         self.note(effects);
     }
 
-    /// What the node around a server tells it.
+    /// Feeds one of the inputs that a server gets from its driver.
     fn server_event(&mut self, draw: &mut Draw<'_>) {
         let (what, who) = (draw.byte().unwrap_or(0), somebody(draw));
         let server = peer(who);
@@ -280,7 +280,7 @@ impl Play {
         effects
     }
 
-    /// Whatever a machine says is what another one can read.
+    /// Processes effects, and asserts that every sent message can be decoded.
     fn note(&mut self, effects: Vec<Effect>) {
         for effect in effects {
             match effect {
@@ -304,7 +304,7 @@ impl Play {
         }
     }
 
-    /// The whole machine in words. A client prints no more than its number, because it holds messages.
+    /// The machine's debug output, for comparing states. A client prints only its number, because it holds messages.
     fn state(&self) -> String {
         format!("{:?}", self.node.machine)
     }
@@ -317,7 +317,7 @@ impl Play {
     }
 }
 
-/// Where two texts begin to differ, with what stands around.
+/// The context around the first difference between two texts.
 fn difference<'a>(one: &'a str, other: &'a str) -> Option<(&'a str, &'a str)> {
     let at = one.bytes().zip(other.bytes()).position(|(one, other)| one != other)?;
     let around = at.saturating_sub(100)..at + 100;
@@ -336,7 +336,7 @@ fn somebody(draw: &mut Draw<'_>) -> usize {
     usize::from(draw.byte().unwrap_or(0)) % NODES
 }
 
-/// For a few moments of a life: what comes next, what was said already, an altered message, and a wait.
+/// Seeds for a few starting points: the next message, a replayed one, an altered one, and a wait.
 fn seeds(place: usize) -> Vec<(String, Vec<u8>)> {
     let events = history().events[place].len();
     let told = history().sent.iter().filter(|(_, to, _)| role(*to) == role(place)).count();
@@ -347,7 +347,7 @@ fn seeds(place: usize) -> Vec<(String, Vec<u8>)> {
         for message in first..(first + 10).min(told) {
             script = script.byte(0).short(message).byte(0).byte(0);
         }
-        // Another byte at place 40 of the next message, made to agree with itself.
+        // Alters byte 40 of the next message, and makes the message consistent again.
         script = script.byte(0).short(first + 3).byte(1).short(40).byte(9).byte(1);
         script = script.byte(6).byte(0).byte(0).byte(6).byte(1).byte(0).byte(9).byte(15).byte(0).byte(1);
         script = script.byte(10).short(2000).byte(13).short(part).chunk(b"text");

@@ -1,4 +1,4 @@
-//! Gossip among peers who send whatever they like, each in its own name.
+//! Fuzzes the gossip failure detector with arbitrary datagrams from authenticated peers.
 
 use std::collections::VecDeque;
 use std::sync::LazyLock;
@@ -23,7 +23,8 @@ fn node(number: u8) -> Gossip {
     Gossip::new(peer(number), 1, Random::new([number; 32]))
 }
 
-/// A refused datagram changes nobody's standing, what is sent fits a datagram, and strangers fill no memory.
+/// Asserts that a refused datagram changes no peer's liveness, that sent messages fit in a datagram, and that unknown
+/// peers cannot exhaust memory.
 pub(crate) fn gossip(bytes: &[u8]) -> Verdict {
     let mut draw = Draw::new(bytes);
     let (mut gossip, mut now, mut taken) = (node(1), Time(0), false);
@@ -38,7 +39,7 @@ pub(crate) fn gossip(bytes: &[u8]) -> Verdict {
             }
             3 => {
                 let from = peer(draw.byte().unwrap_or(0));
-                // Version and sender stand in front in any case: nothing else would come further.
+                // The version and the sender are always valid, or the datagram would fail the first check.
                 let bytes = [&[GOSSIP_VERSION], &from.0[..], draw.chunk()].concat();
                 taken |= feed(&mut gossip, now, Input::Received { from, bytes: bytes.into() });
             }
@@ -82,7 +83,7 @@ fn feed(gossip: &mut Gossip, now: Time, input: Input) -> bool {
     !rejected
 }
 
-/// What came to the first of four honest nodes, of whom one falls silent and one leaves.
+/// The datagrams that the first of four honest nodes received, in a run where one node goes silent and one leaves.
 fn heard() -> &'static [(PeerId, Bytes)] {
     static HEARD: LazyLock<Vec<(PeerId, Bytes)>> = LazyLock::new(listen);
     &HEARD

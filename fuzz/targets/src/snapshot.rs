@@ -1,4 +1,4 @@
-//! The state of the committee, as a leader sends it or a disk returns it.
+//! Fuzzes committee snapshots, which come from a leader or from disk.
 
 use zipnet_core::committee::Committee;
 use zipnet_core::machine::{Effect, Outbox};
@@ -10,7 +10,8 @@ use crate::memory::bounded;
 use crate::network::{Event, Machine, Node, RESEND, Surrounded, committee_config, history, peer};
 use crate::wires::cut;
 
-/// A snapshot has one encoding, one that is refused changes nothing, and whatever is taken, the server goes on.
+/// Asserts that an accepted snapshot is canonical, that a refused one changes nothing, and that the server keeps
+/// running after any accepted one.
 pub(crate) fn snapshot(bytes: &[u8]) -> Verdict {
     const ME: usize = 1;
     let mut committee = Committee::new(committee_config(), Surrounded { me: peer(ME) });
@@ -23,7 +24,7 @@ pub(crate) fn snapshot(bytes: &[u8]) -> Verdict {
 
     let (mut node, mut now) = (Node::new(ME), Time::default());
     if let Machine::Server(server) = &mut node.machine {
-        // As a peer's it is examined more closely than as one of this server's own disk.
+        // A snapshot from a peer is checked more strictly than one from the server's own disk.
         let mut out = Outbox::new();
         let installed = server.install(bytes, &mut out).is_ok();
         while out.pop().is_some() {}
@@ -49,7 +50,7 @@ pub(crate) fn snapshot(bytes: &[u8]) -> Verdict {
     let mut index = 1_000;
     for event in happens {
         let mut proposed = node.feed(now, event);
-        // What the server says itself comes into the log as well, as long as it has something to say.
+        // The server's own proposals are committed too.
         for _ in 0..4 {
             now = now.after(RESEND);
             proposed.extend(node.feed(now, Event::Tick));
@@ -69,7 +70,7 @@ pub(crate) fn snapshot(bytes: &[u8]) -> Verdict {
     Verdict::Taken
 }
 
-/// The state at five moments, from nothing to the end of the history.
+/// Snapshots at five points, from the empty state to the end of the history.
 pub(crate) fn seeds() -> Vec<(String, Vec<u8>)> {
     let snapshots = &history().snapshots;
     let committee = Committee::new(committee_config(), Surrounded { me: peer(1) });

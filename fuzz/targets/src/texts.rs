@@ -1,4 +1,4 @@
-//! What people write: variables and scenario files.
+//! Fuzzes the parsers of hand-written text: configuration variables and scenario files.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ const SECRET: &str = "ZIPNET_SECRET";
 const SECRETS: [&str; 2] = [SECRET, COMMITTEE_SECRET];
 const COMMITTEE_SECRET: &str = "ZIPNET_COMMITTEE_SECRET";
 
-/// The first byte is the role, each line is a variable. Whatever is wrong is said without repeating a secret.
+/// The first byte selects the role, and each line is a variable. Asserts that no message contains a secret.
 pub(crate) fn environment(bytes: &[u8]) -> Verdict {
     let Some((role, text)) = bytes.split_first() else { return Verdict::Refused };
     let role = [Role::Server, Role::Aggregator, Role::Client][usize::from(role % 3)];
@@ -28,7 +28,7 @@ pub(crate) fn environment(bytes: &[u8]) -> Verdict {
         .filter_map(|line| line.split_once('='))
         .map(|(name, value)| (name.to_owned(), value.to_owned()))
         .collect();
-    // What stands in a file is as secret as what stands in the variable.
+    // A secret that is read from a file must not leak either.
     let files =
         read_files(
             &mut env,
@@ -42,12 +42,12 @@ pub(crate) fn environment(bytes: &[u8]) -> Verdict {
         && !secret.is_empty()
     {
         let _weak = CommitteeSecret::weak(secret);
-        // Any other one is stretched, which takes longer than all the rest.
+        // A hexadecimal secret avoids key stretching, which would dominate the run time.
         *secret = "5c".repeat(32);
     }
     let secrets: Vec<String> = SECRETS.iter().filter_map(|name| env.get(*name)).cloned().collect();
     let build = Build { params: params(), wire_version: 1, machine_version: 1 };
-    // A secret that is a text is stretched, in memory that a guess has to have as well.
+    // Stretching a text secret is memory-hard by design.
     let stretch = usize::try_from(Stretch::MEMORY_KIB).unwrap_or(usize::MAX).saturating_mul(1 << 10);
     let (said, verdict) = match bounded_besides(stretch, bytes, || Config::from_env(role, &env, build)) {
         Ok((config, warnings)) => {
@@ -62,7 +62,7 @@ pub(crate) fn environment(bytes: &[u8]) -> Verdict {
         }
     };
     for secret in secrets.iter().filter(|secret| secret.len() >= 16) {
-        // Whoever writes the secret elsewhere as well has it repeated from there.
+        // A secret that also appears in another variable may be echoed from there.
         let elsewhere = env.iter().any(|(name, value)| {
             !SECRETS.contains(&name.as_str()) && value.contains(secret.as_str())
                 || name.contains(secret.as_str())
@@ -105,7 +105,7 @@ pub(crate) fn environment_seeds() -> Vec<(String, Vec<u8>)> {
     all.into_iter().map(seed).collect()
 }
 
-/// One value. What is read is what was written.
+/// Parses one value, and asserts that it survives a round trip.
 pub(crate) fn address(bytes: &[u8]) -> Verdict {
     let text = String::from_utf8_lossy(bytes);
     let _duration = parse_duration(&text);
@@ -140,7 +140,7 @@ pub(crate) fn address_seeds() -> Vec<(String, Vec<u8>)> {
     all.into_iter().map(|(name, text)| (name.to_owned(), text.into_bytes())).collect()
 }
 
-/// What is wrong is said with a place in the file; what is right can be written and read again.
+/// Asserts that errors point into the file, and that a valid scenario survives a round trip.
 pub(crate) fn scenario(bytes: &[u8]) -> Verdict {
     let text = String::from_utf8_lossy(bytes);
     match read("fuzz.toml", &text) {
@@ -168,7 +168,7 @@ pub(crate) fn scenario(bytes: &[u8]) -> Verdict {
     }
 }
 
-/// The place lies in the file, and what is underlined in its line.
+/// Asserts that the diagnostic's position is in the file, and that its underline fits in the line.
 fn check(diagnostic: &Diagnostic, text: &str) {
     let line = usize::try_from(diagnostic.line).expect("a line fits");
     let column = usize::try_from(diagnostic.column).expect("a column fits");

@@ -1,4 +1,4 @@
-//! Protocol messages and commands of the log.
+//! Fuzzes the decoders of protocol messages and log commands.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ use crate::Verdict;
 use crate::memory::bounded;
 use crate::network::{self, peer};
 
-/// A message has one encoding, and verifying it never panics, whatever stands in it.
+/// Asserts that an accepted message is canonical, and that verifying it never panics.
 pub(crate) fn message(bytes: &[u8]) -> Verdict {
     if compact::is_compact(bytes) {
         return compact_record(bytes);
@@ -72,7 +72,7 @@ pub(crate) fn command(bytes: &[u8]) -> Verdict {
     Verdict::Taken
 }
 
-/// Asks whether everything in the message is signed as it should be.
+/// Whether all signatures in the message are valid.
 fn verify_message(message: &Message) -> bool {
     let anybody = peer(0);
     match message {

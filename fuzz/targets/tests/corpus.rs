@@ -1,4 +1,4 @@
-//! Every input of the corpus through the same functions that the fuzzer calls, on any compiler.
+//! Replays the corpus through the functions that the fuzzer calls. It needs no nightly compiler.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use zipnet_node::consensus::types::{Entry, LogId, NodeId, Payload, Vote};
 #[global_allocator]
 static METER: Meter = Meter;
 
-/// Of the whole corpus: it is cloned with the repository.
+/// The size limit of the whole corpus, which is part of every clone of the repository.
 const CORPUS_BYTES_MAX: usize = 1 << 20;
 
 fn fuzz() -> PathBuf {
@@ -37,7 +37,7 @@ fn corpus(target: &Target) -> BTreeMap<String, Vec<u8>> {
     names(&folder).into_iter().map(read).collect()
 }
 
-/// All inputs of a target. A verdict for each, or the name of the one that fails.
+/// Replays a target's inputs, and counts the verdicts. A failure names its input.
 fn replay(target: &Target) -> BTreeMap<Verdict, usize> {
     let mut verdicts = BTreeMap::new();
     for (name, bytes) in corpus(target) {
@@ -53,7 +53,7 @@ macro_rules! replays {
         $(#[test]
         fn $name() {
             let verdicts = replay(&target(stringify!($name)));
-            // A corpus that is refused as a whole would test nothing behind the first check.
+            // A corpus whose inputs are all refused would test nothing beyond the first check.
             for verdict in [Verdict::Taken, Verdict::Refused] {
                 assert!(verdicts.contains_key(&verdict), "no input is {verdict:?}: {verdicts:?}");
             }
@@ -90,7 +90,7 @@ replays!(
     coded,
 );
 
-/// `UPDATE=1` writes the seeds anew; other inputs stay as they are.
+/// `UPDATE=1` rewrites the seeds, and leaves other inputs alone.
 #[test]
 fn seeds_are_what_is_generated() {
     for target in TARGETS {
@@ -151,7 +151,7 @@ fn a_finding_fails_the_replay() {
     assert!(std::panic::catch_unwind(|| replay(&broken)).is_err());
 }
 
-/// Longer than any input of the corpus: an entry of three bytes takes twenty times as much in memory.
+/// This input is longer than any in the corpus. A three-byte entry takes twenty times as much in memory.
 #[test]
 fn many_short_entries_are_refused_before_they_are_all_there() {
     let vote = Vote::new_committed(1, NodeId::default());
