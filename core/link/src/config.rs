@@ -150,13 +150,13 @@ pub struct Config {
 /// The part of a [`Config`] that depends on the role.
 #[derive(Clone, Debug)]
 pub enum Part {
-    /// Of a committee server.
+    /// A committee server's settings.
     Server(ServerPart),
-    /// Of the aggregator.
+    /// An aggregator's or relay's settings.
     Aggregator(AggregatorPart),
-    /// Of a client.
+    /// A client's settings.
     Client(ClientPart),
-    /// Of a client that only reads.
+    /// The settings of a client that only reads.
     Reader(ReaderPart),
 }
 

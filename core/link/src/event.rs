@@ -36,7 +36,7 @@ pub enum Event {
     },
     /// The node waits for the others.
     Booting { role: Role },
-    /// This server's disk was read: where its log and its promises stand.
+    /// This server has opened its store, and found this log position and term.
     Opened {
         store: StoreId,
         /// The last entry of the log.
@@ -44,7 +44,7 @@ pub enum Event {
         /// The highest term in which it voted or followed.
         term: u64,
     },
-    /// The state of an earlier process was read back; what it holds is not reported again.
+    /// The state of an earlier process was restored. Its contents are not reported again.
     Restored {
         /// The last applied position.
         index: u64,
@@ -52,11 +52,11 @@ pub enum Event {
         /// Registered, undeparted servers.
         servers: Vec<PeerId>,
     },
-    /// What the replicated state holds of this server has changed, by an entry of the log or by a snapshot.
+    /// A log entry or a snapshot has changed this server's replicated state.
     Holds(Holds),
-    /// A role machine reports.
+    /// A report of the role's state machine.
     Core(Report),
-    /// A round is finished: what the report before says, with the term of the entry that finished it.
+    /// A round was finalized. Repeats the preceding report, with the term of the log entry that finalized it.
     Finished {
         /// The report; always [`Transition::RoundFinalized`].
         report: Report,
@@ -64,13 +64,13 @@ pub enum Event {
     },
     /// The round that was just finished is a coded one, with this result.
     Decoded(Decoding),
-    /// The log says this of the time before this process took part. It is no news: nothing is counted by it.
+    /// A report about a log entry from before this process took part. Metrics do not count it.
     Past(Report),
-    /// Consensus reports.
+    /// An event of the consensus layer.
     Consensus(consensus::Event),
-    /// This server leads, and its header of a new round stands in the log.
+    /// This server is the leader, and its header for the next round is in the log.
     OpeningRound { index: u64 },
-    /// This server's partial stands in the log.
+    /// This server's partial is in the log.
     PartialSubmitted { index: u64 },
     /// A connection is up and both hellos were accepted.
     Linked { peer: PeerId, role: Role },
@@ -78,35 +78,35 @@ pub enum Event {
     Unlinked {
         peer: PeerId,
         role: Role,
-        /// What it said before, if it said goodbye.
+        /// The reason in its goodbye, if it sent one.
         farewell: Option<Farewell>,
     },
-    /// This node does not talk to a peer.
+    /// This node refused a peer.
     PeerRefused { peer: PeerId, reason: Refusal },
-    /// What a peer has shown of its platform admits it.
+    /// A peer's attestation evidence was accepted.
     EvidenceAdmitted { peer: PeerId, role: Role, clearance: Clearance },
-    /// What a peer has shown of its platform, or has not, does not admit it.
+    /// A peer's attestation evidence was rejected or is missing.
     EvidenceRejected { peer: PeerId, rejection: Rejection },
-    /// Of so many nodes, by the name of the reason, this node will soon refuse what it admits today, or does so no more.
+    /// The number of nodes whose evidence is accepted but will be refused later, by reason. Reported when it changes.
     EvidenceEnding(BTreeMap<&'static str, u64>),
-    /// What a peer sent was refused before it reached a role machine; nothing changed.
+    /// A peer's message was refused before it reached a state machine, so nothing changed.
     Rejected {
         kind: &'static str,
         /// The stable name of the reason.
         reason: &'static str,
         peer: PeerId,
     },
-    /// A peer does not talk to this node.
+    /// A peer refused this node.
     RefusedByPeer { peer: PeerId, reason: Refusal },
     /// A second node with a linked peer's identity appeared; the older connection must answer to keep it.
     Challenged { peer: PeerId },
-    /// A member has shown a checkpoint of its audit log: this signed note.
+    /// A member has sent a checkpoint of its audit log, given here as a signed note.
     Witnessed { peer: PeerId, checkpoint: String },
     /// A dial did not reach the expected peer.
     DialFailed {
         /// That peer, if known.
         peer: Option<PeerId>,
-        /// Where. Only servers and the aggregator are ever dialled.
+        /// The dialled address. Only servers and the aggregator are ever dialled.
         address: Address,
     },
     /// Gossip considers a peer alive.
@@ -119,20 +119,20 @@ pub enum Event {
     MembershipChange(Change),
     /// No round was finalized for longer than a round may take, or the causes of that have changed.
     Stalled { causes: Vec<Cause> },
-    /// Rounds were stalled, and are no more.
+    /// Rounds have resumed after a stall.
     GoesOn,
     /// This server founds a log with the servers that had a vote in the one that was set aside.
     Founding { voters: Vec<PeerId> },
     /// This server found another log of its committee and gives up its own, which has no records.
     LogYielded {
-        /// What it gave up.
+        /// The log that it gave up.
         own: LogId,
-        /// What it joins.
+        /// The log that it joins.
         other: LogId,
-        /// Its new disk.
+        /// The id of its replacement store.
         store: StoreId,
     },
-    /// An orderly stop was asked for.
+    /// A graceful stop was requested.
     Departing,
     /// The node ends.
     Exiting { code: ExitCode, reason: String },
@@ -144,7 +144,7 @@ pub enum Event {
     Fatal(String),
 }
 
-/// What gauges show of the replicated state.
+/// The parts of the replicated state that are exported as gauges.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Holds {
     /// Registered, undeparted servers.

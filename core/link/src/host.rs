@@ -55,13 +55,13 @@ pub trait Files: Clone + Send + Sync + 'static {
     /// The text of a file, or `None` if it does not exist.
     ///
     /// # Errors
-    /// The file system's.
+    /// If the file system reports an error.
     fn read(&self, name: &str) -> io::Result<Option<String>>;
 
     /// Replaces a file atomically and durably.
     ///
     /// # Errors
-    /// The file system's.
+    /// If the file system reports an error.
     fn write(&self, name: &str, text: &str) -> io::Result<()>;
 
     /// Whether what is written survives a restart.
@@ -93,7 +93,7 @@ impl<F: Files> Files for Option<F> {
 /// Runs blocking work off the event loop. Never returns if the disk is frozen.
 ///
 /// # Errors
-/// The work's, or that it panicked or was cancelled.
+/// If the work fails, panics or is cancelled.
 pub async fn with_files<R: AsyncRuntime, F: Files, T: Send + 'static>(
     files: F,
     work: impl FnOnce(&F) -> io::Result<T> + Send + 'static,

@@ -1,4 +1,4 @@
-//! Where a reader has stopped.
+//! The positions that a reader saves, so that it can resume where it stopped.
 
 use core::fmt;
 use core::str::FromStr;
@@ -6,7 +6,7 @@ use core::str::FromStr;
 use zipnet_core::types::id::{Digest, LogId, Round};
 use zipnet_link::config::parse_peer;
 
-/// A broadcast by its log, round and digest. A round alone is no position, because every log starts at r1.
+/// Identifies a broadcast by its log, round and digest. A round alone is ambiguous, because every log starts at r1.
 ///
 /// Its text is `<log>:<round>:<digest>`, and is parsed with `str::parse`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,7 +42,7 @@ impl fmt::Display for Position {
     }
 }
 
-/// A text is no [`Position`].
+/// The error for text that is not a valid [`Position`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected <log>:<round>:<digest>, with 64 hexadecimal digits for the log and for the digest")]
 #[non_exhaustive]

@@ -1,4 +1,4 @@
-//! Keeps an archive.
+//! Writes a reader's records to an archive.
 //!
 //! Records are appended to a partial file, which is renamed once it is complete. Every other change replaces a whole file
 //! atomically. A crash can therefore only leave an incomplete last entry, which readers ignore and the next start removes.
@@ -73,7 +73,7 @@ impl Writer {
     /// Takes over an archive, and rewrites its index from its files.
     ///
     /// # Errors
-    /// The store's.
+    /// If the store fails.
     pub fn new(catalog: Catalog) -> io::Result<Self> {
         let writer = Self { catalog, open: None };
         writer.write_index()?;
@@ -89,7 +89,7 @@ impl Writer {
     /// Stores a record of a log with these parameters, unless the archive has it. It is durable after [`Self::sync`].
     ///
     /// # Errors
-    /// The store's.
+    /// If the store fails.
     pub fn add(&mut self, entry: Entry, params: &RoundParams) -> io::Result<()> {
         let (log, number, confirmed) = (entry.log, file_of(entry.round), entry.confirmed);
         self.begin(&entry, params)?;
@@ -132,7 +132,7 @@ impl Writer {
     /// Makes the added records durable.
     ///
     /// # Errors
-    /// The store's.
+    /// If the store fails.
     pub fn sync(&self) -> io::Result<()> {
         self.open.as_ref().map_or(Ok(()), |open| self.sync_file(open))
     }
@@ -140,7 +140,7 @@ impl Writer {
     /// Deletes the oldest files that are beyond the retention, but never the open one or the last confirmed record.
     ///
     /// # Errors
-    /// The store's.
+    /// If the store fails.
     pub fn prune(&mut self, retention: Retention) -> io::Result<()> {
         while let Some((log, number)) = self.expired(retention) {
             // A kill must not leave a listed file that does not exist.

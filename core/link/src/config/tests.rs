@@ -1,3 +1,5 @@
+//! Tests of how variables are parsed into a configuration, and of the errors and warnings that they cause.
+
 use core::fmt;
 
 use zipnet_core::types::id::UNIVERSE;

@@ -1,10 +1,11 @@
-//! What two nodes say to each other about their connection, on [`Channel::Control`](crate::connection::transport::Channel::Control).
+//! The frames with which two nodes manage their connection, on
+//! [`Channel::Control`](crate::connection::transport::Channel::Control).
 //!
-//! A frame is a version byte, a kind byte and a postcard body. The version is that of the framing alone, so that nodes of
-//! different wire versions can still tell each other so: what may differ between builds stands inside [`Hello`].
+//! A frame is a version byte, a kind byte and a postcard body. The version covers only the framing, so that nodes with
+//! different wire versions can still report the mismatch: everything that may differ between builds is in [`Hello`].
 //!
-//! Both ends send [`Hello`] at once, before anything else, and judge the other's with [`crate::connection::admit`]. Which frame is read
-//! when, [`Frame::is_read`] says; whatever else comes is dropped:
+//! Each end sends [`Hello`] first, and validates the other's with [`crate::connection::admit`]. [`Frame::is_read`]
+//! decides which frames are read at each stage, and all others are dropped:
 //!
 //! | frame, by [`Stage`] | fresh | examined | refused | waiting | used | linked |
 //! |---|---|---|---|---|---|---|
@@ -17,9 +18,9 @@
 //! | countersignatures, countersignatures-wanted, statements-known, statement | | | | | | read |
 //! | compact-records-wanted, relay-wanted, relay-offered, lists | | | | | | read |
 //!
-//! A welcome is said once, so it is read while this end has not decided: whether what the other one has shown of its platform
-//! will do, or which of two connections to use. In the second case the other end may use the connection already, and ask over
-//! it whether this node lives. On a link it says nothing new: what came on another channel was faster.
+//! A welcome is sent only once, so it is also read while this end is still verifying the peer's evidence or choosing
+//! between two connections. In the second case the peer may already use the connection, and ping this node over it. A
+//! welcome on an established link is redundant: a message on another channel has overtaken it.
 
 mod coded_hello;
 
@@ -48,37 +49,37 @@ pub const ASKED_MAX: usize = 64;
 pub const FRAME_VERSION: u8 = 1;
 const _: () = assert!(zipnet_facts::formats::FRAME.version == FRAME_VERSION as u32);
 
-/// The longest frame.
+/// The size limit of a frame.
 pub const FRAME_BYTES_MAX: usize = 64 << 10;
 
 /// The most voters in a frame.
 pub const VOTERS_LEN_MAX: usize = MEMBERS_MAX;
 
-/// A message about the connection itself, or about how others are reached.
+/// A control message: about the connection itself, or about other peers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Frame {
     /// The first frame of each end.
     Hello(Box<Hello>),
-    /// The other end's hello was refused; the connection closes after this.
+    /// The other end's hello was refused. The connection closes after this frame.
     HelloRefused {
-        /// Why.
+        /// Why the hello was refused.
         reason: Refusal,
     },
-    /// The other end's hello was accepted, and this connection is the one that the sender uses with it.
+    /// The other end's hello was accepted, and the sender has chosen this connection for that peer.
     Welcome,
-    /// Asks for a [`Frame::Pong`]: whoever answers is alive.
+    /// A liveness probe, which asks for a [`Frame::Pong`].
     Ping {
         /// Repeated in the answer.
         nonce: u64,
     },
     /// Answers a [`Frame::Ping`].
     Pong {
-        /// Of the ping.
+        /// The nonce of the ping.
         nonce: u64,
     },
     /// The sender closes the connection on purpose.
     Goodbye {
-        /// Why.
+        /// Why the connection is closed.
         reason: Farewell,
     },
     /// Asks for the peer entries that the receiver has and the sender lacks.
@@ -88,14 +89,14 @@ pub enum Frame {
     },
     /// Peer entries that the receiver asked for. At most [`ENTRIES_LEN_MAX`]; the rest follows on the next request.
     Peers {
-        /// Each signed by its peer.
+        /// The entries, each signed by the peer that it describes.
         entries: Vec<PeerEntry>,
     },
-    /// From server to server: whose votes count in the sender's log. Sent when a link is up, and when they change.
+    /// From server to server: the voters of the sender's log. Sent when a link is up, and when they change.
     Members {
         /// The sender's log, if it has one.
         log: Option<LogId>,
-        /// The entry of the log since which this holds.
+        /// The log index at which this membership took effect.
         index: u64,
         /// In ascending order. At most [`VOTERS_LEN_MAX`].
         voters: BTreeSet<RaftId>,
@@ -105,27 +106,28 @@ pub enum Frame {
         /// In ascending order. At most [`VOTERS_LEN_MAX`].
         servers: BTreeSet<PeerId>,
     },
-    /// Asks for the quotes that these peers have shown, with whom the sender shares pads.
+    /// Asks for the quotes of peers that share pads with the sender.
     QuotesWanted {
         /// In ascending order. At most [`ASKED_MAX`].
         peers: BTreeSet<PeerId>,
     },
-    /// Answers a [`Frame::QuotesWanted`] for one peer, or shows an aggregator a newer quote than that of the hello.
+    /// Answers a [`Frame::QuotesWanted`] for one peer, or gives an aggregator a newer quote than the one in the hello.
     Quote {
-        /// Whose.
+        /// The peer that the quote attests.
         peer: PeerId,
         /// As the peer's platform made it; empty if the sender has none. At most [`QUOTE_BYTES_MAX`].
         quote: Vec<u8>,
     },
-    /// To servers: what the sender has written into its audit log so far.
+    /// To servers: a signed checkpoint of the sender's audit log, for them to witness.
     Checkpoint {
-        /// Which of its processes writes.
+        /// The sender's process that writes the log.
         process: u64,
-        /// Which file of that process.
+        /// The number of the file within that process.
         file: u32,
-        /// Of the lines of that file.
+        /// The Merkle tree over the lines of that file.
         tree: Tree,
-        /// By the sender, over the [checkpoint](zipnet_core::signatures::checkpoint::Checkpoint) that says all this.
+        /// The sender's signature over the [checkpoint](zipnet_core::signatures::checkpoint::Checkpoint) with these
+        /// values.
         signature: Signature,
     },
     /// Answers a [`Frame::Ping`] with the nonce [`VITALS_WANTED`], before the pong. Never sent unasked: release 8f9bb1c does
@@ -179,33 +181,33 @@ impl Vitals {
     }
 }
 
-/// How far a connection is, as one of its ends sees it.
+/// The progress of a connection's handshake, as one end sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Stage {
-    /// The other end's hello was not judged yet.
+    /// The other end's hello has not been validated yet.
     Fresh,
-    /// What the other end has shown of its platform is being judged.
+    /// The other end's attestation evidence is being verified.
     Examined,
-    /// This end refused the hello, has said so, and waits for the other end's word.
+    /// This end has sent its refusal of the hello, and waits for the other end's answer.
     Refused,
     /// This end accepted the hello, and another connection is in use for the peer.
     Waiting,
-    /// This end uses the connection and has said so.
+    /// This end uses the connection and has sent its welcome.
     Used,
-    /// Both ends do.
+    /// Both ends use the connection.
     Linked,
 }
 
-/// Who a node is and what it was built as.
+/// A node's role, build, log and proofs, which it sends first on every connection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
     /// How messages on the other channels are encoded.
     pub wire_version: u8,
-    /// As what the sender takes part.
+    /// The sender's role.
     pub role: Role,
-    /// In which instance.
+    /// The sender's instance.
     pub instance: UniqueId,
-    /// In which universe.
+    /// The sender's universe.
     pub universe: UniqueId,
     /// A server's proof that it knows the committee secret, bound to this connection, its role and both ids.
     pub group_proof: Option<[u8; 32]>,
@@ -219,16 +221,17 @@ pub struct Hello {
     pub has_records: bool,
     /// Whether the sender was told to start a log and to yield to no other.
     pub steadfast: bool,
-    /// A server's disk.
+    /// The id of a server's store.
     pub store: Option<StoreId>,
     /// Where the sender can be dialled; clients have none.
     pub address: Option<Address>,
-    /// Drawn at process start: two connections of one process carry the same, two processes of one identity do not.
+    /// A random value drawn at process start, which tells two connections of one process from two processes with one
+    /// identity.
     pub incarnation: [u8; 16],
-    /// Shows which processes this one follows: see [`succession`](crate::state_files::succession).
+    /// Proves which earlier processes this one succeeds; see [`succession`](crate::state_files::succession).
     pub succession: Digest,
-    /// What the sender shows of the platform that it runs on: [`Evidence`](zipnet_core::signatures::attestation::Evidence), encoded. At
-    /// most [`EVIDENCE_BYTES_MAX`]; whoever asks for none ignores it.
+    /// The sender's encoded attestation [`Evidence`](zipnet_core::signatures::attestation::Evidence), at most
+    /// [`EVIDENCE_BYTES_MAX`] long. A receiver that requires no evidence ignores it.
     pub attestation: Option<Vec<u8>>,
 }
 
@@ -243,7 +246,7 @@ pub enum FrameError {
     Version(u8),
     /// No frame has this kind.
     Kind(u8),
-    /// The body is not what the kind says, or is encoded in another way than the only one.
+    /// The body does not match the kind, or its encoding is not canonical.
     Body,
     /// Bytes follow the body.
     Trailing,
@@ -293,10 +296,10 @@ const RELAY_OFFERED: u8 = 21;
 const LISTS: u8 = 22;
 
 impl Frame {
-    /// The bytes of this frame.
+    /// Encodes the frame.
     ///
     /// # Panics
-    /// If a list or text exceeds its limit: whoever builds a frame keeps them.
+    /// If a list or text exceeds its limit, which is a bug in the caller.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         assert!(self.within_limits(), "a frame was built beyond its limits");
@@ -427,7 +430,7 @@ impl Frame {
         }
     }
 
-    /// Whether this frame is read at this stage of its connection: the table of this module.
+    /// Whether this frame is read at this stage of its connection. The module's documentation has the table.
     #[must_use]
     pub const fn is_read(&self, stage: Stage) -> bool {
         match self {
@@ -676,7 +679,7 @@ mod tests {
         assert_eq!(Frame::decode(&vec![FRAME_VERSION; FRAME_BYTES_MAX + 1]), Err(FrameError::TooLong));
         assert_eq!(Frame::decode(&[2, PING, 0]), Err(FrameError::Version(2)));
         assert_eq!(Frame::decode(&[FRAME_VERSION, 99, 0]), Err(FrameError::Kind(99)));
-        // One as a number of two bytes.
+        // A non-canonical, two-byte encoding of 1.
         assert_eq!(Frame::decode(&[FRAME_VERSION, PING, 0x81, 0]), Err(FrameError::Body));
         // A list that claims four billion entries.
         assert_eq!(

@@ -137,7 +137,7 @@ impl Catalog {
     /// The last confirmed record of each log that has one, oldest log first.
     ///
     /// # Errors
-    /// The store's.
+    /// If the store fails.
     pub fn last_records(&self) -> io::Result<Vec<Entry>> {
         let mut entries = Vec::new();
         for log in &self.logs {
@@ -156,7 +156,7 @@ impl Catalog {
     /// Where the archive resumes.
     ///
     /// # Errors
-    /// The store's.
+    /// If the store fails.
     pub fn positions(&self) -> io::Result<Positions> {
         Ok(self.last_records()?.iter().map(|last| Position::new(last.log, last.round, last.digest)).collect())
     }
@@ -181,7 +181,7 @@ impl Catalog {
     /// A file, which is empty if it does not exist, and whether it is sealed.
     ///
     /// # Errors
-    /// The store's.
+    /// If the store fails.
     pub fn read(&self, id: LogId, number: u64) -> io::Result<(File, bool)> {
         let params =
             self.logs.iter().find(|log| log.id == id).and_then(|log| log.params).unwrap_or(self.params);

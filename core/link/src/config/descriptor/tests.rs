@@ -1,3 +1,5 @@
+//! Tests of descriptors and operator statements, and fixtures that other tests share.
+
 use zipnet_core::checks::Strict;
 use zipnet_core::crypto::key::{Identity, NodeSecret};
 use zipnet_core::layout::coded::Code;
@@ -20,7 +22,7 @@ pub(crate) fn statement(number: u8, sequence: u64, servers: &[u8]) -> Statement 
     declaration.sign(&Identity::from_secret(&NodeSecret::from_bytes([100 + number; 32])))
 }
 
-/// Two operators, of whom each runs the server with its number.
+/// A descriptor with two operators. Each runs the server with its own number.
 pub(crate) fn descriptor() -> Descriptor {
     let statements = vec![statement(1, 1, &[1]), statement(2, 1, &[2])];
     Descriptor {
