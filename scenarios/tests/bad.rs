@@ -1,8 +1,8 @@
-//! What is said about files that are wrong: where, what was expected, and what was probably meant.
+//! Tests of the diagnostics for invalid scenario files: position, expected value and suggestion.
 
 use zipnet_scenarios::{Kind, read};
 
-/// A small scenario that is right.
+/// A small valid scenario.
 const GOOD: &str = r#"schema = 1
 title = "Rolling restart of the committee, one server at a time"
 tags = ["runbook", "smoke"]

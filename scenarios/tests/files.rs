@@ -1,4 +1,4 @@
-//! The scenario files of this repository.
+//! Checks the scenario files of this repository, and their agreement with the schema and the documentation.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -34,7 +34,7 @@ fn all() -> Vec<PathBuf> {
     zipnet_scenarios::folder::FOLDERS.into_iter().flat_map(folder).collect()
 }
 
-/// Numbers that are the same every time.
+/// A deterministic source of draws.
 fn draws() -> impl FnMut(u64) -> u64 {
     let mut state = 7_u64;
     move |below| {
@@ -64,7 +64,7 @@ fn a_file_and_its_resolved_form_say_the_same() {
             Err(diagnostics) => panic!("{}: {}\n{text}", path.display(), diagnostics[0]),
         };
         assert_eq!(again.to_toml(), text, "{}", path.display());
-        // Everything is decided: nothing is drawn any more.
+        // A resolved scenario draws nothing more.
         let mut drawn = 0;
         let twice = again.resolve(&mut |_| {
             drawn += 1;
@@ -201,7 +201,7 @@ fn canaries_must_be_named() {
     assert_eq!(list(&file).expect("it is there"), [file]);
     assert!(list(&root().join("nowhere")).is_err());
 
-    // Whoever keeps own scenarios elsewhere needs no folder of a certain name.
+    // A folder of user scenarios may have any name.
     let own = Path::new(env!("CARGO_TARGET_TMPDIR")).join("own");
     std::fs::create_dir_all(own.join("canaries")).expect("it is writable");
     for file in ["a.toml", "canaries/b.toml"] {

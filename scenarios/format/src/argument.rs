@@ -1,4 +1,4 @@
-//! The types that arguments can have: how each is read, written, drawn and described.
+//! The types of verb arguments, and how each is read, written, drawn from the seed and described in the schema.
 
 use toml::de::DeValue;
 
@@ -13,7 +13,7 @@ use crate::words::{
     Outcome, Plan, Platform, Property, Reason, Signal, Since, Stat, State, Subject, Update, Word,
 };
 
-/// A TOML text. Control characters are escaped, so that everything that can be read can be written.
+/// Quotes a TOML string. Control characters are escaped, so that every string that can be read can be written back.
 pub(crate) fn quoted(text: &str) -> String {
     let mut out = String::from("\"");
     for c in text.chars() {
@@ -31,7 +31,7 @@ pub(crate) fn quoted(text: &str) -> String {
     out
 }
 
-/// Reads a text or complains.
+/// Reads a string, or reports an error.
 pub(crate) fn text<'a>(
     reader: &mut Reader<'_>,
     value: &'a Value<'_>,
@@ -384,7 +384,7 @@ pub(crate) fn node(reader: &mut Reader<'_>, written: &str, span: std::ops::Range
     };
     if let Some(expected) = wrong {
         let known = known_nodes(reader);
-        // A number is off or a selector does not fit; another selector is no better guess.
+        // Only a wrong number gets a suggestion. If a selector does not fit, another selector is no better guess.
         let suggestion = matches!(node.which, Which::Number(_))
             .then(|| crate::diagnostic::nearest(written, known.iter().map(String::as_str)))
             .flatten();
@@ -474,7 +474,7 @@ id_arguments! {
     FaultId, Fault, faults;
 }
 
-/// A TDX image, by the name that people give it.
+/// The name of a TDX image.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Image(pub String);
 
@@ -503,20 +503,20 @@ pub(crate) const IMAGE_LEN_MAX: usize = 32;
 /// Whose `ZIPNET_SECRET` a node starts with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Identity {
-    /// `"same"`: its own, as ever.
+    /// `"same"`: the node's own secret.
     Same,
-    /// `"fresh"`: one that nobody has had before.
+    /// `"fresh"`: a secret that no node has used.
     Fresh,
-    /// `"server-2"`: that of another node.
+    /// `"server-2"`: the secret of another node.
     Of(NodeRef),
 }
 
-/// Whom a node is told to dial first.
+/// The peers that a node dials first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Bootstrap {
     /// `"default"`: what its `ZIPNET_BOOTSTRAP` says, or else the deployment's first server (which itself has none).
     Default,
-    /// `"none"`: nobody.
+    /// `"none"`: no peer.
     None,
     /// These nodes.
     Nodes(Nodes),
@@ -574,7 +574,7 @@ impl Argument for Bootstrap {
     }
 }
 
-/// The delay of a message: half of them take less than the median, 99 of 100 less than `p99`.
+/// The distribution of message delays, given by its median and 99th percentile.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Latency {
     /// The delay that half of the messages stay below.

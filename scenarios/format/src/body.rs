@@ -1,4 +1,4 @@
-//! A table of the file, and what can stand behind its keys.
+//! Reads one TOML table key by key (`Body`), and describes the values that a key can have ([`Shape`]).
 
 use std::ops::Range;
 
@@ -9,9 +9,9 @@ use toml::de::{DeString, DeTable, DeValue};
 use crate::diagnostic::Kind;
 use crate::reader::{Reader, Value};
 
-/// A table whose keys are taken one by one; what is left at the end is an error.
+/// A table whose keys are consumed one by one. Any key that is left at the end is an error.
 pub(crate) struct Body<'r, 'a, 't> {
-    /// What is known of the file, and where errors go.
+    /// The state of the whole file, which also collects errors.
     pub(crate) reader: &'r mut Reader<'t>,
     table: &'a DeTable<'a>,
     span: Range<usize>,
@@ -32,7 +32,7 @@ impl<'r, 'a, 't> Body<'r, 'a, 't> {
         Some(Self::new(reader, table, value.span()))
     }
 
-    /// The same table, with another place that is shown if something is missing in it.
+    /// Sets the span at which missing keys are reported.
     pub(crate) fn at(self, span: Range<usize>) -> Self {
         Self { span, ..self }
     }
@@ -55,7 +55,7 @@ impl<'r, 'a, 't> Body<'r, 'a, 't> {
         self.value(name).map_or_else(|| self.span(), Spanned::span)
     }
 
-    /// The value behind a key. Reports `expected` if the key is missing.
+    /// The value of a key. Reports `expected` if the key is missing.
     pub(crate) fn required(&mut self, name: &'static str, expected: &str) -> Option<&'a Value<'a>> {
         let value = self.value(name);
         if value.is_none() {
@@ -64,13 +64,13 @@ impl<'r, 'a, 't> Body<'r, 'a, 't> {
         value
     }
 
-    /// The value behind a key, if the key is there.
+    /// The value of a key, if it is present.
     pub(crate) fn value(&mut self, name: &'static str) -> Option<&'a Value<'a>> {
         self.taken.push(name);
         self.table.get(name)
     }
 
-    /// The argument behind a key. `None` after an error only.
+    /// Reads the argument with this key. Returns `None` only after an error.
     pub(crate) fn take<A: Argument>(
         &mut self,
         name: &'static str,
@@ -91,7 +91,7 @@ impl<'r, 'a, 't> Body<'r, 'a, 't> {
         absent
     }
 
-    /// Complains about every key that nobody took.
+    /// Reports every key that was not consumed.
     pub(crate) fn finish(self) {
         for key in self.table.keys() {
             let name: &str = key.get_ref();
@@ -103,16 +103,16 @@ impl<'r, 'a, 't> Body<'r, 'a, 't> {
     }
 }
 
-/// A value behind a key.
+/// A type that can be the value of a key.
 pub(crate) trait Argument: Clone {
     fn shape() -> Shape;
     /// Reads it; `None` after an error.
     fn read(reader: &mut Reader<'_>, value: &Value<'_>) -> Option<Self>;
-    /// What it is when the key is missing, if that is allowed.
+    /// The value for a missing key, if the key is optional.
     fn absent() -> Option<Self> {
         None
     }
-    /// The same with everything drawn that is drawn once per run. The default is for types without such values.
+    /// Draws the values that are drawn once per run. The default is for types without such values.
     fn resolve(&self, _draw: &mut dyn FnMut(u64) -> u64) -> Self {
         self.clone()
     }
@@ -125,9 +125,9 @@ pub(crate) trait Argument: Clone {
 pub enum Shape {
     /// A whole number.
     Integer {
-        /// The least one.
+        /// The minimum.
         min: u64,
-        /// The greatest one.
+        /// The maximum.
         max: u64,
     },
     /// A duration with its unit.
@@ -161,7 +161,7 @@ pub enum Shape {
 }
 
 impl Shape {
-    /// The shape in words, to stand behind "expected".
+    /// Describes the shape, to follow "expected" in an error message.
     #[must_use]
     pub fn words(&self) -> String {
         match self {

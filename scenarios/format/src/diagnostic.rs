@@ -1,4 +1,4 @@
-//! What is wrong with a file, where, and what was probably meant.
+//! Errors in scenario files, with their position and a suggested correction.
 
 use core::fmt;
 
@@ -23,11 +23,11 @@ pub enum Kind {
     UnknownNode,
     /// A step or fault id that the file does not have.
     UnknownId,
-    /// A `ZIPNET_*` variable that is not documented, or not for this role.
+    /// A `ZIPNET_*` variable that does not exist, or does not apply to this role.
     UnknownVariable,
     /// Two things with one id.
     DuplicateId,
-    /// Something that must be there is not.
+    /// A required key or value is missing.
     Missing,
     /// A value of another type than expected.
     WrongType,
@@ -35,9 +35,9 @@ pub enum Kind {
     WrongUnit,
     /// A number or duration outside its range.
     OutOfRange,
-    /// The nodes that are asked for cannot do what is asked of them.
+    /// The topology's nodes cannot do what the scenario asks of them.
     ImpossibleTopology,
-    /// A secret stands in the file.
+    /// The file contains a literal secret.
     SecretLiteral,
     /// A `for_each` that selects nothing, or a `with` that does not belong to one.
     Unreachable,
@@ -54,15 +54,15 @@ pub struct Diagnostic {
     pub column: u32,
     /// Which rule was broken.
     pub kind: Kind,
-    /// What would have been right.
+    /// What the format expects here.
     pub expected: String,
-    /// What stands there.
+    /// What the file contains instead.
     pub found: String,
     /// The nearest known name, if one is near enough.
     pub suggestion: Option<String>,
     /// The whole line of the file.
     pub snippet: String,
-    /// How many characters of the snippet are meant; at least one.
+    /// How many characters of the snippet to underline; at least one.
     pub len: u32,
 }
 
@@ -72,7 +72,7 @@ impl fmt::Display for Diagnostic {
         let gutter = self.line.to_string().len();
         writeln!(f, "{:gutter$}--> {}:{}:{}", "", self.file, self.line, self.column)?;
         writeln!(f, "{:gutter$} |", "")?;
-        // Of a long line, the part around the mistake.
+        // A long line is cut to the part around the error.
         let column = usize::try_from(self.column.saturating_sub(1)).unwrap_or(0);
         let skipped = if column < SHOWN_MAX { 0 } else { column - SHOWN_MAX / 4 };
         let mut rest = self.snippet.chars().skip(skipped);
@@ -92,7 +92,7 @@ impl fmt::Display for Diagnostic {
 
 impl core::error::Error for Diagnostic {}
 
-/// The candidate nearest to what was written, if it is near enough to be meant.
+/// The candidate that is closest to `written`, if it is close enough to be a likely typo.
 #[must_use]
 pub fn nearest<'a>(written: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<String> {
     let written: String = written.chars().take(80).collect();

@@ -1,4 +1,4 @@
-//! What a scenario may set of the variables of nodes, [`VARIABLES`].
+//! The environment variables that a scenario may set for nodes, which are a subset of [`VARIABLES`].
 
 use std::collections::BTreeMap;
 
@@ -12,8 +12,8 @@ use crate::diagnostic::Kind;
 use crate::reader::{Reader, Value};
 use crate::value::Span;
 
-/// Whether the engine sets a variable for each node, so that no scenario does: where a node lives, what it runs on, and how it
-/// speaks.
+/// Whether the engine sets this variable for each node, so that scenarios may not. Examples are paths, addresses, the
+/// platform and the log format.
 pub(crate) const fn is_set_by_engine(variable: &Variable) -> bool {
     match variable.holds {
         Holds::SecretFile
@@ -38,20 +38,20 @@ pub(crate) const fn is_set_by_engine(variable: &Variable) -> bool {
     }
 }
 
-/// What stands behind a secret's value in a scenario.
+/// The prefix of a secret's label. Scenarios contain labels instead of literal secrets.
 pub const SECRET_PREFIX: &str = "secret:";
 
 /// A value: a literal, or one of several that is drawn once for the run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Setting {
-    /// A literal; the empty text takes the variable away.
+    /// A literal. The empty string unsets the variable.
     Fixed(String),
     /// A choice, never empty.
     Choice(Vec<String>),
 }
 
 impl Setting {
-    /// The value. In a resolved scenario the only one; before that the first of the choice.
+    /// The drawn value in a resolved scenario, and otherwise the first alternative.
     #[must_use]
     pub fn text(&self) -> &str {
         match self {
@@ -60,7 +60,7 @@ impl Setting {
         }
     }
 
-    /// Everything it can be.
+    /// All possible values.
     #[must_use]
     pub fn texts(&self) -> &[String] {
         match self {
@@ -199,7 +199,7 @@ fn text_fits(reader: &mut Reader<'_>, variable: &Variable, text: &str, value: &V
         _ if is_set_by_engine(variable) => {
             (Kind::UnknownVariable, format!("nothing: {name} is set for each node by the engine"))
         }
-        // The empty text takes a variable away, whatever it holds.
+        // The empty string unsets a variable of any type.
         _ if text.is_empty() => return true,
         Holds::Secret if !text.strip_prefix(SECRET_PREFIX).is_some_and(is_label) => {
             reader.conceal(value.span());

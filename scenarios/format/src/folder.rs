@@ -1,12 +1,12 @@
-//! Which files a path on the command line stands for.
+//! Expands a path on the command line into scenario files.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The scenario folders. The last one is entered only when it is named itself.
+/// The scenario folders. The last one is included only when it is named explicitly.
 pub const FOLDERS: [&str; 5] = ["runbooks", "misuse", "faults", "regressions", CANARIES];
 
-/// Its scenarios are run with a defect, and are to fail.
+/// The folder of scenarios that run with a defect and must fail.
 pub const CANARIES: &str = "canaries";
 
 /// The scenario files that a path stands for, in the order of their names.

@@ -1,23 +1,23 @@
 //! Reads, checks and writes the scenario files of zipnet.
 //!
-//! A scenario is a procedure that an operator follows, the faults that happen meanwhile, and what must be seen. This
-//! crate turns the text into a [`Scenario`] or into a list of [`Diagnostic`]s; it runs nothing, and knows no more of nodes
-//! than their roles and variables. What each verb means to an engine is written in `docs/reference/scenario-format.md`.
+//! A scenario describes an operator's procedure, the faults that occur during it, and the expected results. This crate
+//! parses the text into a [`Scenario`] or a list of [`Diagnostic`]s. It runs nothing, and knows only the roles and
+//! variables of nodes. `docs/reference/scenario-format.md` defines what an engine does for each verb.
 //!
 //! Start at [`read`] and [`Scenario`], then [`verbs`].
 //!
-//! - [`scenario`]: the model.
-//! - [`verbs`]: the one table of verbs; the model's enums, the reader and the schema come from it.
-//! - [`words`]: the closed lists of names (signals, log events, reasons, metrics, rules).
-//! - [`node`]: how a scenario names nodes.
+//! - [`scenario`]: the data model.
+//! - [`verbs`]: the table of verbs, which generates their enums, parser and schema.
+//! - [`words`]: the enumerations (signals, log events, reasons, metrics, rules).
+//! - [`node`]: node names and selectors.
 //! - [`params`]: the round parameters, for both layouts.
 //! - [`value`]: durations, bounded integers, and values that are drawn from the seed.
 //! - [`duration`]: how durations are written, in scenarios and on the command line.
-//! - [`env`](mod@env): what may be set of the variables of nodes.
-//! - [`tuning`]: what may be set of the values that no operator sets.
-//! - [`choice`]: what chance decided in a run, for scenarios that repeat one.
-//! - [`diagnostic`]: what is wrong with a file, where, and what was probably meant.
-//! - [`folder`]: which files a path on the command line stands for.
+//! - [`env`](mod@env): the environment variables that a scenario may set.
+//! - [`tuning`]: the internal constants that a scenario may override.
+//! - [`choice`]: the random decisions of a run, for scenarios that reproduce one.
+//! - [`diagnostic`]: errors, with their position and a suggested correction.
+//! - [`folder`]: expands a path into scenario files.
 //! - [`builtin_path`]: how results and traces name a built-in scenario.
 //! - [`schema`]: the JSON Schema for editors.
 

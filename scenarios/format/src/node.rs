@@ -1,4 +1,4 @@
-//! How a scenario names nodes.
+//! Node names and selectors in scenario files, such as `server-1` and `client:any`.
 
 use core::fmt;
 
@@ -13,9 +13,9 @@ pub enum Which {
     All,
     /// One that is up, drawn from the seed.
     Any,
-    /// The one whose turn it is in a `for_each`.
+    /// The current node of a `for_each`.
     Each,
-    /// Every one that is up, except the one whose turn it is, or else the target.
+    /// Every node that is up, except the current node of a `for_each`, or else except the target.
     Rest,
     /// The server that leads.
     Leader,
@@ -26,7 +26,7 @@ pub enum Which {
 }
 
 impl Which {
-    /// The selectors, as they stand behind the colon.
+    /// The selectors, with the names that follow the colon.
     pub const SELECTORS: [(Self, &'static str); 7] = [
         (Self::All, "all"),
         (Self::Any, "any"),
@@ -43,7 +43,7 @@ impl Which {
 /// Written `server-1`, `client:any`, and `v2-server:all` for the deployment that the file calls `v2`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct NodeRef {
-    /// The `name` of an `[[instance]]`; none is the deployment of `[topology]`.
+    /// The `name` of an `[[instance]]`, or `None` for the deployment of `[topology]`.
     pub instance: Option<String>,
     /// Their role.
     pub role: Role,
@@ -58,9 +58,9 @@ impl NodeRef {
         Self { instance: None, role, which }
     }
 
-    /// Reads the form of the name only; whether such a node exists depends on the topology.
+    /// Parses a name, without checking that the topology has such a node.
     ///
-    /// `instances` are the names that may stand in front.
+    /// `instances` lists the allowed instance prefixes.
     #[must_use]
     pub fn parse<'a>(text: &str, instances: impl IntoIterator<Item = &'a str>) -> Option<Self> {
         let (instance, rest) = instances

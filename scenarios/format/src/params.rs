@@ -21,11 +21,11 @@ const fn longest_message(row_bytes: u64) -> u64 {
 /// The parameters of a round. They describe both layouts, so that every scenario can run with either.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Params {
-    /// How many slots.
+    /// The number of slots.
     pub num_slots: u64,
-    /// Bytes of each.
+    /// The size of a slot in bytes.
     pub slot_bytes: u64,
-    /// Bytes of each slot's tag.
+    /// The size of a slot's tag in bytes.
     pub tag_len: u64,
     /// The layout in use.
     pub layout: Layout,

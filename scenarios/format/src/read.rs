@@ -1,4 +1,4 @@
-//! From the text of a file to a [`Scenario`], or to everything that is wrong with it.
+//! Parses and validates a scenario file, producing a [`Scenario`] or a list of all its errors.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +26,7 @@ mod topology;
 use step::condition_fits;
 use tables::{act, calls, each, id, one, one_or_defaults, sentence};
 
-/// Reads a scenario, or says everything that is wrong with it in the order of the file.
+/// Reads a scenario, or returns all its errors in file order.
 pub fn read(file: &str, text: &str) -> Result<Scenario, Vec<Diagnostic>> {
     let mut reader = Reader::new(file, text);
     let (root, errors) = DeTable::parse_recoverable(text);
@@ -147,7 +147,7 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
     Some(scenario)
 }
 
-/// What the seed adds to a procedure begins with the nodes of the topology, as they are there.
+/// Generated actions assume the initial topology, so the steps before them may only wait.
 fn only_waits(body: &mut Body<'_, '_, '_>, steps: &[Step]) {
     let mut acts = steps.iter().flat_map(|step| &step.acts);
     if let Some(act) = acts.find(|act| !matches!(act.verb, Do::Wait { .. })) {
@@ -157,7 +157,7 @@ fn only_waits(body: &mut Body<'_, '_, '_>, steps: &[Step]) {
     }
 }
 
-/// The properties that are not promised against what some node does, and the deviation.
+/// The properties that the deviations in these steps void, each with the deviation that voids it.
 fn overruled(steps: &[Step]) -> BTreeMap<&'static str, Deviation> {
     let acts = steps.iter().flat_map(|step| &step.acts);
     let deviations = acts.filter_map(|act| match &act.verb {
@@ -213,7 +213,7 @@ fn network(body: &mut Body<'_, '_, '_>) -> Option<Network> {
     })
 }
 
-/// Finds the ids before anything refers to them, and those that stand twice.
+/// Collects all ids before references to them are read, and reports duplicates.
 fn collect_ids(body: &mut Body<'_, '_, '_>) {
     let mut seen: BTreeSet<String> = BTreeSet::new();
     for table in ["step", "fault", "workload", "expect", "threshold"] {
@@ -240,7 +240,7 @@ fn collect_ids(body: &mut Body<'_, '_, '_>) {
     }
 }
 
-/// Finds the images that nodes boot, before anybody admits them.
+/// Collects the images that nodes boot, before any `admit` that refers to them is read.
 fn collect_images(body: &mut Body<'_, '_, '_>) {
     let deployments = [calls(body.value("topology")), calls(body.value("instance"))].concat();
     let first = deployments.into_iter().filter_map(|deployment| deployment.get_ref().get("image"));
@@ -320,7 +320,7 @@ fn expect(body: &mut Body<'_, '_, '_>, place: Place) -> Option<Expect> {
                 .map(|(_, situation, during)| Expectation::Sometimes { situation, during })
         }
         (None, None, None) => {
-            // A misspelt kind is named by the check for unknown keys; this one says that something is missing.
+            // The check for unknown keys reports a misspelled kind. This error reports a missing one.
             let expected = "`always`, `eventually` or `sometimes`";
             body.reader.error(Kind::Missing, body.span(), expected, "an empty expectation");
             None

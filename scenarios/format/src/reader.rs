@@ -1,4 +1,4 @@
-//! The walk over a parsed file: where things stand, what is known so far, and what was wrong.
+//! The state that is shared while a file is read: line positions, the names declared so far, and the errors.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -26,7 +26,7 @@ pub(crate) type Value<'t> = Spanned<DeValue<'t>>;
 /// The most nodes of a role.
 pub(crate) const NODES_MAX: u32 = 10_000;
 
-/// The most mistakes that are reported for a file.
+/// The maximum number of errors reported for a file.
 const DIAGNOSTICS_MAX: usize = 200;
 
 /// How many nodes of each role a deployment has.
@@ -34,7 +34,7 @@ const DIAGNOSTICS_MAX: usize = 200;
 pub(crate) struct Sizes(pub(crate) BTreeMap<Role, u32>);
 
 impl Sizes {
-    /// A number that could not be read allows every node: its mistake is reported once, not wherever a node is named.
+    /// A count that could not be read allows every node, so that the error is not repeated wherever a node is named.
     pub(crate) fn new(servers: Option<u32>, aggregators: Option<u32>, clients: Option<u32>) -> Self {
         let counts = [(Role::Server, servers), (Role::Aggregator, aggregators), (Role::Client, clients)];
         Self(counts.map(|(role, count)| (role, count.unwrap_or(NODES_MAX))).into())
@@ -58,14 +58,14 @@ pub(crate) struct Reader<'t> {
     pub(crate) faults: Vec<String>,
     /// The TDX images that nodes boot; none if no node runs in a guest.
     pub(crate) images: Vec<String>,
-    /// The role whose nodes take turns where we are, if they do.
+    /// The role that the enclosing `for_each` iterates over, if there is one.
     pub(crate) each: Option<Role>,
-    /// Whether `each` is not known because of an error that was already named.
+    /// Whether `each` is unknown because of an error that was already reported.
     pub(crate) each_unknown: bool,
-    /// The roles whose variables are allowed where we are.
+    /// The roles whose variables are allowed in the current table.
     pub(crate) env_of: Vec<Role>,
     pub(crate) diagnostics: Vec<Diagnostic>,
-    /// What must not be repeated: literal secrets as they stand in the file.
+    /// The literal secrets in the file, which diagnostics must not show.
     secrets: Vec<String>,
 }
 
@@ -97,7 +97,7 @@ impl<'t> Reader<'t> {
         Place { line: count(line), column: count(self.text[self.lines[line]..offset].chars().count()) }
     }
 
-    /// Notes an error. The reading goes on, so that a file's errors are found in one go.
+    /// Records an error. Reading continues, so that all errors in a file are found in one pass.
     pub(crate) fn error(
         &mut self,
         kind: Kind,
@@ -140,18 +140,18 @@ impl<'t> Reader<'t> {
         });
     }
 
-    /// Keeps what stands at a place out of everything that is said about the file.
+    /// Keeps the text of this span out of all diagnostics.
     pub(crate) fn conceal(&mut self, span: Range<usize>) {
         let secrets = self.text.get(span).unwrap_or("").lines();
         let secrets = secrets.map(|line| line.replace('\t', " ").trim_matches(['"', '\'', ' ']).to_owned());
         self.secrets.extend(secrets.filter(|secret| !secret.is_empty()));
     }
 
-    /// Everything that is wrong, in the order of the file.
+    /// All errors, in file order.
     pub(crate) fn into_diagnostics(self) -> Vec<Diagnostic> {
         let mut diagnostics = self.diagnostics;
         diagnostics.sort_by_key(|diagnostic| (diagnostic.line, diagnostic.column, diagnostic.kind));
-        // One slip can break two rules; the first one said at a place is enough.
+        // One mistake can break two rules. Keep only the first of equal errors at a position.
         diagnostics.dedup_by(|later, first| {
             (later.line, later.column, later.kind) == (first.line, first.column, first.kind)
                 && later.expected == first.expected
@@ -162,7 +162,7 @@ impl<'t> Reader<'t> {
                 diagnostic.snippet = diagnostic.snippet.replace(secret, &stars);
                 diagnostic.found = diagnostic.found.replace(secret, &stars);
             }
-            // What is no TOML was not read, so nobody knows where in the line a secret begins.
+            // Invalid TOML was not parsed, so the position of a secret in the line is unknown.
             if diagnostic.kind == Kind::Syntax && diagnostic.snippet.contains("_SECRET") {
                 diagnostic.snippet = "(a line with a secret)".to_owned();
                 diagnostic.len = 1;
@@ -176,7 +176,7 @@ impl<'t> Reader<'t> {
         self.error(Kind::WrongType, value.span(), expected, found);
     }
 
-    /// A name that is not in the list of those that can stand here.
+    /// Reports a name that is not one of those allowed here.
     pub(crate) fn unknown<'a>(
         &mut self,
         kind: Kind,
@@ -199,7 +199,7 @@ impl<'t> Reader<'t> {
     }
 }
 
-/// What stands there, in words.
+/// Describes a value for an error message.
 pub(crate) fn found(value: &DeValue<'_>) -> String {
     match value {
         DeValue::String(text) => format!("the text \"{}\"", text.escape_debug()),

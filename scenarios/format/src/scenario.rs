@@ -1,4 +1,4 @@
-//! The model: what a scenario says.
+//! The data model of a scenario file, and [`Scenario::resolve`], which draws the values that are fixed for a run.
 
 use zipnet_facts::Variable;
 
@@ -18,13 +18,13 @@ pub use crate::reader::Place;
 /// The version of the format, `schema = 1`.
 pub const FORMAT: u64 = zipnet_facts::formats::SCENARIO.version as u64;
 
-/// More than any network has.
+/// An upper bound above any realistic bandwidth.
 pub(crate) const BANDWIDTH_KIB_MAX: u64 = 1_000_000_000;
 
-/// More actions than a procedure that people can read has.
+/// The limit on generated actions, which keeps a procedure readable.
 pub(crate) const ACTIONS_MAX: u64 = 200;
 
-/// A procedure, what happens meanwhile, and what must be seen.
+/// A procedure, the faults and workloads that run during it, and the expected results.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scenario {
     /// One line for lists.
@@ -35,13 +35,13 @@ pub struct Scenario {
     pub tags: Vec<String>,
     /// The page that describes the procedure, such as `procedures/add-a-server`.
     pub runbook: Option<String>,
-    /// The properties by which a run is judged; none are all. One alone is looked at where another would end the run first.
+    /// The properties to check, or `None` for all. Selecting one helps when another would end the run first.
     pub judged_by: Option<Vec<Property>>,
-    /// Seeds that every sweep has besides its own: they once showed something.
+    /// Seeds that every sweep runs in addition to its own, because they once exposed a bug.
     pub seeds: Vec<u64>,
-    /// What chance decides during a run; whatever is not among them is plain. None: the seed decides.
+    /// The pinned random decisions; all others take their defaults. If `None`, the seed decides.
     pub choices: Option<Vec<Choice>>,
-    /// Where a run ends if nothing else ends it.
+    /// The limits that end a run if nothing else does.
     pub limits: Limits,
     /// The deployments; the first one is that of `[topology]`, and its name is empty.
     pub deployments: Vec<Deployment>,
@@ -49,21 +49,21 @@ pub struct Scenario {
     pub hardened: bool,
     /// The layout of `[override]`. All deployments have it, and no seed draws another.
     pub layout: Option<Layout>,
-    /// What links do to messages.
+    /// The latency, loss and bandwidth of links.
     pub network: Network,
-    /// What nodes are told that no operator sets; none: as the seed decides.
+    /// Overrides of the nodes' internal constants. If `None`, the seed decides.
     pub tuning: Option<Tuning>,
-    /// What the seed adds to the procedure, if anything.
+    /// The actions to generate after the written steps, if any.
     pub generated: Option<Generated>,
-    /// What clients do all the time.
+    /// The background traffic of clients.
     pub workloads: Vec<Workload>,
-    /// What goes wrong meanwhile.
+    /// The faults to inject during the procedure.
     pub faults: Vec<Fault>,
     /// The procedure, in order.
     pub steps: Vec<Step>,
-    /// What must be seen.
+    /// The expected results.
     pub expects: Vec<Expect>,
-    /// What statistics over all runs must stay within.
+    /// Bounds on statistics over all runs.
     pub thresholds: Vec<Threshold>,
     /// The one defect that this scenario must find.
     pub canary: Option<Canary>,
@@ -71,19 +71,19 @@ pub struct Scenario {
     pub control: Option<Control>,
 }
 
-/// Where a run ends if nothing else ends it; the run is then inconclusive.
+/// The limits that end a run if nothing else does. The run is then inconclusive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// In simulated time.
+    /// The maximum simulated time.
     pub time_limit: Span,
-    /// In events.
+    /// The maximum number of events.
     pub max_events: u64,
 }
 
-/// Nodes that belong together.
+/// The nodes and configuration of one zipnet instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Deployment {
-    /// What stands in front of its nodes' names; empty for the main one.
+    /// The prefix of its nodes' names; empty for the main deployment.
     pub name: String,
     /// How many servers there are, up or down.
     pub servers: u32,
@@ -101,7 +101,7 @@ pub struct Deployment {
     pub archives: Vec<NodeRef>,
     /// Which of the aggregators are relays of the others.
     pub relays: Vec<NodeRef>,
-    /// What people run in TDX guests, if they do.
+    /// The attestation setup, if any nodes run in TDX guests.
     pub gated: Option<Gated>,
     /// How many voters a log's first round waits for.
     pub first_voters: u32,
@@ -117,12 +117,12 @@ pub struct Deployment {
     pub client_env: Env,
 }
 
-/// Nodes that show each other what they run on.
+/// The attestation setup of a deployment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Gated {
-    /// What they boot at first, and what the first release manifest admits.
+    /// The image that the guests boot initially, and that the first release manifest admits.
     pub image: Image,
-    /// Who they are: they run in TDX guests, and judge others by the manifest.
+    /// The nodes that run in TDX guests and verify their peers against the manifest.
     pub guests: Vec<NodeRef>,
     /// The variables that their images measure in addition to those of the default images.
     pub measured: Vec<&'static str>,
@@ -201,12 +201,12 @@ fn names(nodes: &[NodeRef], role: Role, number: u32) -> bool {
         .any(|node| node.role == role && (node.which == Which::All || node.which == Which::Number(number)))
 }
 
-/// Actions of operators that the seed chooses; they follow the steps of the file.
+/// Operator actions that are generated from the seed. They follow the steps of the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Generated {
-    /// Where it stands.
+    /// The position in the file.
     pub place: Place,
-    /// How many.
+    /// The number of actions.
     pub actions: Draw<Int<1, ACTIONS_MAX>>,
     /// Whether the seed also decides the size of the instance, and which faults there are.
     pub swarm: bool,
@@ -216,7 +216,7 @@ pub struct Generated {
     pub features: bool,
 }
 
-/// What links do to messages, before any fault.
+/// The behavior of links when no fault is active.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Network {
     /// How long a message takes.
@@ -227,67 +227,67 @@ pub struct Network {
     pub duplicate: Share,
     /// How many are overtaken by later ones.
     pub reorder: Share,
-    /// How many KiB pass from one node to another in a second; further ones queue. 0: any number.
+    /// The bandwidth from one node to another in KiB per second, or 0 for unlimited. Excess data is queued.
     pub bandwidth_kib: Draw<Int<0, BANDWIDTH_KIB_MAX>>,
     /// Whether clients and readers of the slot layout ask for compact records, as they do on real links.
     pub compact_records: bool,
 }
 
-/// Something that clients do all the time.
+/// Background traffic of clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Workload {
     /// Its name in this file.
     pub id: String,
-    /// What it is, for the reader.
+    /// A description for the reader.
     pub say: String,
-    /// Where it stands.
+    /// The position in the file.
     pub place: Place,
-    /// The steps during which it goes on; none is all the time.
+    /// The steps during which it runs. If empty, it always runs.
     pub during: Vec<StepId>,
-    /// What is done.
+    /// What the clients do.
     pub act: WorkloadDo,
 }
 
-/// Something that goes wrong now and then.
+/// A fault that is injected repeatedly.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fault {
     /// Its name in this file.
     pub id: String,
-    /// What it is, for the reader.
+    /// A description for the reader.
     pub say: String,
-    /// Where it stands.
+    /// The position in the file.
     pub place: Place,
-    /// The steps during which it may fire; none is all the time.
+    /// The steps during which it may fire. If empty, it may fire at any time.
     pub during: Vec<StepId>,
-    /// How many nodes it may have in its hold at once.
+    /// How many nodes it may affect at once.
     pub at_once: u64,
-    /// How often it fires in each carrying out of a step, at most; none is any number.
+    /// The maximum number of injections in each execution of a step, or `None` for no limit.
     pub times: Option<u64>,
-    /// What is done.
+    /// What each injection does.
     pub act: FaultDo,
 }
 
-/// A verb and where it stands.
+/// A verb with its position in the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Placed<V> {
-    /// Where.
+    /// The position in the file.
     pub place: Place,
     /// The verb with its arguments.
     pub verb: V,
 }
 
-/// A condition that is waited for.
+/// A condition that a step waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Until {
-    /// Where it stands.
+    /// The position in the file.
     pub place: Place,
-    /// What is waited for.
+    /// The condition to wait for.
     pub condition: Condition,
-    /// The longest that it may take.
+    /// The timeout.
     pub within: Span,
 }
 
-/// Whose turns a step is repeated for.
+/// The nodes that a step is repeated for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ForEach {
     /// Every node of a role of the main deployment that is up when the group begins, by number.
@@ -301,34 +301,34 @@ pub enum ForEach {
 pub struct Step {
     /// Its name in this file.
     pub id: String,
-    /// What the operator reads.
+    /// The instruction for the operator.
     pub say: String,
-    /// Where it stands.
+    /// The position in the file.
     pub place: Place,
-    /// It and the steps `with` it are done wholly for each of these in turn.
+    /// The step, and the steps that name it in `with`, run to completion for each of these nodes in turn.
     pub for_each: Option<ForEach>,
-    /// The step with `for_each` whose turns this one shares.
+    /// The step whose `for_each` loop this step belongs to.
     pub with: Option<StepId>,
-    /// It is skipped unless [`Scenario::hardened`] has this value; none: it never is.
+    /// If set, the step is skipped unless [`Scenario::hardened`] has this value.
     pub hardened: Option<bool>,
-    /// What is done, in order.
+    /// The actions, in order.
     pub acts: Vec<Placed<Do>>,
-    /// What is waited for afterwards, in order, each with its own bound.
+    /// The conditions to wait for afterwards, in order, each with its own timeout.
     pub untils: Vec<Until>,
-    /// What must be so at the end.
+    /// What must be true at the end.
     pub checks: Vec<Placed<Check>>,
 }
 
-/// Something that must be seen.
+/// An expected result of the scenario.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expect {
     /// Its name in this file.
     pub id: String,
     /// The sentence that a failure prints.
     pub say: String,
-    /// Where it stands.
+    /// The position in the file.
     pub place: Place,
-    /// What must be seen.
+    /// What is expected, and when.
     pub what: Expectation,
 }
 
@@ -339,23 +339,23 @@ pub enum Expectation {
     Always(Always),
     /// In every run, within a bound.
     Eventually {
-        /// What.
+        /// The condition that must become true.
         condition: Condition,
-        /// The bound.
+        /// The timeout.
         within: Span,
-        /// The step at whose end the time begins; none is the last one.
+        /// The step at whose end the timeout starts, or `None` for the last step.
         after: Option<StepId>,
     },
     /// In at least one run of a sweep.
     Sometimes {
-        /// What.
+        /// The situation that must occur.
         situation: Sometimes,
-        /// The step during which it must happen; none is at any time.
+        /// The step during which it must occur, or `None` for any time.
         during: Option<StepId>,
     },
 }
 
-/// A number of a [`Threshold`].
+/// A bound of a [`Threshold`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Amount {
     /// For a metric that counts.
@@ -371,15 +371,15 @@ pub struct Threshold {
     pub id: String,
     /// The sentence that a failure prints.
     pub say: String,
-    /// Where it stands.
+    /// The position in the file.
     pub place: Place,
     /// What is measured: the greatest value that any server had in a run.
     pub metric: Metric,
-    /// Over the runs.
+    /// The statistic that is computed over the runs.
     pub stat: Stat,
-    /// It must not be below this.
+    /// The inclusive lower bound.
     pub min: Option<Amount>,
-    /// It must not be above this.
+    /// The inclusive upper bound.
     pub max: Option<Amount>,
 }
 
@@ -388,7 +388,7 @@ pub struct Threshold {
 pub struct Canary {
     /// The rule that is not enforced.
     pub defect: Guard,
-    /// Where it is not enforced; none is everywhere.
+    /// The nodes that lack the rule, or `None` for all.
     pub nodes: Option<Nodes>,
     /// The property that must be reported as violated.
     pub property: Property,
@@ -399,13 +399,13 @@ pub struct Canary {
 /// The rule without which a scenario must fail.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Control {
-    /// The rule.
+    /// The rule that is not enforced.
     pub guard: Guard,
-    /// Where it is not enforced; none is everywhere.
+    /// The nodes that lack the rule, or `None` for all.
     pub nodes: Option<Nodes>,
 }
 
-/// A scenario in which everything that the seed decides beforehand is decided.
+/// A scenario in which all values that are fixed for a run have been drawn.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Resolved(Scenario);
 
@@ -416,7 +416,7 @@ impl Resolved {
         &self.0
     }
 
-    /// The same with these values, unless it has its own.
+    /// Sets the tuning, unless the scenario has its own.
     #[must_use]
     pub fn tuned(mut self, tuning: impl FnOnce() -> Tuning) -> Self {
         self.0.tuning.get_or_insert_with(tuning);
@@ -457,10 +457,10 @@ impl Scenario {
         self.steps.iter().find(|step| step.id == id.0).expect("ids are checked when a scenario is read")
     }
 
-    /// Decides what the seed decides beforehand. `draw(n)` returns a number below `n`.
+    /// Draws the values that are fixed for a run. `draw(n)` returns a number below `n`.
     ///
-    /// The order of the draws is that of the fields of this model, steps and lists in the order of the file, variables
-    /// by name; a literal draws nothing. What is drawn at every occurrence ([`crate::value::Spread`]) stays as it is.
+    /// Draws follow the order of this model's fields, with steps and lists in file order and variables by name. A
+    /// literal draws nothing. Values that are drawn at every occurrence ([`crate::value::Spread`]) are left unchanged.
     #[must_use]
     pub fn resolve(&self, draw: &mut dyn FnMut(u64) -> u64) -> Resolved {
         let mut resolved = self.clone();

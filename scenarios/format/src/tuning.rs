@@ -1,4 +1,4 @@
-//! Values of nodes that no operator sets, and that simulations may choose.
+//! Internal constants of nodes, which operators cannot set but simulations may vary.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use crate::body::{Body, Shape};
 use crate::diagnostic::Kind;
 use crate::reader::found;
 
-/// Each value with its least and its greatest. They are those of `zipnet_node::tuning`, which says what they mean.
+/// Each constant with its minimum and maximum. `zipnet_node::tuning` explains what they mean.
 pub const TUNING: [(&str, u64, u64); 10] = [
     ("snapshot_every", 20, 100_000),
     ("keep_after_snapshot", 0, 100_000),
@@ -20,7 +20,7 @@ pub const TUNING: [(&str, u64, u64); 10] = [
     ("rekey_s", 120, 86_400),
 ];
 
-/// Some of the values. The others are those of production.
+/// Overrides of some constants. The others keep their production values.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tuning(pub BTreeMap<&'static str, u64>);
 

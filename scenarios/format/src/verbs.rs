@@ -1,7 +1,7 @@
-//! The one table of verbs: the model's enums, the reader and the schema come from it.
+//! The table of verbs, which generates their enums, their parser and their part of the JSON Schema.
 //!
-//! What an engine does for each verb, when a condition counts as met and what the defaults mean is `docs/reference/scenario-format.md`;
-//! the sentences here are what an editor shows.
+//! The doc comments inside `verbs!` become the schema descriptions that editors show. The full semantics of each verb
+//! are in `docs/reference/scenario-format.md`.
 
 use toml::de::DeValue;
 
@@ -25,7 +25,7 @@ pub struct Verb {
     pub name: &'static str,
     /// What it means, in sentences.
     pub doc: &'static str,
-    /// What can stand in its table.
+    /// The arguments that it accepts.
     pub arguments: Vec<Row>,
 }
 
@@ -38,7 +38,7 @@ pub struct Row {
     pub doc: &'static str,
     /// Its type, unit and range.
     pub shape: Shape,
-    /// What a missing key means, as TOML; none if it means that nothing is asked.
+    /// The default value as TOML, if there is one.
     pub default: Option<&'static str>,
     /// Whether the key must be there.
     pub required: bool,
@@ -47,7 +47,7 @@ pub struct Row {
 /// The verbs of a place in the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlaceTable {
-    /// Where the verbs stand, for example `step.do`.
+    /// The key that accepts the verbs, for example `step.do`.
     pub name: &'static str,
     /// The arguments that every verb of this place has besides its own.
     pub common: Vec<Row>,
@@ -147,7 +147,7 @@ fn row<A: Argument>(name: &'static str, doc: &'static str, default: Option<&'sta
     Row { name, doc: doc.trim(), shape, default, required }
 }
 
-/// A field's name without the mark that lets it be a keyword of Rust.
+/// A field's name without the raw identifier prefix `r#`.
 fn plain(name: &'static str) -> &'static str {
     name.strip_prefix("r#").unwrap_or(name)
 }
@@ -931,7 +931,7 @@ verbs! {
 }
 
 impl FaultDo {
-    /// Whom it strikes, and how long it takes on average until it does so again.
+    /// The target of the fault, and the mean time between injections.
     #[must_use]
     pub const fn aim(&self) -> (&NodeRef, Span) {
         match self {
@@ -970,10 +970,10 @@ verbs! {
     }
 }
 
-/// The bound of an `until`.
+/// The default timeout of an `until`.
 pub const UNTIL_WITHIN: &str = "'60s'";
 
-/// Everything that can stand behind `do`, `until`, `check`, `always`, `eventually` and `sometimes`.
+/// The verbs that are valid in `do`, `until`, `check`, `always`, `eventually` and `sometimes`.
 #[must_use]
 pub fn tables() -> Vec<PlaceTable> {
     let within = row::<Span>("within", "The timeout.", Some(UNTIL_WITHIN));

@@ -1,4 +1,4 @@
-//! A scenario as a file that can be read again.
+//! Serializes a scenario as TOML that can be read back.
 
 use core::fmt;
 
@@ -99,7 +99,7 @@ impl Scenario {
     }
 }
 
-/// The whole scenario; what is as by default is written out as well.
+/// Serializes the whole scenario, including default values.
 fn written(scenario: &Scenario) -> String {
     let mut page = Page(String::new());
     page.line("schema = 1");

@@ -1,25 +1,26 @@
-//! What chance decided in a run, a line for each occasion: `fault cut #3 at_ms=4120 node=2`.
+//! The random decisions of a run, one per line: `fault cut #3 at_ms=4120 node=2`. A scenario lists them in `choices` to
+//! pin a run.
 
 use core::fmt;
 use core::str::FromStr;
 
 use crate::words::{Aspect, Concern, Word};
 
-/// What was decided on one occasion. What it does not name is plain, as each [`Aspect`] says.
+/// One random decision. Each [`Aspect`] that it omits has its default value.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Choice {
-    /// What kind of occasion it is.
+    /// The kind of decision.
     pub concern: Concern,
-    /// Whose occasion it is: names with a space between them, as [`Concern`] says.
+    /// What the decision applies to: space-separated names, as described for each [`Concern`].
     pub subject: String,
-    /// How many occasions of this concern and subject came before.
+    /// The number of earlier decisions with the same concern and subject.
     pub index: u64,
-    /// Each aspect at most once.
+    /// The decided values. Each aspect occurs at most once.
     pub values: Vec<(Aspect, u64)>,
 }
 
 impl Choice {
-    /// What it says about an aspect; none if that is plain.
+    /// The value of an aspect, or `None` if it has its default.
     #[must_use]
     pub fn value(&self, aspect: Aspect) -> Option<u64> {
         self.values.iter().find(|(other, _)| *other == aspect).map(|(_, value)| *value)
@@ -30,7 +31,7 @@ impl Choice {
 pub const EXAMPLE: &str = "a choice such as \"fault cut #0 at_ms=4120 node=2\"";
 
 impl Concern {
-    /// What is decided on such an occasion.
+    /// The aspects that a choice of this kind may set.
     const fn aspects(self) -> &'static [Aspect] {
         match self {
             Self::Run => &[Aspect::Lingers],

@@ -12,18 +12,18 @@ pub struct Span(u64);
 /// Why a text is not a [`Span`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NotSpan {
-    /// It does not begin with a number.
+    /// The text does not begin with a number.
     NoNumber,
     /// A number without a unit.
     NoUnit,
-    /// A number with something behind it that is not a unit.
+    /// A number followed by an unknown unit.
     WrongUnit,
     /// Longer than [`Span::MAX`].
     TooLong,
 }
 
 impl Span {
-    /// The longest one: a day. Simulated procedures take minutes.
+    /// The longest span: a day. Simulated procedures take minutes.
     pub const MAX: Self = Self(24 * 3_600_000);
     /// The units, each with its length in milliseconds.
     pub const UNITS: [(&'static str, u64); 4] = duration::UNITS;
@@ -34,7 +34,7 @@ impl Span {
         self.0
     }
 
-    /// The length as the standard library has it.
+    /// The length as a [`Duration`].
     #[must_use]
     pub const fn duration(self) -> Duration {
         Duration::from_millis(self.0)
@@ -74,7 +74,7 @@ impl fmt::Display for Span {
 pub struct Int<const MIN: u64, const MAX: u64>(u64);
 
 impl<const MIN: u64, const MAX: u64> Int<MIN, MAX> {
-    /// Makes one, unless the number is out of range.
+    /// Returns `None` if the number is out of range.
     #[must_use]
     pub const fn new(number: u64) -> Option<Self> {
         if number >= MIN && number <= MAX { Some(Self(number)) } else { None }
@@ -90,11 +90,11 @@ impl<const MIN: u64, const MAX: u64> Int<MIN, MAX> {
 /// A share in thousandths.
 pub type Permille = Int<0, 1000>;
 
-/// What has an order and can be counted through, so that a value between two others can be drawn.
+/// A type that maps to a range of integers, so that a value between two others can be drawn.
 pub trait Scalar: Copy + Ord {
-    /// Its place on the number line.
+    /// The value as an integer.
     fn to_u64(self) -> u64;
-    /// The value at a place between two valid ones.
+    /// The inverse of [`Scalar::to_u64`]. Succeeds for every integer between two valid values.
     fn from_u64(number: u64) -> Option<Self>;
 }
 
@@ -116,9 +116,9 @@ impl<const MIN: u64, const MAX: u64> Scalar for Int<MIN, MAX> {
     }
 }
 
-/// A value that is fixed, or that the seed decides.
+/// A value that is either fixed or drawn from the seed.
 ///
-/// Whether it is drawn once for the run or at every occurrence is the reader's business: see [`Draw`] and [`Spread`].
+/// [`Draw`] draws it once per run, and [`Spread`] at every occurrence.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Drawn<T> {
     /// A literal.
@@ -152,7 +152,7 @@ impl<T: Scalar> Drawn<T> {
         }
     }
 
-    /// The least value that can come out.
+    /// The least value that can be drawn.
     pub fn least(&self) -> T {
         match self {
             Self::Fixed(value) => *value,
@@ -161,7 +161,7 @@ impl<T: Scalar> Drawn<T> {
         }
     }
 
-    /// The greatest value that can come out.
+    /// The greatest value that can be drawn.
     pub fn greatest(&self) -> T {
         match self {
             Self::Fixed(value) => *value,
@@ -176,7 +176,7 @@ impl<T: Scalar> Drawn<T> {
 pub struct Draw<T>(pub Drawn<T>);
 
 impl<T: Scalar> Draw<T> {
-    /// The value. In a resolved scenario the only one; before that the least one that can come out.
+    /// The drawn value in a resolved scenario, and otherwise the least possible value.
     pub fn get(&self) -> T {
         self.0.least()
     }
@@ -205,10 +205,10 @@ pub struct Share {
 }
 
 impl Share {
-    /// None at all.
+    /// A share of zero.
     pub const NONE: Self = Self { min: Int(0), max: Int(0) };
 
-    /// The share in thousandths. In a resolved scenario the only one; before that the least.
+    /// The share in thousandths. Before the scenario is resolved, this is the least possible share.
     #[must_use]
     pub const fn permille(self) -> u64 {
         self.min.get()

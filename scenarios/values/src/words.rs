@@ -1,13 +1,15 @@
-//! The closed lists of names.
+//! The enumerations of the scenario format: signals, deviations, reasons, causes, properties, metrics and so on.
+//!
+//! `words!` keeps the doc comment of each value, which the JSON Schema uses as its description.
 
 use zipnet_facts::Fact;
 
-/// A closed list of names, each with the sentence that explains it.
+/// An enumeration whose values have a name and a description.
 pub trait Word: Copy + Eq + 'static {
-    /// Every name with its value and its sentence, in the order of the documentation.
+    /// Every value with its name and description, in the order of the documentation.
     const ALL: &'static [(Self, &'static str, &'static str)];
 
-    /// The name as it stands in a scenario file.
+    /// The name that scenario files use.
     fn name(self) -> &'static str {
         Self::ALL
             .iter()
@@ -52,49 +54,49 @@ words! {
 }
 
 words! {
-    /// What a choice is about, and what its subject is then.
+    /// The kind of random decision that a choice records. It determines the choice's subject.
     Concern {
         /// The whole run. The subject is `end`.
         Run = "run",
-        /// A step that picks a node or cuts the power, by its id.
+        /// A step that picks a node or cuts the power. The subject is its id.
         Step = "step",
-        /// A strike of a fault, by its id.
+        /// An injection of a fault. The subject is the fault's id.
         Fault = "fault",
-        /// A round in which a client may write, by the id of the workload and the client.
+        /// A round in which a client may publish. The subject is the workload's id and the client.
         Workload = "workload",
-        /// A power failure, by the node.
+        /// A power failure. The subject is the node.
         Power = "power",
-        /// A message, by its sender, its receiver and its kind.
+        /// A message. The subject is its sender, receiver and kind.
         Link = "link",
-        /// A piece of blocking work, by the node.
+        /// A blocking operation. The subject is the node.
         Disk = "disk",
     }
 }
 
 words! {
-    /// What a choice decides, and what happens if it is plain.
+    /// A value that a choice can set. Each has a default, which applies if the choice omits it.
     Aspect {
-        /// 1: the run goes on after the procedure. Plain: it does not.
+        /// 1 if the run continues after the procedure. By default it does not.
         Lingers = "lingers",
-        /// When a fault strikes, in milliseconds of the run, or as soon as it may after that. Plain: never.
+        /// The earliest time at which a fault is injected, in milliseconds of the run. By default it never is.
         At = "at_ms",
-        /// The number of the node. Plain: the first one that is possible.
+        /// The number of the node. The default is the first eligible node.
         Node = "node",
-        /// How long a fault lasts, how far a clock jumps, or the deadline of a message. Plain: the least that is allowed.
+        /// The duration of a fault, the size of a clock jump, or the deadline of a message. The default is the minimum.
         For = "for_ms",
-        /// How many operations a disk still makes before its power fails. Plain: it fails at once.
+        /// How many more operations a disk completes before its power fails. By default it fails at once.
         Operations = "operations",
-        /// The length of the message. Plain: cover traffic.
+        /// The length of the message. By default the client sends cover traffic.
         Bytes = "bytes",
-        /// The seed of the pattern in which writes are kept, lost and torn. Plain: 0.
+        /// The seed that decides which writes are kept, lost or torn. The default is 0.
         Remains = "remains",
-        /// The quantile of the time that it takes, in permille. Plain: the median.
+        /// The quantile of the delay, in permille. The default is the median.
         Takes = "takes",
-        /// How often it is lost. Plain: never.
+        /// How many times the message is lost. The default is 0.
         Lost = "lost",
-        /// The quantile of the time after which a datagram arrives again, in permille. Plain: it arrives once.
+        /// The quantile of the delay of a duplicate datagram, in permille. By default there is no duplicate.
         Again = "again",
-        /// 1: a datagram takes four times as long. Plain: it does not.
+        /// 1 if a datagram takes four times as long, so that later ones overtake it. By default it does not.
         Overtaken = "overtaken",
     }
 }
@@ -102,39 +104,40 @@ words! {
 words! {
     /// How a node is told to stop.
     Signal {
-        /// The node says goodbye and leaves.
+        /// The node announces its departure and shuts down gracefully.
         Term = "TERM",
-        /// The process is gone at once; what it wrote to its files stays.
+        /// The process dies at once. What it wrote to its files is kept.
         Kill = "KILL",
     }
 }
 
 words! {
-    /// What an operator thinks of doing with a server.
+    /// A change that an operator plans for a server.
     Plan {
-        /// Stop it; it comes back.
+        /// Stop the server temporarily.
         Stop = "stop",
-        /// Give it an empty disk.
+        /// Give the server an empty disk.
         ReplaceDisk = "replace-disk",
-        /// Take it away for good, with a farewell if it answers.
+        /// Remove the server permanently, with a retirement notice if it is reachable.
         Remove = "remove",
-        /// Add one.
+        /// Add a server.
         Add = "add",
     }
 }
 
 words! {
-    /// What a plan foretells of rounds.
+    /// The predicted effect of a planned change on rounds.
     Foretold {
-        /// They go on.
+        /// Rounds continue.
         GoOn = "go-on",
-        /// They are open, and those clients sit them out that were told no floor.
+        /// Rounds are opened, and each client decides by its own floor and pins. A client with neither does not take
+        /// part.
         ClientsDecide = "clients-decide",
-        /// The floor of a server keeps them from being opened.
+        /// Rounds pause, because a floor requires more servers or there is no aggregator.
         Pause = "pause",
-        /// No majority is left.
+        /// Rounds stop, because no majority is left.
         Stop = "stop",
-        /// The step is refused.
+        /// The change is refused.
         Refused = "refused",
     }
 }
@@ -144,7 +147,7 @@ words! {
     DiskFate {
         /// Each one is kept, lost or torn in the middle, as the seed decides.
         Torn = "torn",
-        /// They are kept up to a place that the seed decides, and lost from there on.
+        /// Writes are kept up to a point that the seed decides, and later ones are lost.
         Prefix = "prefix",
         /// All of them are lost.
         LoseAll = "lose-all",
@@ -156,57 +159,58 @@ words! {
 words! {
     /// How the web server of an archive answers.
     Hosting {
-        /// With the archive's current files.
+        /// It serves the archive's current files.
         Sound = "sound",
-        /// Not at all.
+        /// It does not answer.
         Down = "down",
-        /// To one request in two seconds, and otherwise with `Retry-After`.
+        /// It serves one request every two seconds, and answers the others with `Retry-After`.
         Throttled = "throttled",
-        /// With the files as they are now.
+        /// It keeps serving the files as they were when this state was set.
         Stale = "stale",
-        /// With only the first half of each record file.
+        /// It serves only the first half of each record file.
         Truncated = "truncated",
-        /// With records that are altered, left out, or lack a signature.
+        /// It alters records, omits them, or removes a signature.
         Forged = "forged",
-        /// That no file exists.
+        /// It answers that no file exists.
         Empty = "empty",
     }
 }
 
 words! {
-    /// What is the matter with the disk of a machine.
+    /// The condition of a machine's disk.
     Disk {
-        /// Nothing.
+        /// The disk works.
         Sound = "sound",
-        /// It is full: no file grows, and none is made or replaced.
+        /// The disk is full: files cannot grow, be created or be replaced.
         Full = "full",
-        /// It can be read, and fails at whatever is written.
+        /// Reads succeed, and writes fail.
         Failing = "failing",
-        /// It fails at whatever is read or written.
+        /// All reads and writes fail.
         Dead = "dead",
-        /// It reports syncs as done, and does none. A power failure sets its databases back to this moment.
+        /// The disk acknowledges syncs without performing them. A power failure rolls its databases back to this
+        /// moment.
         Forgetful = "forgetful",
     }
 }
 
 words! {
-    /// What happens to a page of a file.
+    /// How a page of a file is corrupted.
     Damage {
-        /// One bit changes.
+        /// One bit flips.
         BitRot = "bit-rot",
-        /// It gets what was meant for another page.
+        /// The page receives data that was meant for another page.
         Misdirected = "misdirected",
     }
 }
 
 words! {
-    /// What a node that starts finds in its state folder.
+    /// The contents of a node's state folder when it starts.
     State {
-        /// What it left there.
+        /// The state that the node left there.
         Keep = "keep",
-        /// Nothing.
+        /// An empty folder.
         Empty = "empty",
-        /// What it left there, after all nodes were migrated from state format 1.
+        /// The state that the node left there, after all nodes were migrated from state format 1.
         Format1 = "format-1",
     }
 }
@@ -214,25 +218,25 @@ words! {
 words! {
     /// Whether a binary applies commands as its signature says.
     Apply {
-        /// As every other binary of this signature.
+        /// It behaves like every other binary with this signature.
         Same = "same",
-        /// Otherwise: a developer changed what commands do and forgot to change the signature.
+        /// It behaves differently: a developer changed what commands do and forgot to change the signature.
         Drifted = "drifted",
     }
 }
 
 words! {
-    /// What is the matter with the platform under a node, as far as its evidence shows it.
+    /// The condition of a node's TDX platform, as its attestation evidence shows it.
     Platform {
-        /// Nothing: BIOS, microcode and TDX module are the newest, and guests start as they should.
+        /// BIOS, microcode and TDX module are up to date, and guests start normally.
         Sound = "sound",
         /// The quote service of the host does not answer.
         Silent = "silent",
         /// Guests start with debugging on, so the host can read their memory.
         Debug = "debug",
-        /// There is none, and the node shows nothing.
+        /// There is no TDX platform, and the node presents no evidence.
         Absent = "absent",
-        /// There is none, and the node shows the newest quote of another one.
+        /// There is no TDX platform, and the node presents the newest quote of another node.
         Stolen = "stolen",
     }
 }
@@ -240,70 +244,71 @@ words! {
 words! {
     /// Which of its two sets of collateral Intel changes.
     Update {
-        /// The one that is published months before it is in force.
+        /// The early set, which is published months before it takes effect.
         Early = "early",
-        /// The one in force, and the early one with it.
+        /// The set that is in effect, and the early set too.
         Standard = "standard",
     }
 }
 
 words! {
-    /// What a lying node does differently. Everything else about it is honest.
+    /// How a Byzantine node deviates from the protocol. In all other respects it is honest.
     Deviation {
-        /// It is honest again.
+        /// The node is honest again.
         Honest = "honest",
-        /// An aggregator folds the envelope of one client only, and claims that client alone.
+        /// An aggregator folds only one client's envelope, and lists only that client.
         SingleParticipant = "single-participant",
-        /// An aggregator folds the envelope of one client only, and claims others besides to reach the floor.
+        /// An aggregator folds only one client's envelope, but lists other clients too in order to reach the floor.
         ForgeParticipants = "forge-participants",
-        /// A server that does not lead proposes its partial of the round before instead of the present one.
+        /// A follower proposes its partial of the previous round instead of the current one.
         StalePartial = "stale-partial",
-        /// From its next start on, a server registers the round key of the first other one that is honest.
+        /// From its next start, a server registers the round key of the first other honest server.
         CopyServerKey = "copy-server-key",
-        /// From its next start on, a client registers the round key of the first other one that is honest.
+        /// From its next start, a client registers the round key of the first other honest client.
         CopyClientKey = "copy-client-key",
-        /// A server that is given no vote, because it learns nothing, says that it leads: each voter gets entries that
-        /// nobody else gets, states, and demands for votes.
+        /// A server that never catches up, and so has no vote, claims to be the leader. It sends each voter different
+        /// log entries, as well as snapshots and vote requests.
         LeadUninvited = "lead-uninvited",
-        /// A server that leads opens every second round with another header for each follower.
+        /// A leader opens every second round with a different header for each follower.
         ForkLog = "fork-log",
-        /// A server that leads cuts off a follower that has given its partial, gives it a state in which the round has no
+        /// A leader isolates a follower that has given its partial, sends it a snapshot in which the round has no
         /// aggregate yet, and has the round abandoned there.
         TakeBackAggregate = "take-back-aggregate",
-        /// A server that leads cuts off a follower that has given its partial, and gives it a state in which the aggregate of
-        /// the round has one participant fewer.
+        /// A leader isolates a follower that has given its partial, and sends it a snapshot in which the round's
+        /// aggregate has one participant fewer.
         TakeBackParticipant = "take-back-participant",
-        /// A server that leads cuts off a follower that has signed a record, gives it a state in which the round has no
-        /// partials yet, and finalises it there with another one.
+        /// A leader isolates a follower that has signed a record, sends it a snapshot in which the round has no
+        /// partials yet, and finalizes the round there with a different record.
         TakeBackRecord = "take-back-record",
-        /// A server that does not lead signs another record besides each that it signs, and an aggregator passes that on to
+        /// A follower signs a conflicting record for each record that it signs, and an aggregator passes it on to
         /// clients.
         SignTwoRecords = "sign-two-records",
-        /// In every hello it claims a log with records that nobody has.
+        /// In every hello, the node claims a log with records that do not exist.
         ClaimLog = "claim-log",
-        /// It refuses every peer, before or after its own hello, for any reason, and says goodbye.
+        /// The node refuses every peer for an arbitrary reason, before or after its own hello, and says goodbye.
         RefuseEverybody = "refuse-everybody",
-        /// A server tells every aggregator that it finds of a round far ahead and of its record; a client listens for one
-        /// to start from.
+        /// A server sends every aggregator that it finds a round far in the future and its record. A client waits for a
+        /// real round to start from.
         Usurp = "usurp",
-        /// It speaks before its hello, and afterwards tells of peers that do not exist and asks for everything, without end.
+        /// The node sends messages before its hello, then endlessly announces nonexistent peers and requests
+        /// everything.
         Flood = "flood",
-        /// A server answers the committee with what it has heard or would say, changed, cut, repeated or made up, so that
-        /// it never gets a vote.
+        /// A server answers the committee with altered, truncated, replayed or invented messages, and so never gets a
+        /// vote.
         Babble = "babble",
-        /// It shows the evidence that another process with its identity has shown on another connection.
+        /// The node presents the evidence that another process with its identity presented on another connection.
         ReplayEvidence = "replay-evidence",
-        /// It shows each peer the evidence that this peer has shown.
+        /// The node presents each peer with that peer's own attestation evidence.
         ReflectEvidence = "reflect-evidence",
-        /// An aggregator loses every envelope of the first client that sends one.
+        /// An aggregator drops every envelope of the first client that sends one.
         ExcludeClient = "exclude-client",
-        /// An aggregator also shows clients headers whose roster is itself.
+        /// An aggregator also sends clients headers that list the aggregator itself as the roster.
         InventCommittee = "invent-committee",
-        /// A server keeps its word in consensus, and says nothing else to anybody.
+        /// A server takes part in consensus, but sends no other messages.
         SayNothing = "say-nothing",
-        /// It also signs its messages with one thing changed, and commands that nobody has asked for.
+        /// The node also signs copies of its messages with one field changed, and unsolicited commands.
         SignAnything = "sign-anything",
-        /// An aggregator stages rounds for each client, with the keys of the servers that deviate in the same way.
+        /// An aggregator forges rounds for each client, using the keys of the servers that have the same deviation.
         StageRounds = "stage-rounds",
         /// A server stays honest, but its host gives its identity key to the Byzantine nodes.
         LeakIdentityKey = "leak-identity-key",
@@ -355,25 +360,25 @@ impl core::fmt::Display for LogEvent {
 }
 
 words! {
-    /// Why somebody is refused.
+    /// Why a node or a request is refused.
     Reason {
-        /// It does not know the committee secret of this group.
+        /// The peer does not know the committee secret of this group.
         GroupProof = "group-proof",
-        /// Another living node has the same identity.
+        /// Another running node has the same identity.
         DuplicateIdentity = "duplicate-identity",
-        /// Its identity was retired.
+        /// The peer's identity was retired.
         Retired = "retired",
-        /// It encodes messages differently.
+        /// The peer uses a different wire format version.
         WireVersion = "wire-version",
-        /// Its committee machine has another signature.
+        /// The peer's committee state machine has a different signature.
         MachineSignature = "machine-signature",
-        /// Its rounds have another shape.
+        /// The peer has different round parameters.
         Parameters = "parameters",
         /// A server leaves the client out of the round.
         RefusedClient = "refused-client",
-        /// A server of the header has not shown the client what it runs.
+        /// A server on the roster has not attested to the client.
         UnfitServer = "unfit-server",
-        /// Its header names another last record or state than the node that judges it.
+        /// The header names a different previous record or state than the verifying node has.
         WrongPrevious = "wrong-previous",
         /// The roster is smaller than the client accepts, or lacks a pinned server.
         RosterTooSmall = "roster-too-small",
@@ -381,33 +386,33 @@ words! {
         TooFewParticipants = "too-few-participants",
         /// Without this server no majority would be left.
         NoMajority = "no-majority",
-        /// The server that is said to be dead answers.
+        /// The server that was declared dead still answers.
         StillAlive = "still-alive",
-        /// The evidence of what it runs on is not accepted; the names below say why.
+        /// The peer's attestation evidence is rejected. The following values name specific reasons.
         Attestation = "attestation",
-        /// It shows no evidence.
+        /// The peer presents no attestation evidence.
         EvidenceMissing = "evidence-missing",
-        /// It shows evidence for another connection.
+        /// The peer presents evidence for another connection.
         EvidenceOfAnotherLink = "evidence-of-another-link",
-        /// Its platform has not made a quote yet.
+        /// The peer's platform has not produced a quote yet.
         QuotePending = "quote-pending",
-        /// Its quote speaks for another process.
+        /// The peer's quote is bound to another process.
         ReportData = "report-data",
-        /// Nobody has released its image.
+        /// The peer's image is not in the release manifest.
         MeasurementUnknown = "measurement-unknown",
-        /// Its host can read its memory.
+        /// The peer's guest runs in debug mode, so its host can read its memory.
         DebugTd = "debug-td",
         /// Collateral has expired.
         CollateralExpired = "collateral-expired",
-        /// Intel has revoked the keys of its machine.
+        /// Intel has revoked the keys of the peer's machine.
         CertificateRevoked = "certificate-revoked",
-        /// Its machine is out of date.
+        /// The peer's platform is out of date.
         TcbStatus = "tcb-status",
     }
 }
 
 words! {
-    /// What status and readiness name as the cause of a state: the node's own names, and some that stand for several.
+    /// A cause that status and readiness report. Most are the node's own names, and a few stand for several of those.
     Cause {
         /// Fewer clients are registered than the participant floor.
         TooFewClients = "too-few-clients",
@@ -419,23 +424,23 @@ words! {
         AwaitingServer = "awaiting-server",
         /// A server left unannounced, and its vote still counts.
         VoteStillCounts = "vote-still-counts",
-        /// A server has a new disk, and the vote is still that of the old one.
+        /// A server has a new disk, but its vote still belongs to the old one.
         VoteOfOldDisk = "vote-of-old-disk",
         /// The participant floor is below two.
         NoAnonymity = "no-anonymity",
-        /// A client found no committee of its instance within its time.
+        /// A client found no committee of its instance before its timeout.
         ConnectTimeout = "connect-timeout",
         /// A server has no log.
         NotInCommittee = "not-in-committee",
-        /// Too few voters are reachable for a leader.
+        /// Too few voters are reachable to elect a leader.
         NoQuorum = "no-quorum",
-        /// Enough voters answer, and none leads.
+        /// Enough voters are reachable, but none is the leader.
         Election = "election",
-        /// Two servers do not reach each other, and others reach both.
+        /// Two servers cannot reach each other, although other servers reach both.
         LinkCut = "link-cut",
-        /// A server gets the log and has no vote.
+        /// A server is receiving the log and has no vote yet.
         CatchingUp = "catching-up",
-        /// A server has announced that it leaves for good.
+        /// A server has announced that it is leaving permanently.
         Leaving = "leaving",
         /// A server was retired.
         Retired = "retired",
@@ -447,11 +452,11 @@ words! {
         NoAggregator = "no-aggregator",
         /// The log's aggregator is not linked with this server.
         AggregatorAway = "aggregator-away",
-        /// More clients have not shown a server what they run than it may leave out.
+        /// More clients have failed to attest to a server than it may exclude.
         UnfitClients = "unfit-clients",
         /// Fewer servers take part than `ZIPNET_MIN_SERVERS` asks for.
         TooFewServers = "too-few-servers",
-        /// A round waits for signatures under its header.
+        /// A round waits for signatures on its header.
         Unsigned = "unsigned",
         /// A round waits for clients that are away or take no part.
         TooFewEnvelopes = "too-few-envelopes",
@@ -459,11 +464,11 @@ words! {
         NoAggregate = "no-aggregate",
         /// A round waits for partials.
         MissingPartial = "missing-partial",
-        /// Nothing that the node knows of stands in the way, and no round ends.
+        /// No round ends, and the node knows of no reason.
         NoRounds = "no-rounds",
         /// An aggregator is linked with no server.
         NoServer = "no-server",
-        /// An aggregator believes none of the servers that it is linked with.
+        /// An aggregator trusts none of the servers that it is linked with.
         StrangersOnly = "strangers-only",
         /// Too few servers approve an aggregator.
         NotApproved = "not-approved",
@@ -483,17 +488,17 @@ words! {
         UnlistedClients = "unlisted-clients",
         /// A client is not registered.
         NotEnrolled = "not-enrolled",
-        /// A client takes no part in the rounds that it is shown.
+        /// A client declines the rounds that it is offered.
         Declines = "declines",
-        /// A client does its part, or a reader listens, and no broadcast comes.
+        /// No broadcast reaches a participating client or a listening reader.
         NoBroadcast = "no-broadcast",
-        /// A reader has nobody to ask.
+        /// A reader has no peer to request records from.
         NobodyLinked = "nobody-linked",
-        /// Those that rounds need do not accept each other's evidence of what they run on.
+        /// Nodes that rounds depend on reject each other's attestation evidence.
         EvidenceRefused = "evidence-refused",
         /// Too many voters have lost their disks.
         MajorityLost = "majority-lost",
-        /// The log has another aggregator than a server's operator has named.
+        /// The log's aggregator is not the one that a server's operator configured.
         AggregatorNotNamed = "aggregator-not-named",
         /// A client's participant floor is above that of the rounds.
         CoverOnly = "cover-only",
@@ -511,7 +516,7 @@ words! {
 }
 
 impl Deviation {
-    /// The properties that are not promised against somebody who deviates in this way: Raft trusts whoever leads.
+    /// The properties that are not guaranteed under this deviation, because Raft trusts its leader.
     #[must_use]
     pub const fn overrules(self) -> &'static [Property] {
         match self {
@@ -560,13 +565,13 @@ impl Deviation {
 }
 
 impl Cause {
-    /// The names by which nodes know it; one of them is enough. Most causes have the same name here and there.
+    /// The names under which nodes report this cause; any one of them matches. Most causes have only their own name.
     #[must_use]
     pub fn names(self) -> Vec<&'static str> {
         match self {
-            // Where somebody leads, too few voters are reachable for anything else.
+            // Nodes distinguish a missing quorum from an election in progress.
             Self::NoLeader => vec!["no-quorum", "election"],
-            // Its own bundle, or that of others.
+            // Nodes distinguish their own missing bundle from those of other nodes.
             Self::BundlesMissing => vec!["bundles-missing", "not-registered"],
             Self::AwaitingServer => vec!["unsigned", "missing-partial"],
             _ => vec![self.name()],
@@ -575,19 +580,19 @@ impl Cause {
 }
 
 words! {
-    /// What became of a payload.
+    /// The outcome of a message.
     Outcome {
-        /// It stands in a confirmed record.
+        /// The message is in a confirmed record.
         Landed = "landed",
-        /// Its round was abandoned: the adversary may have read it, and it may never be published.
+        /// The message's round was abandoned: the adversary may have read it, and it may never be published.
         Unknown = "unknown",
-        /// It cannot have been read, and is not sent again: its deadline passed in the queue, or its attempts are used up.
+        /// The message cannot have been read, and is not sent again: it expired in the queue, or ran out of attempts.
         Dropped = "dropped",
     }
 }
 
 words! {
-    /// From when on something is counted.
+    /// When a count starts.
     Since {
         /// From the beginning of this step.
         Step = "step",
@@ -609,11 +614,11 @@ words! {
 words! {
     /// The properties that are checked at every event of every run.
     Property {
-        /// One output per (log, round), on every node, for ever.
+        /// All nodes agree permanently on one output for each log and round.
         Agreement = "agreement",
         /// A finalized round has every rostered signature and partial.
         CompleteRoster = "complete-roster",
-        /// Among honest nodes a broadcast holds what participants submitted, and loses nothing that did not collide.
+        /// Among honest nodes, a broadcast contains what participants submitted, and loses messages only to collisions.
         Validity = "validity",
         /// No keystream masks two vectors or enters two partials.
         KeystreamOnce = "keystream-once",
@@ -627,35 +632,35 @@ words! {
         Chain = "chain",
         /// One leader per term and one command per index.
         OneLeader = "one-leader",
-        /// One honest server hides who of a round's honest participants wrote what.
+        /// One honest server is enough to hide which honest participant of a round wrote which message.
         Anonymity = "anonymity",
-        /// What a client tells of a message is so, and it tells it once, and soon.
+        /// A client reports the outcome of each message correctly, once and promptly.
         Receipts = "receipts",
-        /// A server that disclaims a round gives no partial in it.
+        /// A server that disclaims a round (signs an abort) gives no partial in it.
         Disclaimers = "disclaimers",
-        /// No round key is drawn by two processes.
+        /// No two processes generate the same round key.
         FreshKeys = "fresh-keys",
-        /// The slot of a message tells nothing about its sender.
+        /// The slot of a message reveals nothing about its sender.
         Slots = "slots",
-        /// A server has one vote, and keeps it until it leaves for good.
+        /// A server has one vote, and keeps it until it leaves permanently.
         Votes = "votes",
-        /// Honest nodes refuse nothing from each other without a reason.
+        /// Honest nodes do not reject each other's messages without a reason.
         Manners = "manners",
-        /// Whoever asks for evidence is linked, and takes part, with admitted images only.
+        /// A node that requires attestation connects to, and runs rounds with, admitted images only.
         AdmittedImages = "admitted-images",
-        /// A node names another one as what rounds wait for only if something was the matter with that one.
+        /// A node blames a stall on another node only if that node had a fault.
         Blame = "blame",
-        /// Whoever has taken part in rounds, and is well, does so again.
+        /// A healthy node that has taken part in rounds takes part again.
         Participation = "participation",
-        /// While nothing happens to anybody, rounds are finished and the leader stays.
+        /// Without faults, rounds are finalized and the leader does not change.
         Calm = "calm",
-        /// A client seals only for a roster that has signed, and that it has a reason to trust.
+        /// A client seals only for a roster that has signed the header and that it has reason to trust.
         Consent = "consent",
-        /// The gauges of a server show what it holds.
+        /// A server's gauges match its state.
         Gauges = "gauges",
         /// Each node does what a model of its role requires, and nothing that the model forbids.
         Model = "model",
-        /// A round gets its time, and does not wait for what is there.
+        /// Rounds follow the configured timing, and do not wait for input that is already available.
         Pace = "pace",
         /// A server links with each voter, and a link delivers what is sent.
         Links = "links",
@@ -665,7 +670,8 @@ words! {
 }
 
 words! {
-    /// A rule of the core or the node that a defective build could lack.
+    /// A rule of the core or the node that a canary or control disables, to show that the simulator detects its
+    /// absence.
     ///
     /// The names are those of the variants of `zipnet_core::checks::Check`, and of the rules that openraft once broke.
     Guard {
@@ -707,17 +713,17 @@ words! {
         MembersKept = "members-kept",
         /// A peer proves that it knows the committee secret before it is treated as a server.
         GroupProof = "group-proof",
-        /// Two live nodes with one identity: the newcomer is refused.
+        /// If two live nodes have the same identity, the later one is refused.
         UniqueIdentity = "unique-identity",
         /// A retired identity stays barred.
         RetiredBarred = "retired-barred",
         /// A client refuses rosters below its floor or without its pinned servers.
         ClientFloor = "client-floor",
-        /// Two nodes that disagree on the machine's state find out at the next header.
+        /// Two nodes whose committee states differ detect this at the next header.
         StateDigest = "state-digest",
         /// A log without records yields to one with records.
         LogYields = "log-yields",
-        /// One server keeps out no more clients than a share of the registry.
+        /// One server can exclude only a limited share of the registered clients.
         FewRefused = "few-refused",
         /// Peers of another wire version, machine signature or parameters are refused by name.
         Compatibility = "compatibility",
@@ -735,17 +741,17 @@ words! {
         PadEnds = "pad-ends",
         /// A round key signs one header per round and gives one partial or one disclaimer under it.
         PromiseKept = "promise-kept",
-        /// A server signs the records that it has seen made by the entries of its log, and one per round.
+        /// A server signs only records that result from applying its own log entries, and only one per round.
         RecordsApplied = "records-applied",
-        /// An aggregator takes the word of servers that it believes, and of no others.
+        /// An aggregator accepts messages from its trusted servers only.
         ServersBelieved = "servers-believed",
-        /// Only peers that the operator named end a server by refusing it, or make it give up its log.
+        /// Only peers that the operator named can make a server exit by refusing it, or make it give up its log.
         NamedJudges = "named-judges",
-        /// Only servers speak of a log when they say hello.
+        /// Only a server may claim a log in its hello.
         ServersHaveLogs = "servers-have-logs",
         /// An aggregator serves a log once a majority of its voters have approved it.
         MajorityApproves = "majority-approves",
-        /// Servers whose log was set aside found another one together, by a majority of those who had a vote.
+        /// Servers whose log was set aside start the next one together, with a majority of the former voters.
         FoundTogether = "found-together",
         /// A message has landed only if its slot holds it.
         SlotRead = "slot-read",
@@ -757,31 +763,31 @@ words! {
         AllConfirm = "all-confirm",
         /// A leader gives a round until its deadline, counted from its own election at the earliest.
         DeadlineRestarts = "deadline-restarts",
-        /// A client that has nothing to say sends what looks like a message.
+        /// A client without a message sends cover traffic, which looks like a message.
         CoverSent = "cover-sent",
-        /// A client draws the slot of each message.
+        /// A client chooses the slot of each message at random.
         SlotDrawn = "slot-drawn",
-        /// A round key is drawn, and follows from nothing.
+        /// A round key is random, and is not derived from any other value.
         KeyDrawn = "key-drawn",
-        /// Whoever has to show what it runs on and does not is refused.
+        /// A peer that must attest and presents no evidence is refused.
         EvidenceShown = "evidence-shown",
-        /// Evidence counts for the connection that its boot key has signed, and for no other.
+        /// Evidence is valid only for the connection that its boot key has signed.
         LinkSigned = "link-signed",
-        /// A quote speaks for one peer and one boot key, not for whoever shows it.
+        /// A quote is bound to one peer and one boot key, so no other peer can present it.
         QuoteBound = "quote-bound",
-        /// A verdict on evidence ends with its time, and with the manifest and collateral that it was given by.
+        /// A verdict on evidence expires with time, and when the manifest or collateral that it was based on changes.
         VerdictsEnd = "verdicts-end",
-        /// A server takes part only with clients that have shown what they run, where its operator asks for that.
+        /// If its operator requires client attestation, a server runs rounds with attested clients only.
         ClientsJudged = "clients-judged",
-        /// A client that asks servers what they run seals only for rosters of those that have shown it.
+        /// A client that requires server attestation seals only for rosters of attested servers.
         ServersJudged = "servers-judged",
-        /// Neither a release manifest nor collateral is followed by an older one.
+        /// Neither a release manifest nor collateral is replaced by an older version.
         EditionRises = "edition-rises",
-        /// A round that lacks clients is said to lack clients, and not to wait for the aggregator.
+        /// A round that lacks clients is reported as such, and not as waiting for the aggregator.
         TurnoutTold = "turnout-told",
         /// A server that was too late for a round is asked again after some finished rounds.
         LateForgiven = "late-forgiven",
-        /// A server whose round key has ended registers another one.
+        /// A server whose round key has expired registers another one.
         KeysRenewed = "keys-renewed",
         /// A leader lets no other server open a round.
         ProposalsJudged = "proposals-judged",
@@ -825,7 +831,7 @@ words! {
 }
 
 words! {
-    /// The metrics that nodes export.
+    /// The metrics that scenarios can refer to. Nodes export all but the last three.
     Metric {
         /// 1 on the leader, 0 elsewhere.
         LeaderIsLocal = "mosaik_groups_leader_is_local",
@@ -855,15 +861,15 @@ words! {
         RosterServers = "zipnet_roster_servers",
         /// Servers in the roster that can be reached.
         RosterServersLive = "zipnet_roster_servers_live",
-        /// From opening to finalising.
+        /// The time from opening a round to finalizing it.
         RoundDuration = "zipnet_round_duration_seconds",
         /// How long no round has been finalized.
         RoundStalled = "zipnet_round_stalled_seconds",
         /// By cause: 1 while rounds stall because of it.
         RoundStallCause = "zipnet_round_stall_cause",
-        /// By reason: clients that take no part in a round that too few take part in.
+        /// By reason: the clients that are missing from a round with too few participants.
         RoundEnvelopesMissing = "zipnet_round_envelopes_missing",
-        /// Nodes whose evidence will be refused if nobody does anything.
+        /// Nodes whose attestation evidence will be refused unless an operator acts.
         EvidenceEnding = "zipnet_evidence_ending",
         /// Messages and commands refused.
         Rejected = "zipnet_rejected_total",
@@ -877,7 +883,7 @@ words! {
         ClientsLeftOut = "zipnet_clients_left_out_total",
         /// Envelopes that a client has made.
         EnvelopesSealed = "zipnet_envelopes_sealed_total",
-        /// No metric of a node: how many honest participants each finalized round hides. For thresholds of simulations.
+        /// How many honest participants each finalized round hides. Only for thresholds of simulations.
         Anonymity = "anonymity",
         /// How many messages count for `delivery_ppm`. Only for thresholds of simulations.
         DeliveryMessages = "delivery_messages",
@@ -887,13 +893,13 @@ words! {
 }
 
 impl Metric {
-    /// Whether it needs the fate of every message.
+    /// Whether computing the metric requires the outcome of every message.
     #[must_use]
     pub const fn is_of_delivery(self) -> bool {
         matches!(self, Self::DeliveryMessages | Self::DeliveryPpm)
     }
 
-    /// Whether it is a length of time.
+    /// Whether the metric is a duration.
     #[must_use]
     pub fn is_time(self) -> bool {
         self.name().ends_with("_seconds")
@@ -903,15 +909,15 @@ impl Metric {
 words! {
     /// A statistic over the values of all runs.
     Stat {
-        /// The least.
+        /// The minimum.
         Min = "min",
         /// The median.
         P50 = "p50",
-        /// Nine of ten are not above it.
+        /// The 90th percentile.
         P90 = "p90",
-        /// 99 of 100 are not above it.
+        /// The 99th percentile.
         P99 = "p99",
-        /// The greatest.
+        /// The maximum.
         Max = "max",
     }
 }

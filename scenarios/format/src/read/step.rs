@@ -1,4 +1,4 @@
-//! The procedure: `[[step]]`.
+//! Reads and validates the `[[step]]` tables, which make up the procedure.
 
 use core::slice;
 
@@ -66,12 +66,12 @@ fn step(body: &mut Body<'_, '_, '_>, place: Place, before: &mut Before, down: &[
         }
         (None, _) => before.group = id.clone().map(|id| (id, None)),
         (Some(None), Some(None)) => before.group = None,
-        // The group stays open for the steps behind this one.
+        // The group stays open for the following steps.
         (Some(None), _) => {}
     }
     if body.key("for_each").is_some() || body.key("with").is_some() {
         body.reader.each = before.group.as_ref().and_then(|(_, role)| *role);
-        // The slip in `for_each` or `with` was named; every `:each` after it would be a second complaint about it.
+        // An error in `for_each` or `with` was already reported, so do not repeat it for every later `:each`.
         body.reader.each_unknown = body.reader.each.is_none() || with.is_none();
     }
 
@@ -192,7 +192,7 @@ fn count_fits(reader: &mut Reader<'_>, call: &Value<'_>, role: Role, count: u64)
     }
 }
 
-/// How many are registered: of the servers, the clients or both.
+/// Checks the expected numbers of registered servers and clients against the topology.
 fn registry_fits(reader: &mut Reader<'_>, call: &Value<'_>, servers: Option<u64>, clients: Option<u64>) {
     if let Some(servers) = servers {
         count_fits(reader, call, Role::Server, servers);
@@ -273,7 +273,7 @@ fn asks_for_nothing(reader: &mut Reader<'_>, call: &Value<'_>, expected: &str) {
     reader.error(Kind::Missing, call.span(), expected, "nothing");
 }
 
-/// What is asked of images and platforms, where there are any.
+/// Reports an action on images or platforms that the topology does not support.
 fn platform_fits(reader: &mut Reader<'_>, call: &Value<'_>, act: &Do) {
     let (Do::Admit { .. }
     | Do::Platform { .. }

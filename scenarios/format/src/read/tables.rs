@@ -1,4 +1,4 @@
-//! The shapes that tables of a scenario have in common.
+//! Helpers for reading the kinds of table and key that occur throughout a scenario file.
 
 use toml::de::{DeTable, DeValue};
 
@@ -8,7 +8,7 @@ use crate::reader::{Place, Reader, Value};
 use crate::scenario::Placed;
 use crate::verbs::{Verbs, read_call};
 
-/// A text that people read: it must be there and say something.
+/// Reads a required, non-empty description.
 pub(super) fn sentence(body: &mut Body<'_, '_, '_>, name: &'static str) -> Option<String> {
     let expected = format!("`{name}`: a sentence that describes this to readers");
     let value = body.required(name, &expected)?;
@@ -107,7 +107,7 @@ pub(super) fn placed<V: Verbs>(
     read.into_iter().collect()
 }
 
-/// The single verb behind `do` of a workload or fault.
+/// The single verb in the `do` of a workload or fault.
 pub(super) fn act<V: Verbs>(body: &mut Body<'_, '_, '_>, place: &str) -> Option<V> {
     let names: Vec<&str> = V::table().iter().map(|verb| verb.name).collect();
     let value = body.required("do", &format!("`do` with one of {}", names.join(", ")))?;

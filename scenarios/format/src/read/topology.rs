@@ -1,4 +1,4 @@
-//! Who there is: `[topology]` and `[[instance]]`.
+//! Reads and validates the deployments: `[topology]` and `[[instance]]`.
 
 use zipnet_facts::VARIABLES;
 
@@ -11,7 +11,7 @@ use crate::reader::{NODES_MAX, Sizes};
 use crate::scenario::{Deployment, Gated, Image, Params};
 use crate::value::Int;
 
-/// A name that can stand in front of `-server-1` without being mistaken for a role.
+/// Reads an instance name, which must be able to prefix `-server-1` without being mistaken for a role.
 fn instance_name(body: &mut Body<'_, '_, '_>, others: &[Deployment]) -> Option<String> {
     let expected = "`name`: lower-case letters and digits, not the name of a role";
     let value = body.required("name", expected)?;
@@ -170,7 +170,7 @@ fn measured(body: &mut Body<'_, '_, '_>) -> Option<Vec<&'static str>> {
     names.into_iter().collect()
 }
 
-/// Floors that the topology can never reach.
+/// Reports floors that the topology can never reach.
 fn floors(body: &mut Body<'_, '_, '_>, deployment: &Deployment) {
     let floors = [
         ("ZIPNET_MIN_PARTICIPANTS", deployment.clients, "clients"),
