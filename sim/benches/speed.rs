@@ -1,9 +1,10 @@
-//! How fast a run is: simulated seconds for each second of processor time, beside bare madsim that carries the same
-//! messages between as many nodes; what the hash chain costs; and whether memory grows with simulated time.
+//! Benchmarks the simulator: simulated seconds per second of CPU time, compared with bare madsim carrying the same
+//! messages between as many nodes. Also measures the cost of the hash chain, and whether memory grows with simulated
+//! time.
 //!
-//! `cargo bench -p zipnet-sim --bench speed` runs it and needs no network; `-- --clients 4 --seed 7` has another number of
-//! clients and another seed. Processor time comes from the operating system, whose clocks a simulation does not replace there.
-//! Absolute numbers drift from machine to machine; the ratios do so far less.
+//! Run it with `cargo bench -p zipnet-sim --bench speed`, which needs no network. `-- --clients 4 --seed 7` sets the
+//! number of clients and the seed. CPU time comes from the operating system, and is not affected by virtual time.
+//! Absolute numbers vary between machines far more than the ratios do.
 #![expect(clippy::print_stdout, reason = "prints what it measured")]
 
 use core::time::Duration;
@@ -35,12 +36,12 @@ use zipnet_sim::world::{Simulation, Sink, simulate};
 
 const SERVERS: usize = 3;
 const CLIENTS: usize = 24;
-/// How much is simulated at a time.
+/// The simulated duration of a run, in seconds.
 const SHORT: u64 = 5 * 60;
-/// Memory has to stay as it is for so much longer.
+/// The duration of the longer run, which must not need more memory.
 const LONG: u64 = 20 * 60;
 
-/// One message, without what it says.
+/// One message, without its content.
 #[derive(Clone, Copy)]
 struct Carried {
     at: Time,
@@ -49,19 +50,19 @@ struct Carried {
     bytes: usize,
 }
 
-/// What is looked at in a run.
+/// What to record during a run.
 #[derive(Clone, Default)]
 struct Look {
-    /// Where deliveries are noted.
+    /// Collects deliveries.
     carried: Option<Arc<Mutex<Vec<Carried>>>>,
-    /// Where events are kept.
+    /// Collects events.
     observed: Option<Arc<Mutex<Vec<Event>>>>,
 }
 
-/// What came out of a run.
+/// The result of a run.
 struct Ran {
     recorder: Recorder,
-    /// Rounds of which some server made a record.
+    /// The number of rounds for which some server made a record.
     rounds: u64,
 }
 
@@ -73,7 +74,7 @@ fn main() {
     };
     let clients = number("--clients").map_or(CLIENTS, |clients| usize::try_from(clients).unwrap_or(CLIENTS));
     let seed = number("--seed").unwrap_or(1);
-    // A run by itself: a profile of it shows nothing else, and the most memory it used is its own.
+    // A single run, so that a profile and the peak memory cover nothing else.
     if let Some(seconds) = number("--only") {
         let (ran, used) = timed(|| cluster(seed, clients, seconds, &Look::default()));
         let chain: String = ran.recorder.chain()[..8].iter().map(|byte| format!("{byte:02x}")).collect();
@@ -83,14 +84,14 @@ fn main() {
     if words.iter().any(|word| word == "--bench") {
         compare(seed, clients);
     } else {
-        // `cargo test --benches`: whether it runs at all.
+        // `cargo test --benches` only checks that the benchmark runs.
         drop(cluster(seed, clients, 30, &Look::default()));
     }
 }
 
 fn compare(seed: u64, clients: usize) {
     println!("{SERVERS} servers, 1 aggregator, {clients} clients, {SHORT} simulated seconds, no faults");
-    // First: a process inherits the peak of the one that starts it.
+    // Measure this first, because a child process inherits the peak memory of its parent.
     for seconds in [SHORT, LONG] {
         if let Some(mebibytes) = peak_of_another(clients, seconds) {
             println!("  peak memory of a run of {seconds} simulated seconds: {mebibytes:.0} MiB");
@@ -137,7 +138,7 @@ fn print_speed(what: &str, used: Duration) {
     println!("  {what}: {:.3} s of processor time, {speed:.0} simulated seconds each", used.as_secs_f64());
 }
 
-/// A process of this program that does one run and nothing else; the most memory it used.
+/// The peak memory of a child process that executes a single run.
 fn peak_of_another(clients: usize, seconds: u64) -> Option<f64> {
     let program = std::env::current_exe().ok()?;
     let (clients, seconds) = (clients.to_string(), seconds.to_string());
@@ -147,7 +148,7 @@ fn peak_of_another(clients: usize, seconds: u64) -> Option<f64> {
     Some(kib / 1024.0)
 }
 
-/// The cluster with its documented timings: nothing is configured but who belongs to it.
+/// Runs a cluster with the default timings. Only its membership is configured.
 fn cluster(seed: u64, clients: usize, seconds: u64, look: &Look) -> Ran {
     let subjects: Arc<Mutex<BTreeMap<NodeIndex, Subject>>> = Arc::default();
     let watch = Mutex::new(Watch::default());
@@ -279,8 +280,8 @@ fn carry(nodes: usize, carried: &[Carried]) {
     });
 }
 
-/// Puts as many events of the same size into a chain: each message when it is sent and when it is delivered, everything
-/// else without a body of length.
+/// Records as many events of the same sizes in a fresh chain: each message when it is sent and when it is delivered,
+/// and every other event without a long body.
 fn chain_again(ran: &Recorder, carried: &[Carried]) {
     let recorder = Recorder::new(Log::Off);
     let largest = carried.iter().map(|one| one.bytes).max().unwrap_or(0);
@@ -305,7 +306,7 @@ fn chain_again(ran: &Recorder, carried: &[Carried]) {
     black_box(recorder.chain());
 }
 
-/// What the chain takes of an observation.
+/// The text of an observation, as it enters the chain.
 fn describe(event: &Event) -> String {
     format!("{event:?}")
 }
@@ -322,7 +323,7 @@ fn processor_time() -> Duration {
     Duration::from_micros(u64::try_from(micros).unwrap_or(0))
 }
 
-/// The most memory that this process had in use.
+/// The peak memory of this process.
 fn peak_kib() -> i64 {
     getrusage(UsageWho::RUSAGE_SELF).map_or(0, |usage| usage.max_rss())
 }

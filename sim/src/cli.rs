@@ -17,7 +17,7 @@ static EMBEDDED: Embedded = Embedded {
     },
 };
 
-/// Does what the command line asks for.
+/// Parses the command line and runs the command.
 #[must_use]
 pub fn main() -> Exit {
     zipnet_sim_cli::main(&EMBEDDED)

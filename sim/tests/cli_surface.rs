@@ -1,4 +1,4 @@
-//! What a person or a script sees of `zipnet-sim` before anything is simulated: flags, files, exit codes.
+//! Tests the command line of `zipnet-sim` without simulating anything: flags, files and exit codes.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on stops")]
 
 use crate::folder::Folder;
@@ -9,7 +9,7 @@ mod museum;
 /// The commands that read scenario files.
 const READERS: [&str; 3] = ["run", "check", "list"];
 
-/// Nothing but a message to people, and this exit code. Returns the message.
+/// Asserts that a command exits with this code and prints only to standard error. Returns the message.
 #[track_caller]
 fn refuses(folder: &Folder, arguments: &str, code: i32) -> String {
     let said = folder.exits(arguments, code);

@@ -1,4 +1,4 @@
-//! What a sweep prints, leaves behind and ends with, with real runs.
+//! Tests the output, files and exit codes of sweeps, with real runs.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on stops")]
 
 use std::collections::BTreeSet;
@@ -50,7 +50,7 @@ fn finish(child: Child) -> Said {
     child.wait_with_output().unwrap().into()
 }
 
-/// What runs came to. Every line is whole.
+/// Parses the results of runs, and asserts that every line is complete.
 fn lines(text: &str) -> Vec<RunResult> {
     let lines = text.split_inclusive('\n').map(|line| {
         assert!(line.ends_with('\n'), "{line}");
@@ -108,7 +108,7 @@ fn the_artefacts_of_a_run_are_written() {
     assert_eq!(u64::try_from(events.lines().count()).unwrap(), result.events);
     has(&folder.read("junit.xml"), &result.chain);
 
-    // The resolved scenario is a scenario that leaves nothing to the seed, and the same run.
+    // The resolved scenario is itself a valid scenario.
     folder.exits(&format!("check {own}/scenario.toml"), 0);
 }
 
@@ -119,11 +119,11 @@ fn a_run_that_fails_travels_as_a_file_and_is_made_again_from_it() {
     let file = "out/runbooks-01-cold-start-seed-0.trace";
     has(&said, &format!("zipnet-sim show {file}"));
     assert_eq!(fs::read_dir(folder.0.join("out")).unwrap().count(), 2, "nothing but a file for each run");
-    // A run that holds is kept if that is asked for.
+    // `--trace-all` also keeps the traces of passing runs.
     folder.exits(&sweep("--seeds 1 --traces held --trace-all"), 0);
     let held = "held/runbooks-01-cold-start-seed-0.trace";
 
-    // From here on there is no scenario.
+    // The remaining commands must work without the scenario file.
     fs::remove_file(folder.0.join("scenarios")).unwrap();
     let shown = folder.exits(&format!("show {file}"), 0).out;
     has(&shown, CHAIN);
@@ -133,7 +133,7 @@ fn a_run_that_fails_travels_as_a_file_and_is_made_again_from_it() {
     has(&folder.exits(&format!("replay {file}"), 0).out, "the same run: ");
     let until = |event: &str, code| folder.exits(&format!("replay {file} --until {event}"), code).out;
     has_all(&until("2000", 0), &["after event 2000:\n\naggregator-1\ninstance ", "\nserver-1\ninstance "]);
-    // The number that people copy.
+    // The event number that users copy from the output.
     let (_, event) = shown.split_once("chain at event ").unwrap();
     until(event.split(',').next().unwrap(), 0);
     until("1000000", 4);
@@ -240,7 +240,7 @@ fn the_event_that_decided_a_run_is_found() {
         return;
     }
 
-    // An envelope that arrives twice does harm here, and whether one does is a matter of chance.
+    // A duplicated envelope breaks a property here, and whether one is duplicated depends on the seed.
     let text = shipped_text("canaries/fold-once.toml");
     let (text, _) = text.split_once("[canary]").unwrap();
     let changes = [("permille = 200", "permille = 0"), ("mean_gap = \"200ms\"", "mean_gap = \"30s\"")];
@@ -308,7 +308,7 @@ fn what_can_not_be_written_is_said_before_the_sweep_or_costs_no_verdict() {
         "nothing was run"
     );
 
-    // Where a folder belongs, there is a file.
+    // Put a file where the output folder should be.
     folder.write("out/a", "");
     let full = folder.0.join("full/a/0");
     fs::create_dir_all(&full).unwrap();
@@ -431,7 +431,7 @@ fn a_planted_defect_changes_the_chain() {
     }
 }
 
-/// Reads lines as soon as they are there, and nothing beyond them that stays unread.
+/// Reads lines as soon as they arrive, without consuming any further output.
 fn first_lines(sweep: &mut Child, count: usize) -> String {
     let mut reader = BufReader::with_capacity(1, sweep.stdout.take().unwrap());
     let mut text = String::new();

@@ -1,5 +1,5 @@
-//! Everything or some of it is stopped, in any order and in either way, and started again in any other: a deployment comes
-//! up whatever its nodes were told to start from.
+//! Stops some or all nodes, gracefully or not and in random order, and restarts them in another order. The deployment
+//! must come up, whatever bootstrap peers its nodes were given.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::collections::BTreeSet;
@@ -12,12 +12,12 @@ use crate::support::{Said, in_parallel, is_full_search, scratch, simulator};
 
 const SEEDS: u64 = 100;
 
-/// What is drawn of one case.
+/// A randomly generated case.
 struct Case {
     scenario: String,
     /// The first server is gone for good.
     first_gone: bool,
-    /// It died without a word, and is declared dead after the others were started again.
+    /// The first server died unannounced, and is declared dead after the others have restarted.
     unannounced: bool,
     /// Everything was stopped, and the committee secret changed.
     rotated: bool,
@@ -26,7 +26,7 @@ struct Case {
     killed: bool,
 }
 
-/// The numbers below `count` in an order that is drawn.
+/// The items in random order.
 fn shuffled<T>(random: &mut Random, mut all: Vec<T>) -> Vec<T> {
     let mut order = Vec::new();
     while !all.is_empty() {
@@ -161,7 +161,7 @@ do = [
     Case { scenario: text, first_gone, unannounced, rotated, all_down: committee.is_subset(&down), killed }
 }
 
-/// What became of a case, if it did not hold.
+/// The failure of a case, if it fails.
 fn failure(folder: &Path, seed: u64) -> Option<String> {
     let path = folder.join(format!("seed-{seed}.toml"));
     std::fs::write(&path, case(seed).scenario).unwrap();

@@ -42,7 +42,7 @@ fn openraft_accepts_the_storage() {
     });
 }
 
-/// A machine of its own for every test of the suite.
+/// Creates a separate machine for every test of the suite.
 struct Builder(Simulation);
 
 impl StoreBuilder<C, LogStore<SimWorld>, MachineStore<SimWorld, Silent>> for Builder {
@@ -84,7 +84,7 @@ impl Machine for Silent {
     fn follow(&mut self, _: Option<u64>) {}
 }
 
-/// What a process was told to be durable: the vote's term and the last entry.
+/// What the log store has acknowledged as durable: the vote's term and the last entry.
 type Acknowledged = Arc<Mutex<(u64, u64)>>;
 
 /// Votes and appends until the power fails.
@@ -103,7 +103,7 @@ async fn write<C: Checks>(world: SimWorld, checks: C, acknowledged: Acknowledged
     }
 }
 
-/// What the log holds, which is everything acknowledged.
+/// Asserts that the log contains everything that was acknowledged, and returns its term and last index.
 async fn check(log: &mut LogStore<SimWorld>, acknowledged: &Acknowledged) -> (u64, u64) {
     let term = log.read_vote().await.unwrap().map_or(0, |vote| vote.leader_id.term);
     let entries = log.try_get_log_entries(..).await.unwrap();

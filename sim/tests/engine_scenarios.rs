@@ -1,4 +1,4 @@
-//! Scenarios through the binary: what is held, what is found, what is the same at every repeat.
+//! Runs scenarios through the binary, and checks their verdicts, the detection of defects, and determinism.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use serde_json::Value;
@@ -202,13 +202,13 @@ fn a_wait_for_what_is_so_already_is_inconclusive() {
     let voters = "voters = { count = 3 }";
     let wait = "do.wait = { for = \"1s\" }\n";
     let table = [
-        // The act changes nothing.
+        // The action changes nothing.
         (step(wait, voters), 3),
-        // A step that only waits says how things are.
+        // A step that only waits may assert the current state.
         (step("", voters), 0),
-        // The act undoes what it is waited for.
+        // The action invalidates the awaited condition.
         (step("do.restart = { node = \"server:all\" }\n", "leader = { within = \"60s\" }"), 0),
-        // Nothing of the kind was so before.
+        // The condition did not hold before the action.
         (step(wait, "rounds-finalized = { count = 1, within = \"60s\" }"), 0),
     ];
     for (place, (more, expected)) in table.into_iter().enumerate() {

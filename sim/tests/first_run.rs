@@ -1,5 +1,5 @@
-//! What a new user meets: built-in scenarios, `init`, the output of a sweep, help, durations and output folders.
-//! Every test works in an empty folder outside the checkout.
+//! Tests the first experience of a user: built-in scenarios, `init`, the output of a sweep, help, durations and output
+//! folders. Every test works in an empty folder outside the checkout.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on stops")]
 
 use std::fs;

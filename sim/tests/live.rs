@@ -55,7 +55,7 @@ impl Stage {
         self.binary("zipnet", &format!("echo $$ >> '{}'\n{act}\nexec sleep 600\n", pids.display()));
     }
 
-    /// A script that says of itself that it makes 64 slots.
+    /// Writes a script whose `build-info` reports 64 slots.
     fn binary(&self, name: &str, script: &str) {
         let script = format!(
             "#!/bin/sh\nif [ \"$1\" = build-info ]; then\n  echo '{{\"wire_version\":1,\"machine_version\":1,\
@@ -154,7 +154,7 @@ exec sleep 600
         text.lines().map(|pid| pid.parse().unwrap()).collect()
     }
 
-    /// Nobody of the cast is left.
+    /// Asserts that no process was left behind.
     fn is_empty(&self) {
         let all = || self.pids().into_iter().chain(self.pids_in("readers"));
         assert!(soon(|| !all().any(lives)), "a process was left behind");
@@ -168,7 +168,7 @@ exec sleep 600
     }
 }
 
-/// Whether a process runs. One that nobody has waited for does not.
+/// Whether a process is running. A zombie is not.
 fn lives(pid: u32) -> bool {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     stat.rsplit_once(") ").is_some_and(|(_, rest)| !rest.starts_with('Z'))
@@ -373,7 +373,7 @@ fn a_log_with_a_secret_in_it_is_a_violation() {
 fn a_server_that_does_not_stop_in_time_is_a_violation_and_is_killed() {
     let stop =
         "[[step]]\nid = \"stop\"\nsay = \"It leaves.\"\ndo.stop = { node = \"server-1\", within = \"1s\" }\n";
-    // What is ignored stays ignored by what the script becomes.
+    // An ignored signal stays ignored across `exec`.
     let cast = Cast { server: "trap '' TERM", ..Cast::default() };
     let failure = Stage::new("stubborn", cast, &format!("{STARTS}{stop}")).failure(Verdict::Violated, 1);
     assert_eq!(failure.property, "stop", "{failure:?}");

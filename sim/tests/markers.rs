@@ -1,4 +1,4 @@
-//! What stands where in the workspace: defects nowhere but in the simulator, and simulated platforms in nothing that ships.
+//! Checks that defects are linked only into the simulator, and simulated platforms into nothing that ships.
 
 #![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
 
@@ -9,12 +9,12 @@ use std::process::Command;
 use aho_corasick::AhoCorasick;
 use zipnet_sim::defect::markers;
 
-/// What a build of the whole workspace makes: executables and libraries of our packages, with their names. It is
-/// the build that these tests are part of, so that nothing is compiled again.
+/// The names and paths of the workspace's executables and libraries. This uses the same build as the tests, so nothing
+/// is compiled again.
 fn artifacts() -> Vec<(String, PathBuf)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let mut cargo = Command::new(env!("CARGO"));
-    // What cargo says about this package to this test would have build scripts of dependencies run again.
+    // The variables that cargo sets for this test would make the build scripts of dependencies run again.
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
         if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") || text == "OUT_DIR" {

@@ -1,10 +1,10 @@
-//! Something goes wrong once in a step of a procedure that changes the committee: a server, the leader or the aggregator
-//! loses its power, is killed, cut off or frozen, and comes back. The procedure ends, and rounds go on.
+//! Injects one fault into a step of a procedure that changes the committee: a server, the leader or the aggregator
+//! loses power or is killed, partitioned or frozen, and then recovers. The procedure must finish, and rounds must
+//! continue.
 //!
-//! A sample of the cases is run once, and with `ZIPNET_FULL_SEARCH=1` all of them.
-//! With `ZIPNET_STRUCK_SEEDS` every step is run over so many seeds, with another one struck in
-//! each, and `ZIPNET_STRUCK_ONLY` takes the cases with this text in them:
-//! `ZIPNET_STRUCK_SEEDS=100 ZIPNET_STRUCK_ONLY=03-add cargo test struck_steps::`.
+//! By default a sample of the cases runs once, and with `ZIPNET_FULL_SEARCH=1` all of them do. `ZIPNET_STRUCK_SEEDS`
+//! runs every step with that many seeds, varying the target. `ZIPNET_STRUCK_ONLY` selects the cases that contain its
+//! text: `ZIPNET_STRUCK_SEEDS=100 ZIPNET_STRUCK_ONLY=03-add cargo test struck_steps::`.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,7 +44,7 @@ struct Struck {
     case: Case,
 }
 
-/// Every step of every procedure with everybody who can be struck in it.
+/// Every step of every procedure, paired with each possible target.
 fn cases() -> Vec<Struck> {
     let of = |name: &'static str| {
         let scenario = read_scenario(&shipped(name));
@@ -54,7 +54,7 @@ fn cases() -> Vec<Struck> {
     PROCEDURES.into_iter().flat_map(of).collect()
 }
 
-/// What became of a run: how often the trouble came, or all that is needed to repeat it.
+/// The result of a run: how often the fault fired, or else how to reproduce the failure.
 fn outcome(folder: &Path, struck: &Struck, seed: u64) -> (Trouble, Result<u64, String>) {
     let Struck { procedure: of, step, case } = struck;
     let (trouble, scenario) = strike::struck(&read_scenario(&shipped(of)), case, seed);
@@ -82,7 +82,7 @@ fn outcome(folder: &Path, struck: &Struck, seed: u64) -> (Trouble, Result<u64, S
     (trouble, Err(format!("{of}: {step} of {}, {trouble:?}\n    {what}\n{text}", case.victim)))
 }
 
-/// Makes these runs on every core, and says how many of them each kind of trouble came in.
+/// Executes these runs in parallel, and counts for each kind of fault the runs in which it fired.
 fn sweep(name: &str, runs: &[(Struck, u64)]) -> BTreeMap<Trouble, usize> {
     let folder = scratch(name);
     let outcomes = in_parallel(runs.iter(), |(case, seed)| outcome(&folder, case, *seed));
@@ -110,7 +110,7 @@ fn requested() -> Option<Vec<(Struck, u64)>> {
     Some(runs.map(|(seed, case)| (case, seed)).collect())
 }
 
-/// Makes evenly spaced runs, and then more until every kind of trouble has come.
+/// Executes evenly spaced runs, and then more until every kind of fault has fired.
 fn sweep_a_sample(runs: &[(Struck, u64)]) {
     let sample: Vec<_> = runs.iter().skip(1).step_by(21).cloned().collect();
     let came = sweep("struck-steps", &sample);

@@ -1,4 +1,4 @@
-//! The simulated world: each part alone, and that a run is a function of its seed.
+//! Tests each part of the simulated world in isolation, and that a run is a function of its seed.
 #![expect(
     clippy::unwrap_used,
     clippy::print_stdout,
@@ -24,7 +24,7 @@ use zipnet_sim::network::NetworkConfig;
 use zipnet_sim::runtime::SimRuntime;
 use zipnet_sim::world::{Host, Simulation, simulate};
 
-/// A run whose events nobody keeps.
+/// A run that keeps no event log.
 pub(crate) fn run<T, F: Future<Output = T>>(seed: u64, body: impl FnOnce(Simulation) -> F) -> T {
     simulate(seed, NetworkConfig::default(), Recorder::new(Log::Off), Arc::new(|_, _, _| {}), body)
 }

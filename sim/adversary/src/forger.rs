@@ -193,7 +193,7 @@ impl Forger {
         Some(())
     }
 
-    /// The same in the name of another server.
+    /// Forges a command in the name of another server.
     fn command(&mut self, command: &mut Command) -> Option<()> {
         let name = match command {
             Command::SignHeader(signature) => &mut signature.server,

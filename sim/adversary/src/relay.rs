@@ -1,4 +1,5 @@
-//! What a Byzantine relay does to its sums. They are not signed, so the aggregator can check only whom they list.
+//! A Byzantine relay that falsifies its sums. They are not signed, so the aggregator can check only which clients they
+//! list.
 
 use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::types::refused::Refused;

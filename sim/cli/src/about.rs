@@ -1,4 +1,4 @@
-//! Which build this is.
+//! Identifies this build, for results, `--version` and `build-info`.
 
 use std::sync::OnceLock;
 
@@ -26,7 +26,7 @@ pub(crate) fn build() -> &'static Build {
     })
 }
 
-/// The same with the SHA-256 of the file, which takes longer.
+/// Like [`build`], with the SHA-256 of the binary, which takes longer.
 pub(crate) fn build_with_sha256() -> Build {
     let bytes = own_binary().ok().and_then(|path| std::fs::read(path).ok());
     Build { sha256: bytes.map(|bytes| hex::encode(Sha256::digest(bytes))), ..build().clone() }

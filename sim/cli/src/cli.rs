@@ -1,7 +1,7 @@
-//! The command line: flags in, an exit code out.
+//! Parses the command line and dispatches to the commands.
 //!
-//! - `help`: the groups of commands in the top-level help. A new command needs a place there.
-//! - `select`: which scenarios are meant; `check` and `list`.
+//! - `help`: the groups of commands in the top-level help. Every command must be listed there.
+//! - `select`: scenario selection, `check` and `list`.
 //! - `run`: the flags of a sweep.
 //! - `delivery`: delivery against load.
 
@@ -151,7 +151,7 @@ struct DoctorFlags {
     out: PathBuf,
 }
 
-/// Does what the command line asks for.
+/// Parses the command line and runs the command.
 #[must_use]
 pub fn main(embedded: &'static Embedded) -> Exit {
     embedded::install(embedded);

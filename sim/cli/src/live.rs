@@ -79,12 +79,12 @@ const PATIENCE: Duration = Duration::from_secs(1);
 /// The timeout of a retirement request: the server waits until its links to dead servers time out.
 const RETIRE_PATIENCE: Duration = Duration::from_secs(20);
 
-/// A request to end, from outside.
+/// A flag that asks the run to stop.
 #[derive(Debug, Default)]
 pub(crate) struct Interrupt(AtomicBool);
 
 impl Interrupt {
-    /// Asks for the end.
+    /// Asks the run to stop.
     pub(crate) fn raise(&self) {
         self.0.store(true, Ordering::Relaxed);
     }
@@ -94,10 +94,10 @@ impl Interrupt {
     }
 }
 
-/// Runs a scenario with a seed. None if it was interrupted.
+/// Runs a scenario with a seed. Returns `None` if the run was interrupted.
 ///
-/// What nodes print goes into `logs`; without it into a folder that is kept only if the run does not hold. The result
-/// lacks what only the caller knows: the name of the file, the command that shows the run again, and measured times.
+/// The nodes' output goes into `logs`, or else into a folder that is kept only if the run does not pass. The result
+/// lacks what only the caller knows: the file name, the command that reproduces the run, and measured times.
 ///
 /// # Errors
 /// If this machine cannot run it.
@@ -112,7 +112,7 @@ pub(crate) fn run(
     let home = std::env::temp_dir().join(format!("zipnet-live-{}", std::process::id()));
     let own_logs = home.join("logs");
     let (state, kept) = (home.join("state"), logs.unwrap_or(&own_logs));
-    // Lines of an earlier run with this folder are not lines of this one.
+    // Remove the logs of an earlier run that used this folder.
     drop(fs::remove_dir_all(kept));
     for folder in [&state, kept] {
         fs::create_dir_all(folder).map_err(|reason| format!("make {}: {reason}", folder.display()))?;
@@ -155,7 +155,7 @@ struct Machine {
     number: u64,
     /// How the latest process ended, if it ended by itself.
     exit: Option<Ended>,
-    /// An orderly stop was asked for.
+    /// A graceful shutdown was requested.
     told_to_stop: bool,
     subject: Subject,
     /// Its collected disk contents, if a check will scan them.
@@ -187,7 +187,7 @@ struct Machines<'a> {
     left_out: Vec<String>,
     /// Processes started.
     starts: u64,
-    /// Processes killed in the place of a power failure.
+    /// Processes that were killed in place of a power failure.
     crashes: u64,
 }
 
@@ -287,7 +287,7 @@ impl<'a> Machines<'a> {
         refusal
     }
 
-    /// Where the binaries of the build are that is installed on a node.
+    /// The folder with the binaries that are installed on a node.
     fn binaries_of(&mut self, node: NodeId) -> Result<PathBuf, Refusal> {
         let Machine { build, patched, .. } = self.get(node);
         match patched.as_deref().or_else(|| self.binaries.of(*build)) {

@@ -1,4 +1,4 @@
-//! Measured time: for people who wait, and for runs on real processes. Nothing inside a simulation reads it.
+//! Wall-clock and CPU time, for progress output and for runs on real processes. Nothing inside a simulation reads it.
 
 use core::time::Duration;
 
@@ -19,7 +19,7 @@ impl Stopwatch {
         Self(Instant::now())
     }
 
-    /// The time since then.
+    /// The time since the start.
     pub(crate) fn elapsed(self) -> Duration {
         self.0.elapsed()
     }
@@ -35,7 +35,7 @@ pub(crate) fn wall_clock() -> u64 {
     std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).map_or(0, |since| since.as_secs())
 }
 
-/// Lets measured time pass.
+/// Sleeps in real time.
 #[expect(clippy::disallowed_methods, reason = "waits for real processes; no simulation waits here")]
 pub(crate) fn sleep(duration: Duration) {
     std::thread::sleep(duration);

@@ -1,13 +1,13 @@
-//! Many runs of many scenarios, each in a process of its own, and what they add up to.
+//! A sweep: many runs of many scenarios, each in its own process, and their combined verdict.
 //!
-//! - [`selection`]: from paths to scenarios; [`names`]: what they are called.
-//! - [`choice`]: which seeds each of them runs with, and which runs are repeated.
-//! - [`task`]: one scenario: which runs it needs, in which order, and when it is done. A state machine without threads.
-//! - [`process`]: one run: starts the process, reads its answer, repeats it where determinism is checked.
-//! - [`judge`]: what the runs of a scenario add up to.
+//! - [`selection`]: reads scenarios from paths; [`names`]: names them.
+//! - [`choice`]: which seeds each scenario runs with, and which runs are repeated.
+//! - [`task`]: a thread-free state machine that schedules the runs of one scenario.
+//! - [`process`]: executes one run as a child process, and repeats it to check determinism.
+//! - [`judge`]: evaluates a scenario over all its runs.
 //! - [`baselines`], [`memory`]: the rates and the failures of earlier sweeps.
-//! - [`report`]: what is printed and written.
-//! - [`merge`]: what several sweeps add up to that were shards of one.
+//! - [`report`]: terminal output and result files.
+//! - [`merge`]: combines the results of shards.
 
 use core::time::Duration;
 use std::path::{Path, PathBuf};
@@ -55,7 +55,7 @@ const INTERRUPTED: &str = "the sweep was interrupted";
 pub(crate) struct Options {
     /// Which seeds.
     pub(crate) seeds: Choice,
-    /// Whether a scenario needs no more of them once they show little that is new.
+    /// Whether to stop running a scenario once further seeds add little coverage.
     pub(crate) until_saturated: bool,
     /// The folder of the binaries to run instead of simulations.
     pub(crate) live: Option<PathBuf>,
@@ -67,19 +67,19 @@ pub(crate) struct Options {
     pub(crate) wall_budget: Option<Duration>,
     /// Whether to stop at the first run that does not hold.
     pub(crate) fail_fast: bool,
-    /// Which share of the runs is made twice.
+    /// The share of runs that are repeated to check determinism.
     pub(crate) check_determinism: Permille,
     /// Whether scenarios with a control are also run without their guard.
     pub(crate) control: bool,
     /// A defect to plant in every run.
     pub(crate) defect: Option<String>,
-    /// Whether something more goes wrong in every run.
+    /// The random faults that replace those of each scenario.
     pub(crate) extra: Extra,
     /// Whether runs are compared with one in which a client does not write.
     pub(crate) unlink: bool,
     /// Where to write a JUnit file.
     pub(crate) junit: Option<PathBuf>,
-    /// Where to write a page for people.
+    /// Where to write the HTML report.
     pub(crate) report: Option<PathBuf>,
     /// Where to write an in-toto statement.
     pub(crate) statement: Option<PathBuf>,
@@ -89,13 +89,13 @@ pub(crate) struct Options {
     pub(crate) verbose: bool,
     /// Where to write the artefacts of each run.
     pub(crate) out: Option<PathBuf>,
-    /// Where to keep runs that do not hold, a file each.
+    /// Where to write the traces of failed runs.
     pub(crate) traces: Option<PathBuf>,
-    /// Whether those that hold are kept as well.
+    /// Whether passing runs are traced as well.
     pub(crate) trace_all: bool,
-    /// What an earlier sweep came to, if this one is compared with it.
+    /// The baselines to compare this sweep with, if any.
     pub(crate) baselines: Option<Baselines>,
-    /// Where to write what this one comes to.
+    /// Where to save this sweep's rates as a baseline.
     pub(crate) save_baseline: Option<PathBuf>,
     /// The failures of earlier sweeps, if their results were given.
     pub(crate) previous: Option<Memory>,
@@ -138,7 +138,7 @@ impl Options {
         self.prepare_files(tasks)
     }
 
-    /// The same for the outputs that are single files. Only the results may replace an input: the previous ones.
+    /// Checks the outputs that are single files. Only the results may overwrite an input, namely the previous results.
     fn prepare_files(&self, tasks: &[Task]) -> Result<(), Exit> {
         let others = [&self.junit, &self.report, &self.statement, &self.save_baseline].into_iter().flatten();
         let (others, all): (Vec<_>, Vec<_>) =
@@ -153,7 +153,7 @@ impl Options {
     }
 }
 
-/// Runs everything, prints what it comes to, and returns the exit code.
+/// Runs the sweep, prints its results, and returns the exit code.
 pub(crate) fn run(scenarios: Vec<Selected>, options: &Options) -> Result<Exit, Exit> {
     let misconfigured = |reason| fail(Exit::Configuration, reason);
     if options.baselines.is_some() || options.save_baseline.is_some() {

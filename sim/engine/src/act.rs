@@ -1,4 +1,4 @@
-//! What a step does.
+//! Executes the actions in a step's `do`: starting, stopping and reconfiguring nodes, and sending operator commands.
 
 use core::time::Duration;
 
@@ -18,20 +18,20 @@ use super::{End, Going, Run};
 use crate::site::cast::{Hint, NodeId};
 use crate::site::{Later, Order, PlatformChange, Refusal, Retired, Site, Submission, Upgrade};
 
-/// How long the power may hold on until a disk operation at which it can fail.
+/// How long a power failure waits for the disk operation that is to trigger it.
 const POWER_WAIT: Duration = Duration::from_secs(5);
 
-/// After so long an operator who waits for a retirement asks for it again.
+/// The interval at which an operator repeats a pending retirement request.
 const RETIRE_AGAIN: Duration = Duration::from_secs(10);
 
 /// How long a retirement may take to get into the log.
 const RETIRE_WAIT: Duration = Duration::from_secs(60);
 
-/// How long a process may take until it takes an order.
+/// How long a starting process may take to accept a command.
 const START_WAIT: Duration = Duration::from_secs(10);
 
 impl<S: Site> Run<'_, S> {
-    /// Does it, and returns when it is done.
+    /// Executes one action, and returns when it is complete.
     pub(super) async fn act(&mut self, act: &Do, line: u32) -> Going {
         match act {
             Do::Start { node, identity, state, env, bootstrap } => {
@@ -344,7 +344,7 @@ impl<S: Site> Run<'_, S> {
         Ok(())
     }
 
-    /// Changes what nodes run on, or what they judge that of others by.
+    /// Changes the TDX platform or the attestation policy of nodes.
     async fn change(&mut self, nodes: &[NodeId], change: PlatformChange, act: &Do, line: u32) -> Going {
         let changed = self.site.platform(nodes, &change).await;
         changed.map_err(|refusal| self.impossible(act.verb(), line, refusal))
@@ -425,7 +425,7 @@ impl<S: Site> Run<'_, S> {
         Ok(())
     }
 
-    /// Starts a process as the last one was started.
+    /// Restarts a node with the same bootstrap peers as its last process.
     pub(super) fn start_again(&mut self, node: NodeId) -> Going {
         let hint = self.hints.remove(&node).unwrap_or(Hint::Default);
         self.start(node, &hint)
@@ -450,13 +450,13 @@ impl<S: Site> Run<'_, S> {
     }
 
     fn is_over(&mut self, node: NodeId) -> Going {
-        // What it still said is said by a process that lived.
+        // Collect the last reports of the process while it still counts as running.
         self.take_in()?;
         self.witness.ended(node);
         Ok(())
     }
 
-    /// Waits for a moment at which power fails: with the same chance between two writes and in the middle of one.
+    /// Waits for the moment of a power failure, which is equally likely between two writes and during one.
     async fn fail_power(&mut self, nodes: &[NodeId]) -> Going {
         let operations = self.step_stream().decide(|step| {
             step.count(Aspect::Operations, |random| random.range(0, 2 * ARMED_MAX).saturating_sub(ARMED_MAX))
@@ -527,13 +527,13 @@ impl<S: Site> Run<'_, S> {
         Ok(())
     }
 
-    /// Whether a node has ended because it found the damage that was done to its disk.
+    /// Whether a node has exited because it detected the injected disk corruption.
     pub(super) fn has_noticed_damage(&self, node: NodeId) -> bool {
         let corrupt = ExitCode::Data.number().into();
         self.damaged.contains(&node) && self.site.exit(node).is_some_and(|ended| ended.is(corrupt))
     }
 
-    /// Does what operators are told to do about a corrupt state folder.
+    /// Follows the operator procedure for a corrupt state folder: wipes it and restarts the node.
     pub(super) fn replace_damaged_disks(&mut self) -> Going {
         while let Some(node) = self.damaged.iter().copied().find(|node| self.has_noticed_damage(*node)) {
             self.disks_replaced += 1;
@@ -578,7 +578,7 @@ impl<S: Site> Run<'_, S> {
                 let detail = format!("{} did not stop within {within}", names.join(", "));
                 return Err(self.failed_on(Verdict::Violated, line, Some(*first), detail));
             }
-            // Only the time in which a process can run counts against it.
+            // Time during which a fault suspends the process does not count toward the timeout.
             let is_suspended = |faults: &Faults| slow.iter().any(|node| faults.suspends(*node));
             let (since, was_suspended) = (self.now(), is_suspended(&self.faults));
             self.pass(end.min(since.after(S::LOOK))).await?;
@@ -588,7 +588,7 @@ impl<S: Site> Run<'_, S> {
         }
     }
 
-    /// Gives a server an order, as soon as it takes it.
+    /// Sends an operator command to a server, retrying until the server accepts it.
     async fn order(&mut self, server: NodeId, order: &Order, line: u32) -> Going {
         let end = self.now().after(START_WAIT);
         loop {
@@ -603,12 +603,12 @@ impl<S: Site> Run<'_, S> {
                 let detail = format!("{} does not accept the request {order}: {said}", self.name(server));
                 return Err(self.failed_on(Verdict::NotConverged, line, Some(server), detail));
             }
-            // It has just been started.
+            // The server may still be starting.
             self.pass_for(S::LOOK).await?;
         }
     }
 
-    /// Gives a client a message, as soon as it takes it, and remembers which one it was.
+    /// Submits a message to a client, retrying until the client accepts it, and remembers the request ID.
     async fn publish(&mut self, node: NodeId, message: &Submission, line: u32) -> Going {
         let end = self.now().after(START_WAIT);
         loop {
@@ -621,7 +621,7 @@ impl<S: Site> Run<'_, S> {
                     let detail = format!("{} does not {refusal}", self.name(node));
                     return Err(self.failed_on(Verdict::NotConverged, line, Some(node), detail));
                 }
-                // It has just been started.
+                // The client may still be starting.
                 Err(_) => {}
             }
             self.pass_for(S::LOOK).await?;
@@ -656,14 +656,14 @@ impl<S: Site> Run<'_, S> {
                 }
                 (Retired::NotAsked(why), _) => (Verdict::NotConverged, why),
             };
-            // Somebody may be away at the moment, and the operator tries again.
+            // A server may be temporarily unreachable, so the operator tries again.
             if self.has_waited(since) {
                 return Err(self.failed(verdict, line, detail));
             }
             self.pass_for(S::LOOK).await?;
         }
-        // The word of one server counts only after a while. Who has no vote refuses, and so does who knows it already, or cannot
-        // tell because it is cut off: its operator tries again.
+        // A single server's failure vote counts only after a delay. A server refuses if it has no vote, already knows
+        // of the death, or is partitioned and cannot tell. Its operator then tries again.
         let mut others: Vec<_> = asked.filter(|_| dead).collect();
         let (mut again, since) = (self.now(), self.now());
         while !self.witness.left_since(peer, &mark) {
@@ -676,7 +676,7 @@ impl<S: Site> Run<'_, S> {
                 for other in &others {
                     self.request_retirement(target, Some(*other), dead).await?;
                 }
-                // From the second time on, all of them: a server that was restarted has forgotten it.
+                // Retries go to all servers, because one that restarted has forgotten the request.
                 others = self.servers_up(home).into_iter().filter(|node| dead && *node != target).collect();
             }
             self.pass_for(S::LOOK).await?;
@@ -698,12 +698,12 @@ impl<S: Site> Run<'_, S> {
         self.wait_for(answer).await
     }
 
-    /// Whether a retirement takes too long. A fault that will pass is waited out.
+    /// Whether a retirement has timed out. The timeout restarts after each transient fault.
     fn has_waited(&self, since: Time) -> bool {
         self.now().since(since.max(self.faults.passing_until)) >= RETIRE_WAIT
     }
 
-    /// Lets time pass until something is there.
+    /// Advances time until the value is available.
     pub(super) async fn wait_for<T>(&mut self, later: Later<T>) -> Going<T> {
         let mut soon = match later {
             Later::Now(value) => return Ok(value),
@@ -717,7 +717,7 @@ impl<S: Site> Run<'_, S> {
         }
     }
 
-    /// The run cannot go on, because what is needed next is not done here.
+    /// Ends the run as inconclusive, because the site does not support the next action.
     pub(super) fn impossible(&self, verb: &str, line: u32, refusal: Refusal) -> End {
         let detail = format!("{verb}: {}, so the run ends here", refusal.0);
         self.failed(Verdict::Inconclusive, line, detail)

@@ -1,4 +1,4 @@
-//! What is waited for.
+//! Evaluates the conditions that `until` and `eventually` wait for, and explains why one does not hold.
 
 use zipnet_core::machine::Outcome as Fate;
 use zipnet_core::types::id::{PeerId, StoreId};
@@ -17,15 +17,15 @@ use super::{Going, Mark, Run};
 use crate::site::Site;
 use crate::site::cast::NodeId;
 
-/// A condition with its nodes, from the moment on from which it is waited for.
+/// A pending condition, with its resolved nodes and the moment at which the wait began.
 #[derive(Clone, Debug)]
 pub(super) struct Wait {
     condition: Condition,
     /// The nodes that it is about, apart from `:all` of [`Condition::RoundsFinalized`].
     nodes: Vec<NodeId>,
-    /// Deployments all of whose servers that are up it is about.
+    /// The deployments whose running servers must all meet the condition.
     all_of: Vec<usize>,
-    /// The node that a sentence names.
+    /// The node that a stall cause must name.
     names: Option<NodeId>,
     includes: Vec<NodeId>,
     excludes: Vec<NodeId>,
@@ -38,7 +38,7 @@ impl Wait {
         self.condition.verb()
     }
 
-    /// What is waited for, in words.
+    /// Describes the awaited condition, for a failure message.
     pub(super) fn goal(&self) -> String {
         match &self.condition {
             Condition::RoundsFinalized { count, .. } => counted(count.get().get(), "round"),
@@ -69,7 +69,7 @@ impl Wait {
 }
 
 impl<S: Site> Run<'_, S> {
-    /// Decides which nodes a condition is about. Counts begin at `mark`.
+    /// Resolves the nodes of a condition. Counts start at `mark`.
     pub(super) async fn begin_wait(&mut self, condition: &Condition, mark: Mark) -> Going<Wait> {
         let mut wait = Wait {
             condition: condition.clone(),
@@ -113,7 +113,7 @@ impl<S: Site> Run<'_, S> {
         Ok(wait)
     }
 
-    /// The nodes, or none.
+    /// Resolves an optional list of nodes.
     pub(super) async fn choose_some(&mut self, nodes: Option<&Nodes>) -> Going<Vec<NodeId>> {
         match nodes {
             Some(nodes) => self.choose(nodes, Purpose::Look).await,
@@ -121,7 +121,7 @@ impl<S: Site> Run<'_, S> {
         }
     }
 
-    /// The node, if one is named.
+    /// Resolves an optional node.
     pub(super) async fn choose_optional(&mut self, node: Option<&NodeRef>) -> Going<Option<NodeId>> {
         let Some(node) = node else { return Ok(None) };
         self.choose_one(node, Purpose::Look).await.map(Some)
@@ -198,7 +198,7 @@ impl<S: Site> Run<'_, S> {
         })
     }
 
-    /// How things stand with a condition that does not hold, for whoever reads the failure.
+    /// Describes the current state of an unmet condition, for a failure message.
     pub(super) async fn told(&self, wait: &Wait) -> String {
         let named = |node: &NodeId| self.name(*node).to_owned();
         let each = |tell: &dyn Fn(NodeId) -> String| {
@@ -276,7 +276,7 @@ impl<S: Site> Run<'_, S> {
         }
     }
 
-    /// Lines that a node printed.
+    /// Counts a node's log lines with this event.
     pub(super) fn lines(&self, node: NodeId, event: &str, since: Since, mark: &Mark) -> u64 {
         match since {
             Since::Step => self.witness.lines_since(node, event, mark),
@@ -296,7 +296,7 @@ impl<S: Site> Run<'_, S> {
         up.iter().all(follows)
     }
 
-    /// How many vote in the committed membership, as the leader of the main deployment applies it.
+    /// The number of voters in the committed membership, as applied by the leader of the main deployment.
     pub(super) fn voters(&self, includes: &[NodeId], excludes: &[NodeId]) -> Result<u64, String> {
         let leader = self.leader(0).ok_or("there is no leader")?;
         let members = self.witness.of(leader).members.as_ref();
@@ -318,7 +318,7 @@ impl<S: Site> Run<'_, S> {
         Ok(u64::try_from(members.voters.len()).unwrap_or(u64::MAX))
     }
 
-    /// The servers among these voters that no longer have the disk which holds their vote.
+    /// The servers among these voters that have lost the disk which holds their vote.
     pub(super) fn lost_votes(&self, voters: &[(PeerId, StoreId)]) -> impl Iterator<Item = NodeId> {
         voters.iter().filter_map(|(voter, store)| {
             let cast = self.site.cast();
@@ -333,7 +333,7 @@ impl<S: Site> Run<'_, S> {
         wait.nodes.iter().map(|node| format!("message-{}", self.message_state(*node).0)).collect()
     }
 
-    /// What became of a client's last message: a name, and a description.
+    /// The name and description of the state of a client's last message.
     fn message_state(&self, node: NodeId) -> (&'static str, &'static str) {
         match self.fate(node) {
             Some(Fate::Landed) => ("landed", "reports that it landed"),
@@ -375,7 +375,7 @@ impl<S: Site> Run<'_, S> {
         Ok(())
     }
 
-    /// How the first of these nodes stands whose readiness is not as wanted.
+    /// Describes the first of these nodes whose readiness differs from `ready`.
     pub(super) async fn unready(&self, nodes: &[NodeId], ready: bool) -> Option<String> {
         for node in nodes {
             let name = self.name(*node);
@@ -390,7 +390,7 @@ impl<S: Site> Run<'_, S> {
         None
     }
 
-    /// Whether the status of a node has this cause in words, and names a node.
+    /// Checks that a node's status reports this cause, and that the cause names the given node, if any.
     pub(super) async fn has_cause(
         &self,
         node: NodeId,
@@ -412,12 +412,12 @@ impl<S: Site> Run<'_, S> {
         ))
     }
 
-    /// Whether a node was refused for a reason since a moment.
+    /// Whether a node was refused for this reason since `mark`.
     pub(super) fn is_refused(&self, node: NodeId, reason: Reason, mark: &Mark) -> bool {
         self.witness.refused_since(self.site.cast().peer(node), mark, |name| fits(name, reason))
     }
 
-    /// What became of the latest message that a step gave to a client.
+    /// The outcome of the latest message that a step gave to a client.
     fn outcome(&self, node: NodeId) -> Option<Outcome> {
         match self.fate(node)? {
             Fate::Landed => Some(Outcome::Landed),
@@ -433,12 +433,12 @@ impl<S: Site> Run<'_, S> {
     }
 }
 
-/// What a status says, in words.
+/// Joins the diagnostics of a status into one text.
 fn said(matters: &[Diagnostic]) -> String {
     matters.iter().map(|matter| matter.text.as_str()).collect::<Vec<_>>().join("; ")
 }
 
-/// Whether a refusal of this name was made for this reason.
+/// Whether a node's name for a refusal matches the scenario's reason.
 fn fits(name: &str, reason: Reason) -> bool {
     match reason {
         Reason::RosterTooSmall => name == "roster-too-small" || name == "pin-missing",
@@ -447,7 +447,7 @@ fn fits(name: &str, reason: Reason) -> bool {
     }
 }
 
-/// Whether a status names a cause, and a peer with it.
+/// Whether a status reports this cause, and names the given peer with it.
 fn tells(status: &Status, cause: Cause, named: Option<&str>) -> bool {
     let names = cause.names();
     let led = status.leader.is_some();

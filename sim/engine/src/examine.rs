@@ -1,4 +1,4 @@
-//! What must be so at the end of a step.
+//! Evaluates the checks at the end of a step.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,14 +20,14 @@ use crate::site::{Judged, Site};
 /// A process exits as soon as it has sent its goodbye, which may then be in transit for this long.
 const GOODBYE_WAIT: core::time::Duration = core::time::Duration::from_secs(2);
 
-/// Whether something is as it must be, or else how it is.
+/// `Ok` if a check passes, and otherwise what was observed.
 type Verdict = Result<(), String>;
 
 /// The value of a metric in a scenario.
 type Value = Int<0, 1_000_000_000>;
 
 impl<S: Site> Run<'_, S> {
-    /// Looks once.
+    /// Evaluates one check against the current state.
     pub(super) async fn examine(&mut self, check: &Check) -> Going<Judged> {
         Ok(match check {
             Check::ExitCode { node, equals } => {
@@ -236,7 +236,8 @@ impl<S: Site> Run<'_, S> {
         self.site.status(node).await?.log
     }
 
-    /// Compares the id of each server's group or log with the one that it had, or else another server of its instance.
+    /// Compares each server's group or log ID with its earlier one, or else with that of another server of its
+    /// instance.
     fn compare_ids(
         &self,
         what: &str,
@@ -260,7 +261,7 @@ impl<S: Site> Run<'_, S> {
         })
     }
 
-    /// The verdict over several nodes: the first that is not as it must be.
+    /// Applies a check to several nodes, and reports the first that fails.
     fn each_of(&self, nodes: &[NodeId], look: impl Fn(NodeId) -> Verdict) -> Judged {
         for node in nodes {
             if let Err(how) = look(*node) {
@@ -283,7 +284,7 @@ impl<S: Site> Run<'_, S> {
         Ok(nodes.into_iter().map(|node| self.site.cast().peer(node)).collect())
     }
 
-    /// The name of whoever last was this peer.
+    /// The name of the node that has this identity, or else the short peer ID.
     pub(super) fn called(&self, peer: &PeerId) -> String {
         self.site.cast().node_of(peer).map_or_else(|| peer.short(), |node| self.name(node).to_owned())
     }

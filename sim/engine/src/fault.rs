@@ -1,4 +1,4 @@
-//! What goes wrong now and then.
+//! Injects a scenario's faults into nodes and lifts them again. `firing` schedules the injections.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -18,43 +18,43 @@ use crate::site::cast::NodeId;
 use crate::site::wires::LinkFault;
 use crate::site::{NodeFault, Site};
 
-/// How many disk operations a machine may still make after its power began to fail, at most.
+/// The maximum number of disk operations between arming a power failure and the failure.
 pub(super) const ARMED_MAX: u64 = 24;
-/// How long it may take, at most.
+/// The maximum time between arming a power failure and the failure.
 const ARMED: Duration = Duration::from_millis(600);
 
 /// All faults of a run.
 #[derive(Debug)]
 pub(super) struct Faults {
     active: Vec<Firing<Trouble>>,
-    /// When a fault that strikes only so many times last had somebody in its hold.
+    /// When a fault with a limited number of injections last affected a node.
     pub(super) passing_until: Time,
 }
 
-/// A node that a fault has in its hold.
+/// A node that a fault currently affects.
 type Hold = firing::Hold<Trouble>;
 
-/// What is done to it.
+/// The effect of a fault on a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Trouble {
-    /// Its power is about to fail, at one of its next disk operations, or at this moment at the latest.
+    /// The power fails at one of the next disk operations, or at `by` at the latest.
     Dying {
-        /// What the failure leaves of its disk.
+        /// What happens to unsynced writes.
         disk: DiskFate,
         by: Time,
     },
-    /// It is down.
+    /// The node is down.
     Down,
-    /// Its paths are cut or bad.
+    /// The node's network paths are cut or degraded.
     Hindered(LinkFault),
-    /// It is frozen.
+    /// The node is frozen.
     Paused,
-    /// It goes on, and something is the matter with it.
+    /// The node keeps running, but is degraded or misbehaves.
     Ails(NodeFault),
 }
 
 impl Trouble {
-    /// Whether nothing else can be done to the node.
+    /// Whether the effect stops the node, so that no other fault can be injected into it.
     const fn stops(self) -> bool {
         match self {
             Self::Dying { .. } | Self::Down | Self::Paused => true,
@@ -71,7 +71,7 @@ impl Faults {
         }
     }
 
-    /// When something is due.
+    /// The next time at which a fault starts or ends.
     pub(super) fn due(&self) -> Time {
         let end = |hold: &Hold| match hold.trouble {
             Trouble::Dying { by, .. } => by.min(hold.ends),
@@ -81,7 +81,7 @@ impl Faults {
         self.active.iter().map(|active| active.due().min(ends(active))).min().unwrap_or(Time::NEVER)
     }
 
-    /// The nodes whose paths are cut or bad.
+    /// The nodes whose network paths are cut or degraded.
     pub(super) fn hindered(&self) -> impl Iterator<Item = (NodeId, LinkFault)> {
         self.active.iter().flat_map(|active| &active.holds).filter_map(|hold| match hold.trouble {
             Trouble::Hindered(link_fault) => Some((hold.node, link_fault)),
@@ -107,7 +107,7 @@ impl Faults {
         self.active.iter().map(|active| (active.fault.id.clone(), active.fired)).collect()
     }
 
-    /// Nodes that this fault cannot strike: it has them already, or another one has stopped them.
+    /// The nodes that this fault cannot target, because it already affects them or another fault has stopped them.
     fn held_against(&self, place: usize) -> Vec<NodeId> {
         let mut held = Vec::new();
         for (other, active) in self.active.iter().enumerate() {
@@ -119,11 +119,11 @@ impl Faults {
 }
 
 impl<S: Site> Run<'_, S> {
-    /// A step begins, or the last one has ended: faults of other steps end, those of this one begin.
+    /// Activates the faults of this step and ends the others. `None` means that the last step has ended.
     pub(super) fn turn_faults(&mut self, step: Option<&str>) -> Going {
         let now = self.now();
         for place in 0..self.faults.active.len() {
-            // Power that has failed since the last look does not come back by itself.
+            // Complete any power failure since the last poll, so that the node gets restarted.
             self.cut_power(place)?;
             for hold in self.faults.active[place].turn(now, step) {
                 self.release(hold)?;
@@ -133,7 +133,7 @@ impl<S: Site> Run<'_, S> {
         Ok(())
     }
 
-    /// Lets go what is over and fires what is due.
+    /// Lifts the faults that have expired, and injects those that are due.
     pub(super) fn drive_faults(&mut self) -> Going {
         let now = self.now();
         let mut changed = false;
@@ -177,7 +177,7 @@ impl<S: Site> Run<'_, S> {
             FaultDo::Crash { down, disk, at_operation: Some(operation), .. } => {
                 let left = self.site.operations(node).map_or(0, |made| operation.get().saturating_sub(made));
                 if left > 0 && self.site.arm(node, left) {
-                    // It has not struck until the disk gets there.
+                    // The injection counts only once the disk reaches that operation.
                     let never = Span::MAX.duration();
                     let trouble = Trouble::Dying { disk: *disk, by: now.after(never) };
                     let ends = lasting(down).after(never);
@@ -250,14 +250,14 @@ impl<S: Site> Run<'_, S> {
         let active = &mut self.faults.active[place];
         active.count();
         let Fault { id, act, .. } = active.fault.clone();
-        // A crash comes a little later.
+        // `Run::crash` records the coverage of a crash, when the power fails.
         if !matches!(act, FaultDo::Crash { .. }) {
             self.cover(act.verb(), node);
         }
         self.record_fault(format!("fault {id} on {}", self.name(node)));
     }
 
-    /// Cuts the power of machines whose disk has failed under them, or whose time has come. Says whether it did.
+    /// Cuts the power of machines whose armed failure has triggered or timed out. Returns whether there were any.
     fn cut_power(&mut self, place: usize) -> Going<bool> {
         let now = self.now();
         let mut cut = false;
@@ -279,7 +279,7 @@ impl<S: Site> Run<'_, S> {
         Ok(cut)
     }
 
-    /// Nodes that a fault may strike: only those that are up.
+    /// The running nodes that a fault may target.
     fn candidates(&self, target: &NodeRef) -> Vec<NodeId> {
         let home = self.site.cast().home(target);
         match target.which {
@@ -296,7 +296,7 @@ impl<S: Site> Run<'_, S> {
         }
     }
 
-    /// A step takes a node into its own hands: it is neither frozen nor about to be stopped or started any more.
+    /// Hands a node over to a step, by ending the faults that would freeze, stop or restart it.
     pub(super) fn let_go(&mut self, node: NodeId) -> Going {
         let mut taken = Vec::new();
         for active in &mut self.faults.active {
@@ -304,7 +304,7 @@ impl<S: Site> Run<'_, S> {
         }
         for hold in taken {
             match hold.trouble {
-                // What has failed stays failed.
+                // A disk failure that has already triggered cannot be disarmed.
                 Trouble::Dying { disk, .. } if self.site.is_frozen(node) => self.crash(node, disk)?,
                 Trouble::Dying { .. } => self.site.disarm(node),
                 Trouble::Paused => self.site.resume(node),

@@ -1,4 +1,4 @@
-//! When a fault strikes, and whom it has in its hold.
+//! Schedules the injections of a fault, and tracks which nodes it currently affects.
 
 use core::time::Duration;
 
@@ -12,32 +12,32 @@ use crate::site::cast::NodeId;
 
 const NANOS_PER_MILLI: u64 = 1_000_000;
 
-/// A fault of a scenario at work. What it does to a node is the engine's.
+/// The scheduling state of one fault. `T` describes its effect on a node, which the engine applies.
 #[derive(Debug)]
 pub(crate) struct Firing<T> {
     pub(crate) fault: Fault,
-    /// Its strikes.
+    /// The random decisions of its injections.
     pub(crate) strikes: Stream,
-    /// What the time between them is drawn from, and in which branch that was done last.
+    /// The generator of the gaps between injections, and the branch in which it was last used.
     gaps: Random,
     branch: u64,
     /// How often it has fired.
     pub(crate) fired: u64,
-    /// Its time runs.
+    /// Whether the fault is enabled in the current step.
     on: bool,
-    /// When it fires next, unless it holds as many nodes as it may.
+    /// When it fires next, unless it already affects the maximum number of nodes.
     next: Time,
     /// How often it may still fire in this step, if that is limited.
     left: Option<u64>,
     pub(crate) holds: Vec<Hold<T>>,
 }
 
-/// A node that a fault has in its hold.
+/// A node that a fault currently affects.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Hold<T> {
     pub(crate) node: NodeId,
     pub(crate) ends: Time,
-    /// What is done to it.
+    /// The effect on the node.
     pub(crate) trouble: T,
 }
 
@@ -56,7 +56,7 @@ impl<T> Firing<T> {
         }
     }
 
-    /// A step begins, or the last one has ended. What this fault is to let go, if it is over with that.
+    /// Moves to the next step, or past the last one. Returns the effects to lift if that disables the fault.
     pub(crate) fn turn(&mut self, now: Time, step: Option<&str>) -> Vec<Hold<T>> {
         let during = &self.fault.during;
         let on = step.is_some_and(|step| during.is_empty() || during.iter().any(|id| id.0 == step));
@@ -68,7 +68,7 @@ impl<T> Firing<T> {
         if was_on && !on { std::mem::take(&mut self.holds) } else { Vec::new() }
     }
 
-    /// What is to be let go because its time is over.
+    /// Removes and returns the effects that have expired.
     pub(crate) fn over(&mut self, now: Time) -> Vec<Hold<T>> {
         let was_full = self.is_full();
         let (over, kept): (Vec<_>, Vec<_>) = self.holds.drain(..).partition(|hold| hold.ends <= now);
@@ -79,9 +79,9 @@ impl<T> Firing<T> {
         over
     }
 
-    /// If it fires now: for which millisecond of the run that was planned.
+    /// If an injection is due, returns the millisecond of the run for which it was planned.
     pub(crate) fn fires(&mut self, now: Time) -> Option<u64> {
-        // Gaps have no memory, so a strike that has not happened yet is no part of the past that branches share.
+        // Gaps are memoryless, so each branch may draw the time of the pending injection again.
         if self.branch != random::branch() {
             self.plan(now);
         }
@@ -93,7 +93,7 @@ impl<T> Firing<T> {
         if self.on && !self.is_full() && !self.is_spent() { self.next } else { Time::NEVER }
     }
 
-    /// It has fired.
+    /// Records an injection.
     pub(crate) fn count(&mut self) {
         self.fired += 1;
         self.left = self.left.map(|left| left.saturating_sub(1));

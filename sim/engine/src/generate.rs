@@ -38,7 +38,7 @@ const CLIENTS_MIN: usize = 2;
 
 const ROUNDS_CONTINUE: &str = "until.rounds-finalized = { count = 2, within = \"180s\" }";
 
-/// The scenario with the steps that the seed adds to it.
+/// The scenario with its generated steps.
 #[must_use]
 pub fn whole(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
     match &scenario.generated {
@@ -48,7 +48,7 @@ pub fn whole(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
     }
 }
 
-/// The same in a size and under faults that the seed decides.
+/// The scenario with its generated steps, and with node counts and faults that are drawn from the seed.
 pub fn swarmed(scenario: &Scenario, seed: u64) -> Scenario {
     let whole = with_steps(&swarm::resized(scenario, seed), seed).into_owned();
     swarm::stormy(&layout::drawn(whole, seed), seed)
@@ -63,7 +63,7 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
         if generated.features { Features::draw(&mut whole, seed, &random) } else { Features::default() };
     let mut committee = Committee { features, ..Committee::new(&whole, random) };
     for left in (0..actions).rev() {
-        // The last action is one, so that every procedure has a mistake.
+        // The last action is always a mistake, so that every procedure has one.
         if generated.mistakes && (left == 0 || committee.random.permille(400)) {
             committee.mistake();
         } else if !(generated.features && committee.random.permille(400) && committee.use_feature()) {
@@ -80,14 +80,14 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
     Cow::Owned(whole)
 }
 
-/// What an operator does next. Everything that the model allows is here.
+/// The operator actions that the model allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Action {
     /// Let time pass.
     Wait,
     /// End a process, and start it at once.
     Restart,
-    /// End a process, in order or not.
+    /// End a process, gracefully or not.
     Stop,
     /// A machine loses its power.
     Crash,
@@ -103,28 +103,28 @@ enum Action {
     Add,
     /// Remove a server that announces its own leave.
     Remove,
-    /// Lose a server for good, and declare it dead.
+    /// Lose a server permanently, and declare it dead.
     Lose,
     /// Lose a disk, and start its server with an empty one.
     ReplaceDisk,
-    /// Take another aggregator.
+    /// Switch to another aggregator.
     ReplaceAggregator,
     /// Refuse a client on a server.
     Refuse,
-    /// Let a client in again.
+    /// Withdraw the refusal of a client.
     Pardon,
     /// Cut the link between a server and the aggregator.
     Sever,
-    /// A client goes for good.
+    /// A client leaves permanently.
     Quit,
-    /// A new client comes.
+    /// A client joins.
     Join,
     /// Change the committee secret.
     Rotate,
 }
 
 impl Action {
-    /// All of them. What is listed twice is done twice as often.
+    /// All actions. One that is listed twice is chosen twice as often.
     const ALL: [Self; 26] = [
         Self::Wait,
         Self::Restart,
@@ -161,7 +161,7 @@ struct Committee {
     features: Features,
     /// The numbers of the nodes that belong to the instance, by role, and whether each is up.
     up: LiteMap<(Role, u32), bool>,
-    /// Those that could be added.
+    /// The nodes that can be added.
     spare: BTreeSet<(Role, u32)>,
     /// The servers that were added. In the hardened configuration, the lists of servers have one new identity of each.
     added: BTreeSet<(Role, u32)>,
@@ -180,12 +180,12 @@ struct Committee {
     is_cut: bool,
     /// Nothing has happened since all nodes were up and rounds went on.
     is_settled: bool,
-    /// The steps so far, as a scenario file has them.
+    /// The steps so far, as TOML.
     text: String,
     steps: usize,
-    /// The id of the last one.
+    /// The id of the last step.
     last_step: String,
-    /// Ids that the file has.
+    /// The ids that the scenario already uses.
     taken: BTreeSet<String>,
 }
 
@@ -223,7 +223,7 @@ impl Committee {
         }
     }
 
-    /// Does something that is allowed.
+    /// Appends a random action that is allowed.
     fn act(&mut self) {
         loop {
             let action = *self.random.pick(&Action::ALL).expect("there are some");
@@ -233,7 +233,7 @@ impl Committee {
         }
     }
 
-    /// Does this, if it is possible now.
+    /// Appends this action if it is currently possible, and returns whether it was.
     fn carry_out(&mut self, action: Action) -> bool {
         match action {
             Action::Wait => {
@@ -346,7 +346,7 @@ impl Committee {
         let start = self.commission(node);
         let say = format!("Add {name}.");
         if self.random.permille(500) {
-            // Whatever comes next, comes while it joins.
+            // The next action runs while the server is still joining.
             self.pausing("add", &say, &start);
         } else {
             let until =
@@ -532,7 +532,7 @@ impl Committee {
         true
     }
 
-    /// What a server refused is forgotten with it, or with its disk.
+    /// A server's refusal of a client is lost with the server or its disk.
     fn forgive(&mut self, server: (Role, u32)) {
         self.refused.take_if(|(_, by)| *by == server);
     }
@@ -565,7 +565,7 @@ impl Committee {
         self.is_settled = true;
     }
 
-    /// A step that is followed by a pause, or not.
+    /// Appends a step, usually followed by a random pause.
     fn pausing(&mut self, id: &str, say: &str, act: &str) {
         let pause = if self.random.permille(300) { 0 } else { self.random.range(0, 30_000) };
         let acts = if pause == 0 {
@@ -590,7 +590,7 @@ impl Committee {
         self.last_step = id;
     }
 
-    /// The verb that starts a node, which finds the committee through those who are in it.
+    /// The verb that starts a node, with the other servers as bootstrap peers.
     fn starts(&self, node: (Role, u32), more: &str) -> String {
         let others: Vec<_> = self.servers().into_iter().filter(|other| *other != node).collect();
         format!("start = {{ node = \"{}\"{more}, bootstrap = {} }}", name(node), names(&others))
@@ -634,7 +634,7 @@ impl Committee {
         self.up.keys().copied().filter(|(role, _)| *role == Role::Server).collect()
     }
 
-    /// A server without which there are still enough.
+    /// A random server that the committee can spare.
     fn one_too_many(&mut self) -> Option<(Role, u32)> {
         let servers = self.servers();
         if servers.len() <= SERVERS_MIN {
@@ -668,7 +668,7 @@ impl Committee {
         self.random.pick(&["torn", "prefix", "lose-all", "keep-all"]).expect("there are some")
     }
 
-    /// The steps as the scenario has them. A failure in one of them shows where they are asked for.
+    /// Parses the generated steps. Their position is `place`, so failures point to the table that requested them.
     fn into_steps(self, scenario: &Scenario, place: Place) -> Vec<Step> {
         let written = scenario.steps.len();
         let text = format!("{}{}", scenario.to_toml(), self.text);

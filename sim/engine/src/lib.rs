@@ -1,18 +1,16 @@
-//! Carries out a scenario: one run, from the seed to the verdict, wherever its nodes are.
+//! Executes one run of a scenario, from the seed to the verdict, on simulated nodes or real processes.
 //!
-//! The engine is one task. Between two looks it sleeps, for a fraction of a second or until something is due; at each look
-//! it takes in what nodes told and how processes ended, lets faults and workloads do what is due, and sees whether the run
-//! is over (`Run::look`). Everything that waits, waits by `Run::pass`. Nodes are a [`Site`]'s: the engine decides what is
-//! done and what must be so, and draws the same numbers in the same order in a simulation and on real processes.
+//! The engine is a single polling task, which sleeps for a fraction of a second or until something is due. Each poll
+//! (`Run::look`) collects the nodes' reports and exits, drives faults and workloads, and checks whether the run is
+//! over. All waiting goes through `Run::pass`. A [`Site`] provides the nodes. The engine decides what to do and what to
+//! check, and draws the same random numbers in the same order on every site.
 //!
-//! - `procedure`: the steps, in order
-//! - `act`: what a step does
-//! - `condition`: what is waited for
-//! - `examine`: what must be so
-//! - `select`: which nodes a name means
-//! - `fault`, `firing`, `workload`: what happens meanwhile
-//! - `witness`: what is known
-//! - `story`, `oversights`, `usage`: what a failure says about its cause
+//! - `procedure`: runs the steps in order
+//! - `act`, `condition`, `examine`: a step's actions, waits and checks
+//! - `select`: resolves node names and selectors
+//! - `fault`, `firing`, `workload`: background faults and traffic
+//! - `witness`: the state of the run, as the nodes report it
+//! - `story`, `oversights`, `usage`: explain the cause of a failure
 //! - [`site`]: the interface to the nodes, and what both backends share
 //! - [`generate`], [`strike`], [`swarm`]: procedures and faults that are drawn from the seed
 #![forbid(unsafe_code)]
@@ -67,10 +65,10 @@ const SAMPLE: Duration = Duration::from_millis(1_000);
 /// Lines of a node's log that a failure shows.
 const LINES_SHOWN: usize = 10;
 
-/// How long what is still to be heard is waited for at the end.
+/// How long to wait for outstanding events at the end of a run.
 const HEARING: Duration = Duration::from_secs(5);
 
-/// Why a run ends before its procedure does.
+/// A failure that ends a run before its procedure is complete.
 #[derive(Clone, Debug)]
 struct Found {
     verdict: Verdict,
@@ -80,7 +78,7 @@ struct Found {
     line: u32,
     node: Option<String>,
     detail: String,
-    /// Where it was noticed, if that is not here and now.
+    /// The event number and time at which it was noticed, if not the current ones.
     place: Option<(u64, Time)>,
     class: Class,
     events: Vec<Related>,
@@ -109,21 +107,21 @@ impl From<Found> for End {
     }
 }
 
-/// Why a run does not go on.
+/// Why a run stops.
 #[derive(Clone, Debug)]
 enum End {
-    /// Something was found.
+    /// The run failed or is inconclusive.
     Found(Box<Found>),
-    /// Somebody wants it to end.
+    /// The run was interrupted from outside.
     Interrupted,
-    /// This machine does not do what it must; nothing is known about the nodes.
+    /// The host failed, which implies nothing about the nodes.
     Broken(String),
 }
 
-/// Whether the run goes on.
+/// A result whose error ends the run.
 type Going<T = ()> = Result<T, End>;
 
-/// Something of the scenario that could not be judged.
+/// A part of the scenario that could not be checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct NotJudged {
     property: String,
@@ -132,13 +130,13 @@ struct NotJudged {
     why: String,
 }
 
-/// Carries out a scenario that was resolved for a seed. None if somebody wanted it to end.
+/// Runs a scenario that was resolved for a seed. Returns `None` if the run was interrupted.
 ///
-/// The result lacks what only the caller knows: the name of the file, the seed, the command that shows the run again, and
+/// The result lacks what only the caller knows: the file name, the seed, the command that reproduces the run, and
 /// measured times.
 ///
 /// # Errors
-/// If this machine cannot carry it out.
+/// If the host fails to execute the run.
 pub async fn carry_out<S: Site>(
     scenario: &Scenario,
     site: S,
@@ -156,13 +154,13 @@ pub async fn carry_out<S: Site>(
     Ok(Some(result))
 }
 
-/// The scenario with everything decided that the seed decides beforehand.
+/// Generates the scenario's steps, and draws all values that are fixed for a run.
 pub fn resolve(scenario: &Scenario, seed: u64) -> Resolved {
     let mut random = Random::new(seed).fork("scenario");
     generate::whole(scenario, seed).resolve(&mut |bound| random.below(bound))
 }
 
-/// One run.
+/// The state of one run.
 struct Run<'a, S> {
     scenario: &'a Scenario,
     site: S,
@@ -170,17 +168,17 @@ struct Run<'a, S> {
     chance: Chance,
     faults: Faults,
     wires: Wires,
-    /// For how many rounds the workloads have done their part.
+    /// How many opened rounds the workloads have handled.
     answered: usize,
-    /// The step that is carried out.
+    /// The index of the current step.
     step: Option<usize>,
-    /// The verb that it has come to.
+    /// The verb that is being executed.
     verb: &'static str,
-    /// When it began.
+    /// When the step began.
     mark: Mark,
-    /// The nodes of its `do`.
+    /// The nodes that the step's `do` acted on.
     acted: BTreeSet<NodeId>,
-    /// Whose turn it is.
+    /// The current node of a `for_each`.
     each: Option<NodeId>,
     /// The node that a `do` chose last.
     target: Option<NodeId>,
@@ -188,21 +186,21 @@ struct Run<'a, S> {
     begun: BTreeMap<String, Time>,
     /// The group of each server at the end of each step.
     groups: BTreeMap<String, Vec<Option<String>>>,
-    /// The same for logs, of the steps that a `log-id` names.
+    /// The log of each server at the end of each step that a `log-id` check names.
     logs: BTreeMap<String, Vec<Option<String>>>,
     /// The nodes of the `try-start` that is under way.
     on_trial: BTreeSet<NodeId>,
-    /// How processes may end in the step that is carried out.
+    /// The exit codes that the current step allows.
     allowed_exits: Vec<(NodeId, u64)>,
-    /// Whom a step has told each node to start from. A restart changes nothing about that.
+    /// The bootstrap peers that a step gave each node. Restarts reuse them.
     hints: LiteMap<NodeId, Hint>,
-    /// Whose disks are damaged, and how many such disks were replaced.
+    /// The nodes whose disks are damaged, and how many such disks were replaced.
     damaged: BTreeSet<NodeId>,
     disks_replaced: u64,
     is_migrated: bool,
-    /// The last message that a step gave to each client: to which process, and its number there.
+    /// The last message that a step gave to each client, as the process number and the request ID.
     requests: LiteMap<NodeId, (u64, RequestId)>,
-    /// What is waited for without holding up the procedure.
+    /// The `eventually` expectations that are awaited in the background.
     pending: Vec<Pending>,
     sometimes: BTreeMap<String, bool>,
     situations: BTreeSet<String>,
@@ -212,16 +210,16 @@ struct Run<'a, S> {
     actions: Vec<Action>,
     machines: oversights::Machines,
     not_judged: Vec<NotJudged>,
-    /// It goes on after the procedure.
+    /// Whether the run continues after the procedure.
     lingers: bool,
-    /// What had happened by the end of the procedure, and when that was.
+    /// The counters at the end of the procedure, and the time of that end.
     counted: Option<(Counts, BTreeMap<String, u64>, Time)>,
 }
 
-/// An `eventually` whose time runs.
+/// An `eventually` whose timeout has started.
 #[derive(Clone, Debug)]
 struct Pending {
-    /// Its place among the expectations.
+    /// Its index among the expectations.
     expect: usize,
     wait: Wait,
     until: Time,
@@ -264,14 +262,14 @@ impl<'a, S: Site> Run<'a, S> {
             not_judged: Vec::new(),
             lingers: S::LINGERS > Duration::ZERO
                 && chance.stream(Concern::Run, "end").decide(|end| {
-                    // With the title, so that the few seeds of a suite do not decide the same for all its scenarios.
+                    // Mix in the title, so that the same seed decides differently for each scenario of a suite.
                     end.count(Aspect::Lingers, |random| random.fork(&scenario.title).permille(250).into()) > 0
                 }),
             counted: None,
         }
     }
 
-    /// The whole scenario.
+    /// Runs the whole scenario.
     async fn carry_out(&mut self) -> Going {
         for expect in &self.scenario.expects {
             if let Expectation::Sometimes { .. } = expect.what {
@@ -313,7 +311,7 @@ impl<'a, S: Site> Run<'a, S> {
         self.site.conclude().map_err(|stop| self.stopped(stop))
     }
 
-    /// Goes on, and does nothing to anybody. A run that comes near its limits ends early.
+    /// Lets the nodes run undisturbed after the procedure. Stops early if the run approaches its limits.
     async fn linger(&mut self) -> Going {
         let limits = self.scenario.limits;
         let limit = Time::default().after(limits.time_limit.duration().saturating_sub(HEARING));
@@ -324,7 +322,7 @@ impl<'a, S: Site> Run<'a, S> {
         Ok(())
     }
 
-    /// How often things have happened so far, and what time it is.
+    /// The current counters and time.
     fn count(&self) -> (Counts, BTreeMap<String, u64>, Time) {
         let (counts, sent) = self.site.counted();
         let totals = self.witness.totals();
@@ -340,7 +338,7 @@ impl<'a, S: Site> Run<'a, S> {
         (counts, sent, self.now())
     }
 
-    /// Disks that a check wants to search remember everything.
+    /// Enables the write history of the disks that a check will scan for keys.
     fn keep_histories(&mut self) {
         let checks = self.scenario.steps.iter().flat_map(|step| &step.checks);
         for check in checks {
@@ -359,7 +357,7 @@ impl<'a, S: Site> Run<'a, S> {
         self.site.cast().name(node)
     }
 
-    /// Lets time pass, and lets happen what is due.
+    /// Advances time, polling whenever something is due.
     async fn pass(&mut self, until: Time) -> Going {
         loop {
             self.look()?;
@@ -378,7 +376,7 @@ impl<'a, S: Site> Run<'a, S> {
         self.pass(self.now().after(time)).await
     }
 
-    /// One look at everything that does not wait.
+    /// One poll, which does everything that needs no waiting.
     fn look(&mut self) -> Going {
         self.take_in()?;
         let now = self.now();
@@ -406,7 +404,7 @@ impl<'a, S: Site> Run<'a, S> {
         Ok(())
     }
 
-    /// Takes in what nodes told, and judges how processes ended.
+    /// Collects the nodes' reports, and checks their exits.
     fn take_in(&mut self) -> Going {
         let heard = self.site.hear().map_err(|stop| self.stopped(stop))?;
         for heard in heard {
@@ -421,7 +419,7 @@ impl<'a, S: Site> Run<'a, S> {
         Ok(())
     }
 
-    /// A process ends only when it is told to, or when a step says how.
+    /// Fails the run if a process exits without being stopped or expected to exit.
     fn judge_end(&self, node: NodeId, asked: bool) -> Going {
         let Some(ended) = self.site.exit(node) else { return Ok(()) };
         let mut allowed = self.allowed_exits.iter();
@@ -439,7 +437,7 @@ impl<'a, S: Site> Run<'a, S> {
             return Ok(());
         }
         let name = self.name(node).to_owned();
-        // Where there is more to be seen, they are shown with every failure.
+        // A site with further diagnostics already shows these lines with every failure.
         let lines = if self.site.more().is_some() {
             String::new()
         } else {
@@ -453,7 +451,7 @@ impl<'a, S: Site> Run<'a, S> {
         Err(Found { line: self.line(), node: Some(name), class, ..found }.into())
     }
 
-    /// Why the site stops, for the result.
+    /// Converts the site's reason for stopping into the end of the run.
     fn stopped(&self, stop: Stop) -> End {
         match stop {
             Stop::Interrupted => End::Interrupted,
@@ -462,7 +460,7 @@ impl<'a, S: Site> Run<'a, S> {
         }
     }
 
-    /// A property is broken.
+    /// Ends the run because a property is violated.
     fn broken_by(&self, breach: Breach) -> End {
         let named = self.scenario.expects.iter().find(|expect| match &expect.what {
             Expectation::Always(always) => always.verb() == breach.property,
@@ -481,7 +479,7 @@ impl<'a, S: Site> Run<'a, S> {
         }))
     }
 
-    /// Something leaves no trace that can be judged.
+    /// Records that part of the scenario could not be checked.
     fn not_judged(&mut self, property: &str, sentence: &str, line: u32, why: String) {
         let one = NotJudged { property: property.to_owned(), sentence: sentence.to_owned(), line, why };
         if !self.not_judged.contains(&one) {
@@ -489,7 +487,7 @@ impl<'a, S: Site> Run<'a, S> {
         }
     }
 
-    /// What was not judged in a run that went through.
+    /// Reports what could not be checked in a run that otherwise passed.
     fn unseen(&mut self) -> Option<Found> {
         for expect in &self.scenario.expects {
             if let Expectation::Always(always) = &expect.what
@@ -505,7 +503,6 @@ impl<'a, S: Site> Run<'a, S> {
         Some(Found { line: first.line, class: Class::of("not-judged"), ..found })
     }
 
-    /// The step that is carried out.
     fn current_step(&self) -> Option<&'a scenario::Step> {
         self.scenario.steps.get(self.step?)
     }
@@ -514,12 +511,12 @@ impl<'a, S: Site> Run<'a, S> {
         self.current_step().map(|step| step.id.as_str())
     }
 
-    /// The occasions of the step that is carried out, or of the time after the last one.
+    /// The random decisions of the current step, or of the time after the last one.
     fn step_stream(&self) -> Stream {
         self.chance.stream(Concern::Step, self.step_id().unwrap_or("end"))
     }
 
-    /// The line of the step that is carried out.
+    /// The line of the current step in the scenario file.
     fn line(&self) -> u32 {
         self.current_step().map_or(1, |step| step.place.line)
     }
@@ -529,7 +526,7 @@ impl<'a, S: Site> Run<'a, S> {
         self.up(home, Role::Server)
     }
 
-    /// The server of a deployment that leads: of several that say so, the one with the newest term.
+    /// The leader of a deployment. If several servers claim to lead, the one with the highest term.
     fn leader(&self, home: usize) -> Option<NodeId> {
         let term = |node: &NodeId| {
             let known = self.witness.of(*node);
@@ -538,7 +535,7 @@ impl<'a, S: Site> Run<'a, S> {
         self.servers_up(home).into_iter().filter(|node| term(node).is_some()).max_by_key(term)
     }
 
-    /// Takes note of the situation in which something is done to a node.
+    /// Records the state in which an action or fault hits a node, for coverage.
     fn cover(&mut self, what: &str, node: NodeId) {
         if self.site.is_up(node) {
             let servers = self.servers_up(self.site.cast().get(node).home);
@@ -550,12 +547,12 @@ impl<'a, S: Site> Run<'a, S> {
         }
     }
 
-    /// Makes the network as steps and faults want it.
+    /// Applies the current partitions and link faults to the network.
     fn rewire(&mut self) {
         self.site.wire(self.wires.paths(self.faults.hindered()));
     }
 
-    /// What must happen in some run: did it?
+    /// Records which `sometimes` expectations have been met.
     fn note_situations(&mut self) {
         let now = self.now();
         for expect in &self.scenario.expects {
@@ -587,8 +584,7 @@ impl<'a, S: Site> Run<'a, S> {
         }
     }
 
-    /// The greatest value that any server shows, for each metric that a threshold is about; lengths of time in
-    /// milliseconds.
+    /// Updates the maximum over all servers of each metric that has a threshold. Durations are in milliseconds.
     fn sample(&mut self) {
         for threshold in &self.scenario.thresholds {
             let metric = threshold.metric;
@@ -610,7 +606,7 @@ impl<'a, S: Site> Run<'a, S> {
         }
     }
 
-    /// What the run came to.
+    /// Builds the result of the run.
     fn finish(&mut self, found: Option<Found>) -> RunResult {
         self.sample();
         self.note_situations();
@@ -689,19 +685,19 @@ impl<'a, S: Site> Run<'a, S> {
         }
     }
 
-    /// What nodes were told that is not as in production. Real processes are told nothing.
+    /// The tuning values that differ from production. Real processes are never tuned.
     fn tuning(&self, live: bool) -> BTreeMap<String, u64> {
         let values = self.scenario.tuning.iter().flat_map(|tuning| &tuning.0).filter(|_| !live);
         values.map(|(name, value)| ((*name).to_owned(), *value)).collect()
     }
 
-    /// Where each stream stands.
+    /// The position of each random stream.
     fn draws(&self) -> BTreeMap<String, String> {
         let standing = |concern| (format!("{concern}s"), format!("{:016x}", self.chance.standing(concern)));
         [Concern::Step, Concern::Fault, Concern::Workload].map(standing).into()
     }
 
-    /// The scenario lists choices whose occasions did not come.
+    /// Describes the scenario's choices that the run never reached, if any.
     fn unfollowed(&self) -> Option<String> {
         let unused = self.chance.unused();
         let (first, others) = unused.split_first()?;

@@ -18,18 +18,18 @@ use crate::site::cast::{Cast, NodeId};
 /// How many nodes a list names.
 const NAMED_MAX: usize = 3;
 
-/// A deadline below this is suspect once so many rounds in a row were abandoned.
+/// A deadline below this is suspect once `ABANDONED_MANY` consecutive rounds were abandoned.
 const DEADLINE_SHORT: Duration = Duration::from_secs(1);
 const ABANDONED_MANY: u64 = 10;
 
-/// A time that is so many times below or above its default may have the wrong unit.
+/// A duration that differs from its default by this factor may have the wrong unit.
 const FAR_FROM_DEFAULT: u32 = 50;
 
 /// Variables that differ between the nodes of a healthy instance.
 const INDIVIDUAL: [&str; 5] =
     [variable::SECRET, variable::BOOTSTRAP, variable::MESSAGE, variable::CADENCE, variable::RUST_LOG];
 
-/// What steps have done to machines and told their nodes.
+/// The changes that steps have made to machines and their nodes.
 #[derive(Debug, Default)]
 pub(super) struct Machines {
     pub(super) disks: LiteMap<NodeId, Disk>,
@@ -245,7 +245,7 @@ impl<S: Site> Run<'_, S> {
         })
     }
 
-    /// Times that steps have set. Those of the topology have served the steps before.
+    /// Suspicious durations that steps have set. Those of the topology already worked in the earlier steps.
     fn unusual_times(&self, nodes: &[NodeId]) -> impl Iterator<Item = String> {
         let cast = self.site.cast();
         let settings =

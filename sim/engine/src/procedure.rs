@@ -1,4 +1,4 @@
-//! The steps of a scenario, in order.
+//! Runs the steps of a scenario in order, including `for_each` groups, and tracks `eventually` expectations.
 
 use zipnet_facts::ExitCode;
 use zipnet_reports_format::{Class, Seconds, Step, StepOutcome, Verdict};
@@ -12,7 +12,7 @@ use crate::site::cast::NodeId;
 use crate::site::{Judged, Site};
 
 impl<S: Site> Run<'_, S> {
-    /// Every step, in order.
+    /// Runs all steps.
     pub(super) async fn procedure(&mut self) -> Going {
         let steps = &self.scenario.steps;
         let mut next = 0;
@@ -40,7 +40,7 @@ impl<S: Site> Run<'_, S> {
         Ok(())
     }
 
-    /// Whose turns a group is done for.
+    /// The nodes that a `for_each` group iterates over.
     fn turns(&self, for_each: &ForEach) -> Vec<NodeId> {
         match for_each {
             ForEach::Role(role) => self.up(0, *role),
@@ -67,7 +67,7 @@ impl<S: Site> Run<'_, S> {
         self.mark = self.witness.mark(now);
         self.acted.clear();
         self.begun.entry(step.id.clone()).or_insert(now);
-        // Whoever is refused may take its time to give up.
+        // A refused node may take until a later step to exit.
         self.allowed_exits.retain(|(_, code)| *code == u64::from(ExitCode::Refused.number()));
         let exits = self.exits_of(place);
         self.allowed_exits.extend(exits);
@@ -113,7 +113,7 @@ impl<S: Site> Run<'_, S> {
             self.record_act(&act.verb);
             self.act(&act.verb, act.place.line).await?;
         }
-        // One wait that was already true may be a guard beside one that is not.
+        // A wait that already held is acceptable as a guard, provided that another wait of the step did not hold.
         let mut is_vacuous = already.len() == step.untils.len();
         for (until, wait) in &already {
             is_vacuous = is_vacuous && self.is_met(wait, until.place.line).await?;
@@ -166,11 +166,11 @@ impl<S: Site> Run<'_, S> {
         Ok(())
     }
 
-    /// What a step waits for and what is so before it does anything, as far as that can be told without drawing a node.
+    /// The waits of a step that already hold before it acts. Waits that would draw a node are skipped.
     async fn already<'u>(&mut self, untils: &'u [Until]) -> Vec<(&'u Until, Wait)> {
         let mut already = Vec::new();
         for until in untils.iter().filter(|until| is_fixed(&until.condition)) {
-            // Nodes that are yet to be started are not there to be looked at.
+            // Nodes that have not started yet cannot be examined.
             let Ok(wait) = self.begin_wait(&until.condition, self.mark.clone()).await else { continue };
             if self.is_met(&wait, until.place.line).await.unwrap_or(false) {
                 already.push((until, wait));
@@ -179,7 +179,7 @@ impl<S: Site> Run<'_, S> {
         already
     }
 
-    /// How processes may end by themselves in a step, as far as it says so.
+    /// The exit codes that a step expects from its nodes.
     fn exits_of(&self, place: usize) -> Vec<(NodeId, u64)> {
         let step = &self.scenario.steps[place];
         let refused = u64::from(ExitCode::Refused.number());
@@ -200,7 +200,7 @@ impl<S: Site> Run<'_, S> {
         exits
     }
 
-    /// Ends the run with a failure of the current step, on the node whose turn it is.
+    /// Ends the run with a failure of the current step, on the current node of a `for_each`, if any.
     pub(super) fn failed(&self, verdict: Verdict, line: u32, detail: String) -> End {
         self.failed_on(verdict, line, None, detail)
     }
@@ -216,7 +216,7 @@ impl<S: Site> Run<'_, S> {
         Found { line, node, class: Class::of(self.verb), ..Found::new(verdict, id, say, detail) }
     }
 
-    /// The time of an `eventually` begins if it begins here: at the end of this step, or of the last one.
+    /// Starts the timeout of an `eventually`, if it is due to start after this step. `None` means the last step.
     pub(super) async fn begin_eventually(&mut self, expect: usize, step: Option<&str>) -> Going {
         let Some(expected) = self.scenario.expects.get(expect) else { return Ok(()) };
         let Expectation::Eventually { condition, within, after } = &expected.what else { return Ok(()) };
@@ -231,7 +231,7 @@ impl<S: Site> Run<'_, S> {
         Ok(())
     }
 
-    /// Looks at every `eventually` whose time runs.
+    /// Evaluates every `eventually` whose timeout has started.
     pub(super) async fn check_pending(&mut self) -> Going {
         let mut open = Vec::new();
         for pending in core::mem::take(&mut self.pending) {
@@ -253,7 +253,7 @@ impl<S: Site> Run<'_, S> {
     }
 }
 
-/// Whether the nodes of a condition are the same before and after something was done.
+/// Whether a condition selects the same nodes before and after a step's actions.
 fn is_fixed(condition: &Condition) -> bool {
     let fixed = |node: &NodeRef| match node.which {
         Which::Number(_) | Which::All | Which::Each => true,

@@ -1,4 +1,4 @@
-//! Which nodes a name means at this moment.
+//! Resolves node names and selectors, such as `server:leader`, against the current state of the run.
 
 use core::time::Duration;
 
@@ -10,19 +10,19 @@ use super::{End, Going, Run};
 use crate::site::Site;
 use crate::site::cast::NodeId;
 
-/// How long a run waits for the leader that a step speaks of.
+/// How long to wait for a leader when a selector needs one.
 const LEADER_WAIT: Duration = Duration::from_secs(10);
 
-/// What the nodes are wanted for.
+/// What the nodes are selected for, which determines the meaning of `:all`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// To be started: all are those that are down.
+    /// Starting them: `:all` selects the nodes that are down.
     Start,
-    /// To be changed: all are all.
+    /// Reconfiguring them: `:all` selects every node.
     Install,
-    /// For anything else that a step does: all are those that are up.
+    /// Any other action: `:all` selects the nodes that are up.
     Act,
-    /// To be looked at or dialled; does not change the target.
+    /// Examining or dialing them, which does not change `:target`.
     Look,
 }
 
@@ -36,7 +36,7 @@ impl<S: Site> Run<'_, S> {
         }
     }
 
-    /// The nodes that several references mean, each once, in their order.
+    /// The nodes that several references select, in order and without duplicates.
     pub(super) async fn choose(&mut self, nodes: &Nodes, purpose: Purpose) -> Going<Vec<NodeId>> {
         let mut chosen = Vec::new();
         for reference in &nodes.0 {
@@ -64,7 +64,7 @@ impl<S: Site> Run<'_, S> {
             Which::All => {
                 let all: Vec<_> = self.site.cast().of_role(home, reference.role).collect();
                 match purpose {
-                    // Nobody has to be down.
+                    // It is not an error if no node is down.
                     Purpose::Start => {
                         return Ok(all.into_iter().filter(|node| !self.site.is_up(*node)).collect());
                     }

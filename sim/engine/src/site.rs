@@ -142,7 +142,7 @@ pub trait Site {
     /// Resets the connections of a node. Returns whether that is supported.
     fn reset(&mut self, node: NodeId) -> bool;
 
-    /// Damages so many pages on the disk of a machine.
+    /// Corrupts this many pages on the disk of a machine.
     ///
     /// # Errors
     /// Why that is not possible here.
@@ -331,11 +331,11 @@ pub trait Site {
 /// A fault that degrades a node without stopping it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeFault {
-    /// Work with its disk takes up to this long.
+    /// Disk operations take up to this long.
     SlowDisk(Duration),
-    /// It takes this long each time that a task wakes up.
+    /// Every wakeup of a task is delayed by this long.
     SlowCpu(Duration),
-    /// Its monotonic clock counts so many milliseconds in a second.
+    /// The monotonic clock advances by this many milliseconds per second.
     Drift(u64),
     /// It also replays earlier messages.
     Repeats,
@@ -472,7 +472,7 @@ pub struct Submission {
 pub enum Order {
     /// Approve an aggregator.
     Approve(PeerId),
-    /// Refuse a client, or do so no more.
+    /// Refuse a client, or withdraw the refusal.
     Refuse {
         /// The client.
         client: PeerId,
@@ -513,11 +513,11 @@ impl fmt::Display for Order {
 pub enum Retired {
     /// The retirement was proposed to the log.
     Agreed,
-    /// It refuses.
+    /// The request was refused.
     Refused {
         /// The name of the reason, if it has one.
         reason: Option<String>,
-        /// In words.
+        /// The explanation.
         text: String,
     },
     /// No server could be asked, for this reason.
@@ -569,7 +569,7 @@ impl From<Result<(), String>> for Judged {
 pub struct Refusal(pub String);
 
 impl Refusal {
-    /// An action for guests names other nodes only.
+    /// The refusal of an action for guests that names no guest.
     pub(crate) fn no_guest() -> Self {
         Self("none of these nodes runs in a TDX guest".to_owned())
     }
@@ -599,7 +599,7 @@ pub struct Breach {
     pub detail: String,
     /// The number and the time of the event at which it was noticed, where events are numbered.
     pub place: Option<(u64, Time)>,
-    /// In which way it is broken.
+    /// The specific rule of the property that is violated.
     pub rule: String,
     /// The events that it is about, where these are known.
     pub events: Vec<Related>,
@@ -628,7 +628,7 @@ pub struct Outcome {
     pub crowds: Vec<(u64, u64)>,
     /// The verdicts of coded rounds.
     pub verdicts: Verdicts,
-    /// Only if a threshold needs it.
+    /// The delivery statistics, if a threshold needs them.
     pub delivery: Option<Delivery>,
     /// How many cases each property has checked.
     pub checked: BTreeMap<String, u64>,

@@ -27,7 +27,7 @@ const SINCE_MAX: usize = 8;
 /// How many clients are asked for their status.
 const CLIENTS_MAX: usize = 8;
 
-/// Letters of a cause that are shown, and of the first one. `replay --inspect` shows all of them.
+/// How many characters of a cause are shown, and how many of the first cause. `replay --inspect` shows them in full.
 const LETTERS: usize = 150;
 const LETTERS_OF_FIRST: usize = 260;
 
@@ -126,7 +126,7 @@ impl<S: Site> Run<'_, S> {
         });
     }
 
-    /// Records that a fault strikes.
+    /// Records that a fault was injected.
     pub(super) fn record_fault(&mut self, text: String) {
         self.site.note(&text);
         self.actions.push(Action {
@@ -181,7 +181,8 @@ impl<S: Site> Run<'_, S> {
                 story.push_str(&format!("; {} abandoned since", counted(abandoned_since, "round")));
             }
         }
-        // Lasting actions matter most. Of the others, the first have stopped the rounds, and the last have not helped.
+        // Lasting actions matter most. Of the others, keep the first, which stopped the rounds, and the last, which did
+        // not help.
         let mut shown = Vec::from_iter(0..since.len());
         shown.sort_by_key(|at| (since[*at].effect == Effect::Passing, (*at).min(since.len() - 1 - at)));
         let left_out = shown.split_off(shown.len().min(SINCE_MAX)).len();

@@ -1,4 +1,4 @@
-//! The table of a failure that says what each running node uses: its aggregator, pins, lists, manifest and image.
+//! The table in a failure report that shows each running node's aggregator, pins, lists, manifest and image.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -202,7 +202,8 @@ impl<S: Site> Run<'_, S> {
         }
     }
 
-    /// A peer that no node is now keeps its short id, for which the failure has a name like `server-3 (old identity)`.
+    /// A peer that matches no current node keeps its short ID, which the report later renders as `server-3 (old
+    /// identity)`.
     fn peer_ranges(&self, peers: &BTreeSet<PeerId>) -> String {
         let node = |peer| self.site.cast().node_of(peer);
         let others = peers.iter().filter(|peer| node(peer).is_none()).map(PeerId::short);

@@ -1,4 +1,4 @@
-//! What is known of a run, folded from what nodes tell. It never tells a node anything.
+//! The state of a run, reconstructed from the nodes' reports. It only observes, and never influences a node.
 
 use core::time::Duration;
 use std::borrow::Cow;
@@ -16,7 +16,7 @@ use zipnet_sim_world::util::count;
 use crate::site::cast::{Cast, NodeId};
 use crate::site::{Started, Told};
 
-/// Lines of each node's log that are kept for whoever looks for a cause.
+/// How many lines of each node's log are kept for failure reports.
 const LINES_KEPT: usize = 64;
 
 /// What is known of one node.
@@ -24,21 +24,21 @@ const LINES_KEPT: usize = 64;
 pub(super) struct Known {
     home: usize,
     role: Role,
-    /// A process lives.
+    /// Whether a process is running.
     up: bool,
     /// Which of its processes this is, counted from one.
     process: u64,
-    /// Who the latest process is.
+    /// The identity of the latest process.
     peer: PeerId,
     /// The group of the latest process, as far as it is known beforehand; servers only.
     group: Option<GroupId>,
-    /// It deviates on purpose: what it says about rounds proves nothing.
+    /// The node is Byzantine, so its reports about rounds prove nothing.
     liar: bool,
-    /// The latest process began after its farewell.
+    /// The latest process started after the node's retirement notice.
     had_left: bool,
     /// Its disk, as consensus knows it; `None` while that is lost, or before it was first used.
     pub(super) store: Option<StoreId>,
-    /// Who leads, as the latest process says: the term, the leader, whether it is this node.
+    /// The leadership as the latest process reports it: the term, the leader, and whether that is this node.
     pub(super) leader: Option<(u64, Option<PeerId>, bool)>,
     /// The last membership that was applied.
     pub(super) members: Option<Members>,
@@ -46,32 +46,32 @@ pub(super) struct Known {
     pub(super) statements: LiteMap<PeerId, Vec<PeerId>>,
     /// By the `event` field: how many lines were printed.
     lines: BTreeMap<Cow<'static, str>, u64>,
-    /// The same at the latest start.
+    /// The values of `lines` at the latest start.
     lines_at_start: BTreeMap<Cow<'static, str>, u64>,
-    /// The first line of each kind since the latest start, by its place among all lines.
+    /// The sequence number of the first line of each kind since the latest start.
     first: BTreeMap<Cow<'static, str>, u64>,
     /// The kind of the newest fact of the latest process.
     last: &'static str,
     /// The newest lines.
     kept: VecDeque<(Time, Told)>,
-    /// What became of messages, by process and number.
+    /// The outcomes of messages, by process and request ID.
     published: BTreeMap<(u64, RequestId), Outcome>,
-    /// Rounds that this node saw open and not end, with the moment of opening.
+    /// The rounds that this node has seen open but not end, with their opening times.
     open: BTreeMap<Digest, Time>,
     /// The longest round of this node.
     pub(super) longest_round: Option<Duration>,
 }
 
-/// Who votes.
+/// A Raft membership.
 #[derive(Clone, Debug)]
 pub(super) struct Members {
-    /// With which disk.
+    /// Each voter with the ID of its disk.
     pub(super) voters: Vec<(PeerId, StoreId)>,
-    /// A change is under way.
+    /// Whether a membership change is in progress.
     pub(super) joint: bool,
 }
 
-/// A moment in the run that later counts begin at.
+/// A point in the run from which events can be counted.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Mark {
     pub(super) seq: u64,
@@ -98,7 +98,7 @@ struct Rejection {
     reason: Cow<'static, str>,
 }
 
-/// What the log says about a server that leaves for good.
+/// The retirement of a server, as the log records it.
 #[derive(Clone, Copy, Debug, Default)]
 struct Retirement {
     /// When it was last reported.
@@ -114,20 +114,20 @@ pub(super) struct Totals {
     pub(super) opened: u64,
     pub(super) finalized: u64,
     pub(super) abandoned: u64,
-    /// Messages of which a client was told that they landed.
+    /// Messages that a client reported as landed.
     pub(super) landed: u64,
-    /// Messages of which it was told anything else.
+    /// Messages with any other outcome.
     pub(super) lost: u64,
 }
 
-/// Knows everything that was told.
+/// Accumulates the reports of all nodes.
 #[derive(Debug, Default)]
 pub(super) struct Witness {
     nodes: Vec<Known>,
-    /// Rises with everything that happens.
+    /// The sequence number of the latest event.
     seq: u64,
     opened: Vec<Opened>,
-    /// Which header is which entry of `opened`.
+    /// The index into `opened` of each header.
     headers: BTreeMap<Digest, usize>,
     live: BTreeSet<Digest>,
     /// By deployment: the roster of the last header that became live.
@@ -135,12 +135,12 @@ pub(super) struct Witness {
     finalized: BTreeSet<(LogId, Round)>,
     /// By deployment: when rounds were finalized, oldest first.
     finalized_at: LiteMap<usize, Vec<Time>>,
-    /// The newest of them.
+    /// The most recently finalized round.
     last_round: Option<LastRound>,
     abandoned: BTreeSet<Digest>,
     abandoned_last: u64,
     elections: BTreeSet<(usize, Option<GroupId>, u64)>,
-    /// By deployment: who became leader last.
+    /// The latest leader of each deployment.
     leaders: LiteMap<usize, PeerId>,
     leader_changed: u64,
     refused: Vec<Rejection>,
@@ -155,7 +155,6 @@ pub(super) struct Witness {
 }
 
 impl Witness {
-    /// Nothing has happened yet.
     pub(super) fn new(cast: &Cast) -> Self {
         let known = |(_, member): (NodeId, &crate::site::cast::Member)| Known {
             home: member.home,
@@ -182,7 +181,7 @@ impl Witness {
         Self { nodes: cast.all().map(known).collect(), ..Self::default() }
     }
 
-    /// A process of a node begins.
+    /// Records that a process has started.
     pub(super) fn started(&mut self, node: NodeId, peer: PeerId, start: Started) {
         self.seq += 1;
         let known = &mut self.nodes[node];
@@ -202,7 +201,7 @@ impl Witness {
         known.lines_at_start.clone_from(&known.lines);
     }
 
-    /// A process is over.
+    /// Records that a process has ended.
     pub(super) fn ended(&mut self, node: NodeId) {
         self.seq += 1;
         let known = &mut self.nodes[node];
@@ -215,7 +214,7 @@ impl Witness {
         self.left.get(&self.of(node).peer).is_some_and(|left| left.announced)
     }
 
-    /// A disk was emptied.
+    /// Records that a disk was wiped.
     pub(super) fn disk_lost(&mut self, node: NodeId) {
         self.seq += 1;
         let known = &mut self.nodes[node];
@@ -224,18 +223,17 @@ impl Witness {
         known.statements.clear();
     }
 
-    /// From this moment on the node deviates on purpose, or does no longer.
+    /// Records whether the node is Byzantine from this point on.
     pub(super) fn lies(&mut self, node: NodeId, liar: bool) {
         self.nodes[node].liar = liar;
     }
 
-    /// This moment.
+    /// Marks the current point in the run.
     pub(super) fn mark(&self, now: Time) -> Mark {
         let lines = self.nodes.iter().map(|known| known.lines.clone()).collect();
         Mark { seq: self.seq, at: now, lines }
     }
 
-    /// One node.
     pub(super) fn of(&self, node: NodeId) -> &Known {
         self.nodes.get(node).expect("every node is known from the beginning")
     }
@@ -246,7 +244,7 @@ impl Witness {
         self.of(node).lines_in_all(name).saturating_sub(before)
     }
 
-    /// Whether somebody refused this peer for a reason, or it refused itself, since a moment.
+    /// Whether any node, including the peer itself, has refused this peer for a matching reason since `mark`.
     pub(super) fn refused_since(&self, peer: PeerId, mark: &Mark, is_reason: impl Fn(&str) -> bool) -> bool {
         let mut newer = self.refused.iter().rev().take_while(|one| one.seq > mark.seq);
         newer.any(|one| one.peer == peer && is_reason(&one.reason))
@@ -257,7 +255,7 @@ impl Witness {
         self.goodbyes.get(&peer).is_some_and(|seq| *seq > mark.seq)
     }
 
-    /// Whether the log says since a moment that this server leaves for good.
+    /// Whether the log has recorded this server's retirement since `mark`.
     pub(super) fn left_since(&self, peer: PeerId, mark: &Mark) -> bool {
         self.left.get(&peer).is_some_and(|left| left.seq > mark.seq)
     }
@@ -282,7 +280,7 @@ impl Witness {
         self.unlinked.iter().filter(move |(pair, _)| pair.0 == node).map(|(pair, reason)| (pair.1, *reason))
     }
 
-    /// That round, and when.
+    /// The most recently finalized round.
     pub(super) const fn last_round(&self) -> Option<LastRound> {
         self.last_round
     }
@@ -292,12 +290,12 @@ impl Witness {
         self.opened.get(first..).unwrap_or_default()
     }
 
-    /// The place of the last abandoned round, or zero.
+    /// The sequence number of the last abandonment of a round, or zero.
     pub(super) const fn abandoned_last(&self) -> u64 {
         self.abandoned_last
     }
 
-    /// The place of the last change of a leader, or zero.
+    /// The sequence number of the last leader change, or zero.
     pub(super) const fn leader_changed(&self) -> u64 {
         self.leader_changed
     }
@@ -316,7 +314,7 @@ impl Witness {
         }
     }
 
-    /// Something that a node told.
+    /// Records a node's report.
     pub(super) fn told(&mut self, node: NodeId, now: Time, told: Told) {
         self.seq += 1;
         let seq = self.seq;
@@ -326,7 +324,7 @@ impl Witness {
             known.first.entry(name).or_insert(seq);
         }
         if told.fact().is_some_and(|fact| fact.level() == Level::Trace) {
-            // What is written and applied is for the properties.
+            // Reports of writes and applied entries matter only to the property checkers.
             return;
         }
         if let Some(fact) = told.fact() {
@@ -349,7 +347,7 @@ impl Witness {
             Fact::StatementAccepted { operator, servers, .. } => {
                 known.statements.insert(*operator, servers.clone());
             }
-            // Somebody has told most of it before, and reading takes no time worth measuring.
+            // Most replayed facts were already reported, and replaying takes no measurable time.
             Fact::ReadAgain { again } => {
                 if matches!(
                     **again,
@@ -436,7 +434,7 @@ impl Witness {
                 self.refused
                     .extend([Some(own), leader].into_iter().flatten().map(|peer| about(peer, reason.name())));
             }
-            // The log refuses what the aggregator signed, whoever proposed it.
+            // The refusal concerns the aggregator that signed the aggregate, not the server that proposed it.
             Fact::Refused { kind, reason, from: None } if kind == "submit-aggregate" => {
                 let aggregators =
                     self.nodes.iter().filter(|known| known.home == home && known.role == Role::Aggregator);
@@ -468,17 +466,17 @@ pub(super) struct LastRound {
 }
 
 impl Known {
-    /// Whether the committee may turn it away: it had said farewell, or may have lied itself out.
+    /// Whether the committee may refuse the node, because it announced its retirement or is Byzantine.
     pub(super) const fn may_be_retired(&self) -> bool {
         self.had_left || self.liar
     }
 
-    /// The headers of the rounds that it saw open and not end.
+    /// The headers of the rounds that the node has seen open but not end.
     pub(super) fn open_rounds(&self) -> impl Iterator<Item = &Digest> {
         self.open.keys()
     }
 
-    /// What it is, and how far it has got: `leader after round-opened`.
+    /// The node's role and latest fact, such as `leader after round-opened`.
     pub(super) fn situation(&self) -> String {
         let role = if self.leads() { "leader".to_owned() } else { self.role.to_string() };
         format!("{role} after {}", self.last)
@@ -495,7 +493,7 @@ impl Known {
         self.lines_in_all(name).saturating_sub(before)
     }
 
-    /// The place of the first line with this `event` since the latest start.
+    /// The sequence number of the first line with this `event` since the latest start.
     pub(super) fn first(&self, name: &str) -> Option<u64> {
         self.first.get(name).copied()
     }
@@ -518,7 +516,7 @@ impl Known {
         self.process
     }
 
-    /// What became of a message that this process was given.
+    /// The outcome of a message that was submitted to this process.
     pub(super) fn outcome(&self, process: u64, request: RequestId) -> Option<Outcome> {
         self.published.get(&(process, request)).copied()
     }

@@ -1,4 +1,4 @@
-//! What clients do all the time.
+//! Drives the workloads, which submit messages to clients as rounds open.
 
 use core::time::Duration;
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
-//! A node in a TDX guest that does not exist, for scenarios on real processes.
+//! A node in a simulated TDX guest, for scenarios on real processes.
 //!
-//! It is the node that ships, with the same flags and settings. Only whom it trusts is another one, and where its quotes come
-//! from: both follow from the file that it is given.
+//! It is the production node, with the same flags and settings. Only its root of trust and the source of its quotes
+//! differ. Both come from the placement file.
 #![forbid(unsafe_code)]
 
 use std::ffi::OsString;
@@ -126,7 +126,7 @@ fn replace(path: &Path, bytes: &[u8]) -> Result<(), String> {
     })
 }
 
-/// The platform of this process. Guest and machine stay what they were when it began; what comes of asking may change.
+/// The platform of this process. The guest and the machine are fixed at startup, but whether quotes succeed may change.
 #[derive(Debug)]
 struct Simulated {
     path: PathBuf,

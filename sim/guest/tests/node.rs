@@ -1,4 +1,4 @@
-//! The binary says what it is and what it lacks. Scenarios on real processes do the rest.
+//! Tests the guest binary's setup and error messages. Scenarios on real processes cover the rest.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on stops")]
 
 use std::fs;

@@ -1,9 +1,9 @@
-//! What can be broken on purpose, to prove that the properties notice.
+//! Deliberate defects, which prove that the property checkers detect violations.
 //!
-//! A defect is a rule of the core or the node that is not enforced, on some nodes or all. Two more are defects of the
-//! simulator itself, which the repeat check has to notice. None of them can be built into a shipped node: the core asks
-//! its [`Checks`], and this is the only implementation that ever says no.
-//! Faults that openraft once had are imitated in `historic`.
+//! Most defects disable one rule of the core or the node, on some nodes or on all. Others are defects of the simulator
+//! itself, which the determinism check must detect. None can be built into a shipped node: the core consults its
+//! [`Checks`], and this is the only implementation that ever disables a rule. The module `historic` imitates bugs that
+//! openraft once had.
 
 use core::fmt;
 use std::collections::BTreeSet;
@@ -31,10 +31,10 @@ use self::historic::Historic;
 use self::leak::LEAKS;
 pub use self::leak::{Leak, Leaking};
 
-/// In front of every name, as it stands in the binary.
+/// The prefix of every defect's name in the binary.
 const MARKER: &str = "zipnet-canary:";
 
-/// Every rule, with the marker that is found in a binary that can leave it out.
+/// Every rule, with the marker string that identifies a binary which can disable it.
 const RULES: &[(Check, &str)] = &[
     (Check::CompleteRoster, "zipnet-canary:complete-roster"),
     (Check::CanonicalRecord, "zipnet-canary:canonical-record"),
@@ -108,32 +108,32 @@ const RULES: &[(Check, &str)] = &[
     (Check::ServersReloaded, "zipnet-canary:servers-reloaded"),
 ];
 
-/// The engine reads the clock of the machine that it runs on.
+/// The engine reads the host's wall clock.
 const WALL_CLOCK: &str = "zipnet-canary:wall-clock-read";
-/// The engine goes through a map whose order differs between processes.
+/// The engine iterates over a map whose order differs between processes.
 const MAP_ORDER: &str = "zipnet-canary:map-iteration";
 
-/// Single slips of the simulated world, at a place in the middle of any run.
+/// One-off deviations of the simulated world, placed in the middle of any run.
 const TAMPERS: &[(Tamper, &str)] = &[
     (Tamper::FlipByte { delivery: 300 }, "zipnet-canary:flipped-byte"),
     (Tamper::SwapDeliveries { delivery: 300 }, "zipnet-canary:swapped-deliveries"),
     (Tamper::ExtraSync { sync: 100 }, "zipnet-canary:extra-sync"),
 ];
 
-/// Something broken on purpose.
+/// A deliberate defect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Defect {
     /// A rule is not enforced.
     Without(Check),
-    /// Clients give away whether they write.
+    /// Clients leak whether they are sending a message.
     Leaks(Leak),
-    /// A fault that openraft once had is imitated.
+    /// A bug that openraft once had is imitated.
     Historic(Historic),
     /// The simulator reads the wall clock.
     WallClock,
     /// The simulator depends on the order of a hash map.
     MapOrder,
-    /// Network or disk do one thing differently, once.
+    /// The network or the disk deviates once.
     Tampered(Tamper),
 }
 
@@ -153,23 +153,23 @@ impl Defect {
         Self::all().find(|(_, marker)| marker.strip_prefix(MARKER) == Some(name))
     }
 
-    /// The name behind a marker.
+    /// The defect's name in a marker.
     pub fn name(marker: &str) -> &str {
         marker.strip_prefix(MARKER).unwrap_or(marker)
     }
 
-    /// Every name.
+    /// The names of all defects.
     pub fn names() -> impl Iterator<Item = &'static str> {
         markers().filter_map(|marker| marker.strip_prefix(MARKER))
     }
 }
 
-/// Every marker: what stands in a binary that can be defective on purpose.
+/// All marker strings. Their presence shows that a binary can inject defects.
 pub fn markers() -> impl Iterator<Item = &'static str> {
     Defect::all().map(|(_, marker)| marker)
 }
 
-/// The rules that one node leaves out, which round key it announces, and who watches its keyring.
+/// One node's disabled rules, the round key that it announces, and the probe on its keyring.
 #[derive(Clone, Debug, Default)]
 pub struct Defects {
     always: u128,
@@ -179,11 +179,11 @@ pub struct Defects {
     probe: PropertyProbe,
 }
 
-/// Who is shown the vectors that a keyring mixes and the keys that it draws.
+/// An observer of the vectors that a keyring mixes and the keys that it generates.
 #[derive(Clone, Default)]
 pub struct PropertyProbe(Option<Arc<Look>>);
 
-/// Is called for each vector and each key.
+/// A callback for each vector and each key.
 type Look = dyn Fn(Seen<'_>) + Send + Sync;
 
 impl PropertyProbe {
@@ -192,7 +192,7 @@ impl PropertyProbe {
         Self(Some(Arc::new(look)))
     }
 
-    /// Shows it something.
+    /// Passes an observation to the callback, if there is one.
     pub fn show(&self, seen: Seen<'_>) {
         if let Self(Some(look)) = self {
             look(seen);
@@ -206,24 +206,24 @@ impl fmt::Debug for PropertyProbe {
     }
 }
 
-/// Which round key a node announces: its own, or that of another one. Clones are the same.
+/// Which round key a node announces: its own, or that of another node. Clones share state.
 #[derive(Clone, Default)]
 pub struct Announced(Arc<Mutex<Keys>>);
 
 #[derive(Default)]
 struct Keys {
-    /// Drawn last.
+    /// The node's most recently generated key.
     own: Option<PublicKey>,
     copied: Option<Announced>,
 }
 
 impl Announced {
-    /// From the next round key on, the one that another node has drawn last is announced, or again the own one.
+    /// From the next round key on, announces the latest key of `other`, or the node's own if that is `None`.
     pub fn copy(&self, other: Option<Self>) {
         self.keys(|keys| keys.copied = other);
     }
 
-    /// Takes note of a round key that was drawn.
+    /// Records a generated round key, and returns the key to announce for it.
     fn instead_of(&self, own: PublicKey) -> PublicKey {
         let copied = self.keys(|keys| {
             keys.own = Some(own);
@@ -262,12 +262,12 @@ impl fmt::Debug for Openings {
     }
 }
 
-/// Rules that a node leaves out for as long as somebody wants. Clones are the same switch.
+/// The rules that a node disables temporarily, as a bit set. Clones share state.
 #[derive(Clone, Default)]
 pub struct Switch(pub Arc<AtomicU64>);
 
 impl Switch {
-    /// The place of a rule. Only the first 64 rules can be switched.
+    /// The bit of a rule. Only the first 64 rules can be switched.
     pub const fn bit(check: Check) -> u64 {
         1 << check as u32
     }
@@ -280,31 +280,31 @@ impl fmt::Debug for Switch {
 }
 
 impl Defects {
-    /// The same, and this rule as well.
+    /// Also disables this rule.
     #[must_use]
     pub fn without(self, check: Check) -> Self {
         Self { always: self.always | 1 << check as u32, ..self }
     }
 
-    /// The same, and what the switch says.
+    /// Also disables the rules that are set in this switch.
     #[must_use]
     pub fn with_switch(self, at_will: Switch) -> Self {
         Self { at_will, ..self }
     }
 
-    /// The same, with what is announced.
+    /// Sets which round key the node announces.
     #[must_use]
     pub fn announcing(self, announced: Announced) -> Self {
         Self { announced, ..self }
     }
 
-    /// The same, with these changes to the headers that it proposes.
+    /// Sets how the node alters the headers that it proposes.
     #[must_use]
     pub fn opening_with(self, openings: Openings) -> Self {
         Self { openings, ..self }
     }
 
-    /// The same, watched.
+    /// Attaches a probe to the node's keyring.
     #[must_use]
     pub fn watched_by(self, probe: PropertyProbe) -> Self {
         Self { probe, ..self }
@@ -347,17 +347,17 @@ impl Checks for Defects {
     }
 }
 
-/// The defect of a run, and where it is.
+/// The defect of a run, and the nodes that have it.
 #[derive(Clone, Debug, Default)]
 pub struct Planted {
-    /// What is broken.
+    /// The defect, if any.
     pub defect: Option<Defect>,
-    /// On these nodes only; none is everywhere.
+    /// The affected nodes, or `None` for all.
     pub nodes: Option<BTreeSet<NodeIndex>>,
 }
 
 impl Planted {
-    /// What a node leaves out.
+    /// The rules that this node disables.
     pub fn on(&self, node: NodeIndex) -> Defects {
         let Some(Defect::Without(check)) = self.at(node) else { return Defects::default() };
         Defects::default().without(check)

@@ -1,4 +1,4 @@
-//! What clients tell the steps that publish.
+//! Records and replays the answers that clients give to `publish` steps.
 //!
 //! A procedure waits for these answers, so they determine when its later steps run. A silent run has no messages and
 //! therefore replays the answers of the run that has them. Both runs then take each step at the same time.

@@ -31,11 +31,11 @@ pub(super) struct Archive(Arc<Mutex<State>>);
 #[derive(Debug, Default)]
 struct State {
     files: BTreeMap<String, Stored>,
-    /// `None` is sound.
+    /// `None` means that the web server works correctly.
     hosting: Option<Hosting>,
     /// Whether its web server has ever denied or altered records.
     has_lied: bool,
-    /// What a stale server has.
+    /// The files that a stale web server serves.
     copy: BTreeMap<String, Stored>,
     busy_until: Time,
 }

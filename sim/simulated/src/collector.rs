@@ -37,7 +37,7 @@ use super::remains::Remains;
 #[derive(Clone, Debug)]
 pub(super) struct Collector(Arc<Mutex<State>>);
 
-/// What is known of one node.
+/// The collector's state for one node.
 #[derive(Debug)]
 struct Known {
     subject: Subject,
@@ -67,7 +67,7 @@ struct State {
     waker: Option<Waker>,
 }
 
-/// How a process begins.
+/// The settings with which a process starts.
 #[derive(Debug)]
 pub(super) struct Start<'a> {
     pub(super) instance: &'a str,
@@ -141,7 +141,7 @@ impl Collector {
             node: name,
             detail,
             place: Some(place),
-            // Where in the source.
+            // The source location of the panic.
             rule: said.split_whitespace().next().unwrap_or_default().to_owned(),
             events: Vec::new(),
         });
@@ -152,7 +152,7 @@ impl Collector {
         self.state().judge(node, now, Seen::DiskLost);
     }
 
-    /// Something hinders a node, or does no longer.
+    /// Records that a fault starts or stops affecting a node.
     pub(super) fn hindered(&self, node: NodeId, now: Time, what: &str, over: bool) {
         let mut state = self.state();
         let Some(known) = state.nodes.get_mut(node) else { return };
@@ -183,13 +183,13 @@ impl Collector {
         }
     }
 
-    /// Something that a node reports.
+    /// Handles an event that a node reports.
     pub(super) fn observe(&self, node: NodeIndex, now: Time, event: &Event) {
         let Ok(node) = usize::try_from(node.0) else { return };
         self.state().observe(node, now, event);
     }
 
-    /// What a node's keyring does.
+    /// Handles an operation of a node's keyring.
     pub(super) fn look(&self, node: NodeId, now: Time, seen: Seen<'_>) {
         let mut state = self.state();
         if let (Seen::Drawn(key), Some(peer)) = (seen, state.nodes.get(node).map(|known| known.subject.peer))

@@ -10,8 +10,7 @@ use zipnet_core::crypto::key::{PublicKey, RoundSecret};
 use zipnet_core::crypto::random::Random as CoreRandom;
 use zipnet_sim_world::Host;
 
-/// At most so many times a process draws randomness between its keyring's and that of a round key, or between those of
-/// two round keys.
+/// The maximum number of draws between a keyring's seed and its first round key, or between two round keys.
 const DRAWN_BETWEEN: usize = 8;
 
 /// Checks that no announced round key can be recovered from the machine's disk.
@@ -26,7 +25,7 @@ pub(super) fn scan(host: &Host, announced: &BTreeSet<PublicKey>) -> Result<(), S
     let platter = host.platter();
     let drawn = host.drawn_entropy();
     for (place, start) in drawn.iter().enumerate() {
-        // What a process draws at its start, and for each of its keys soon after.
+        // A process draws its keyring's seed at startup, and fresh randomness for each key soon after.
         let (mut stirred, mut next) = (Vec::new(), place + 1);
         while let Some((at, seed, public)) = (next..drawn.len().min(next + DRAWN_BETWEEN)).find_map(|at| {
             let seed = round_key_seed(*start, &stirred, drawn[at]);

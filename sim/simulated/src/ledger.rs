@@ -26,7 +26,7 @@ pub(super) struct Ledger {
 struct Opened {
     params: RoundParams,
     is_repeat: bool,
-    /// Of a finalized coded round.
+    /// Set once a coded round is finalized.
     status: Option<Status>,
     /// The digests of the messages in its record, once a client has confirmed it.
     listed: Option<BTreeSet<Digest>>,
@@ -35,7 +35,7 @@ struct Opened {
 #[derive(Debug)]
 struct Message {
     bytes: u64,
-    /// Of the bytes that a record would list.
+    /// The digest of the bytes that a record would list.
     digest: Digest,
     /// How many first rounds had been opened when it was offered.
     first_rounds: u64,

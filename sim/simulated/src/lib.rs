@@ -114,11 +114,11 @@ const DEAD_AFTER: Duration = Duration::from_secs(14);
 pub struct Options {
     /// The defect to plant, by name; none in an ordinary run.
     pub defect: Option<String>,
-    /// The events to return in words.
+    /// The events to return as text.
     pub window: Option<Range<u64>>,
-    /// To record only what shows from outside, with or without what clients write.
+    /// If set, records only what an outside observer sees, with or without the clients' messages.
     pub outside: Option<Speech>,
-    /// Where to write every event in words.
+    /// Where to write every event as text.
     pub event_log: Option<PathBuf>,
     /// The point from which randomness is reseeded.
     pub branch: Option<Branch>,
@@ -139,11 +139,10 @@ pub enum Speech {
 
 /// Runs a scenario with a seed.
 ///
-/// What the run came to is in the result, which lacks what only the caller knows: the name of the file, the command that
-/// shows the run again, and measured times.
+/// The result lacks what only the caller knows: the file name, the command that reproduces the run, and measured times.
 ///
 /// # Errors
-/// If a defect is asked for that does not exist, or the event log cannot be written.
+/// If the requested defect does not exist, or the event log cannot be written.
 pub fn run(scenario: &Scenario, seed: u64, options: &Options) -> Result<RunResult, String> {
     let mut acts = scenario.steps.iter().flat_map(|step| &step.acts);
     let borrows_answers =
@@ -179,7 +178,7 @@ fn run_once(
             format!("plant the defect {name}: expected one of {}", known.join(", "))
         })?),
     };
-    // A run before this one may have left another.
+    // An earlier run on this thread may have ended in another branch.
     enter_branch(0);
     let resolved = resolve(scenario, seed);
     let mut scenario = Cow::Borrowed(resolved.scenario());
@@ -210,7 +209,7 @@ fn run_once(
     }
     let collector = Collector::new(recorder.clone(), named(scenario));
     if borrows_messages(scenario, options) {
-        // Both compare records with envelopes, and have held in the run in which clients write.
+        // Both properties compare records with envelopes, and were already checked in the run in which clients write.
         collector.waive(words::Property::Validity.name());
         collector.waive(words::Property::Model.name());
     }
@@ -253,7 +252,7 @@ fn run_once(
 
 /// Resolves every choice that the seed makes before the run, including the nodes' tuning.
 pub fn resolve(scenario: &Scenario, seed: u64) -> Resolved {
-    // With the title, so that the few seeds of a suite give each scenario other tunings.
+    // Mix in the title, so that the same seed gives each scenario of a suite a different tuning.
     engine::resolve(scenario, seed)
         .tuned(|| tuning::draw(&mut Random::new(seed).fork("tuning").fork(&scenario.title)))
 }
@@ -295,7 +294,7 @@ struct Machine {
     exit: Option<Ended>,
     /// The clients that its operator refuses.
     refused: BTreeSet<PeerId>,
-    /// An orderly stop was asked for.
+    /// A graceful shutdown was requested.
     told_to_stop: bool,
     liar: Liar,
     archive: Option<Archive>,
@@ -324,9 +323,9 @@ struct Machines {
     struck: BTreeSet<NodeId>,
     last_request: u64,
     submissions: Submissions,
-    /// Clients write nothing by themselves.
+    /// Clients send only cover traffic.
     silent: bool,
-    /// How many messages they have not written.
+    /// How many messages were withheld for that reason.
     held_back: u64,
     /// Set for a silent run and the run that it follows.
     answers: Option<Answers>,
@@ -502,7 +501,7 @@ impl Machines {
         let machine = self.get(node);
         let planted = self.planted.on(machine.host.index()).with_switch(machine.liar.switch());
         let planted = planted.announcing(machine.liar.announced()).opening_with(machine.liar.openings());
-        // A record that no other server makes of the same log: the plainest way to apply differently.
+        // The simplest way to diverge is to build a record that no other server builds from the same log.
         if machine.drifted { planted.without(Check::ChainRecords) } else { planted }
     }
 
@@ -597,7 +596,7 @@ impl Site for Machines {
         self.simulation.note(text);
     }
 
-    /// It was planted before the run began.
+    /// The defect was already injected before the run began.
     fn plant(&mut self, _: &str) -> Result<(), Refusal> {
         Ok(())
     }

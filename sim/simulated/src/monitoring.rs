@@ -1,4 +1,4 @@
-//! What operators ask their nodes from time to time, and whether the answers are right.
+//! Simulates the periodic queries of operators, and checks the nodes' answers.
 
 use core::time::Duration;
 

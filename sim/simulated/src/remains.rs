@@ -1,4 +1,4 @@
-//! What a power failure would leave of a server's log, read without the code that wrote it.
+//! Reads the part of a server's log that would survive a power failure, independently of the code that wrote it.
 
 use redb::{ReadableDatabase as _, ReadableTable as _, TableDefinition};
 use zipnet_core::types::id::PeerId;

@@ -1,4 +1,4 @@
-//! The messages of workloads, which clients get through the call that the library and `zipnet publish` use.
+//! Submits the messages of workloads to clients, through the call that the library and `zipnet publish` use.
 
 use core::fmt;
 use core::task::{Context, Waker};

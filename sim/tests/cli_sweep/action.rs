@@ -75,7 +75,7 @@ fn wrong_inputs_are_refused_and_never_run() {
 struct Job {
     folder: Folder,
     code: i32,
-    /// What expressions stand for.
+    /// The values of workflow expressions.
     values: BTreeMap<String, String>,
 }
 

@@ -1,4 +1,4 @@
-//! Looking into real runs: the page, `export`, `query` and `explore`.
+//! Tests the tools that inspect runs: the HTML report, `export`, `query` and `explore`.
 
 use std::fs::{self, File};
 use std::io::Write as _;

@@ -1,3 +1,5 @@
+//! Tests the event chain: equal seeds give equal chains, and any deviation changes the chain and can be located.
+
 use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
@@ -97,7 +99,7 @@ fn program(seed: u64, recorder: &Recorder) {
     });
 }
 
-/// The chain of a program in a process of its own, of which the tests below named `child_*` are the programs.
+/// Runs one of the `child_*` tests below in a separate process, and returns its chain.
 fn chain_of(child: &str) -> String {
     let mut command = Command::new(std::env::current_exe().unwrap());
     let said = Said::of(command.args([
@@ -120,7 +122,7 @@ fn print(recorder: &Recorder) {
     println!("\nchain={} {hex}", recorder.events());
 }
 
-/// A program that [`chain_of`] starts, and a test that it does everything that a chain is made of.
+/// Defines a program for [`chain_of`], which also tests that it produces the kinds of event that a chain covers.
 macro_rules! child {
     ($name:ident, $seed:expr, $tamper:expr) => {
         #[test]
@@ -180,7 +182,7 @@ fn the_first_difference_is_found_and_shown() {
     assert_eq!(body(left), body(right), "only the bytes differ");
 }
 
-/// A run of so many notes, one in a nanosecond.
+/// A run with this many notes, one per nanosecond.
 fn notes(count: u32, log: Log) -> Recorder {
     let recorder = Recorder::new(log);
     for number in 0..count {

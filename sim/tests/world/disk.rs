@@ -1,3 +1,5 @@
+//! Tests the simulated disk: durability at every crash point, and its failure modes.
+
 use std::io::ErrorKind;
 
 use redb::{Database, ReadableDatabase, ReadableTable, StorageBackend, TableDefinition};

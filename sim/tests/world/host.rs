@@ -1,3 +1,5 @@
+//! Tests simulated hosts: killing and pausing processes, entropy across restarts, and clock faults.
+
 use std::collections::BTreeSet;
 
 use zipnet_core::types::time::Time;

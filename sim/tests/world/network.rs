@@ -1,3 +1,5 @@
+//! Tests the simulated network: ordering, loss, partitions, timeouts and bandwidth.
+
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -246,7 +248,7 @@ fn a_process_that_ends_closes_its_connections() {
         let _process = b.start(|world| async move {
             let connection = world.link().accept().await.unwrap();
             connection.send(Channel::Bulk, message(8)).unwrap();
-            // Nobody drops this handle.
+            // Leak the handle, so that it is never dropped.
             Box::leak(Box::new(connection)).peer()
         });
         let start = now();

@@ -1,3 +1,5 @@
+//! Tests that the random number generator is stable, forks independently and respects its bounds.
+
 use std::time::Duration;
 
 use zipnet_sim::random::{Quantiles, Random};

@@ -1,3 +1,5 @@
+//! Tests the simulated async runtime: openraft's suite, virtual time, wake order and slow machines.
+
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -15,7 +17,7 @@ fn the_runtime_passes_the_suite_of_openraft() {
     openraft_rt::testing::Suite::<SimRuntime>::test_all();
 }
 
-/// Counts wakes in a common list.
+/// Records wakeups in a shared list.
 struct Note(u32, Arc<Mutex<Vec<u32>>>);
 
 impl std::task::Wake for Note {

@@ -34,7 +34,7 @@ const BUFFER: usize = 64 << 10;
 pub struct NodeIndex(pub u32);
 
 impl NodeIndex {
-    /// No node: the simulator itself.
+    /// The index for events of the simulator itself.
     pub const NOBODY: Self = Self(u32::MAX);
 }
 
@@ -96,7 +96,7 @@ impl Kind {
     }
 }
 
-/// The chain after so many events.
+/// The value of the chain after a number of events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checkpoint {
     /// How many events the chain covers.
@@ -117,22 +117,22 @@ pub enum View {
     Outside,
 }
 
-/// A defect of the simulator made on purpose, to prove that the chain notices. Counting begins with 0.
+/// A deliberate defect of the simulator, which proves that the chain detects nondeterminism. Indices start at 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tamper {
     /// The lowest bit of the last byte of this delivery is flipped on the way.
     FlipByte {
-        /// Which delivery.
+        /// The index of the delivery.
         delivery: u64,
     },
     /// This delivery and the next one change places.
     SwapDeliveries {
-        /// Which delivery.
+        /// The index of the delivery.
         delivery: u64,
     },
     /// The disk syncs once more after this sync.
     ExtraSync {
-        /// Which sync.
+        /// The index of the sync.
         sync: u64,
     },
 }
@@ -140,14 +140,14 @@ pub enum Tamper {
 /// Which events a recorder keeps as text.
 #[derive(Default)]
 pub enum Log {
-    /// None.
+    /// No events.
     #[default]
     Off,
     /// Every event, one line each, as it happens: the event log of `--out`.
     To(Box<dyn Write + Send>),
     /// The events with these numbers, in memory.
     Window(Range<u64>),
-    /// The last so many events, in memory: what led to a failure.
+    /// This many of the most recent events, in memory, to show what led to a failure.
     Last(usize),
 }
 
@@ -162,7 +162,7 @@ impl fmt::Debug for Log {
     }
 }
 
-/// Keeps the chain. Clones are the same recorder.
+/// Records events and maintains their hash chain. Clones share state.
 #[derive(Clone, Debug)]
 pub struct Recorder {
     inner: Arc<Mutex<Inner>>,
@@ -352,8 +352,8 @@ enum Stop {
 
 #[derive(Debug)]
 struct Inner {
-    /// Has taken in the previous chain and the records of the unfinished block, except for what is buffered: a multiple of
-    /// [`BUFFER`] bytes.
+    /// Has absorbed the previous chain and the records of the unfinished block, except for what is buffered: a multiple
+    /// of [`BUFFER`] bytes.
     hasher: blake3::Hasher,
     /// Bytes that wait to be hashed: one long piece is hashed several times as fast as many short ones.
     buffer: Vec<u8>,
@@ -365,7 +365,7 @@ struct Inner {
     counts: BTreeMap<Kind, u64>,
     /// One for every finished block.
     checkpoints: Vec<Checkpoint>,
-    /// By how a [`NodeIndex`] is written.
+    /// Machine names, keyed by the text form of their [`NodeIndex`].
     names: BTreeMap<String, String>,
     log: Log,
     kept: VecDeque<String>,
@@ -507,7 +507,7 @@ fn line(number: u64, at: Time, node: &str, kind: Kind, detail: &str, body: &[&[u
     format!("{number} {} {node} {} {detail} #{}", at.0, kind.name(), &digest[..8])
 }
 
-/// A text without its digests and signatures: from one record on, they all differ with what was broadcast.
+/// Removes digests and signatures from a text, because after the first record they all depend on what was broadcast.
 pub(crate) fn without_digests(text: &str) -> String {
     const SHORTEST: usize = 8;
     let runs = text.split_inclusive(|c: char| !c.is_ascii_hexdigit());

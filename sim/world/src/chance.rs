@@ -44,13 +44,13 @@ struct State {
 struct StreamState {
     name: Name,
     random: Random,
-    /// Of the next occasion.
+    /// The index of the next occasion.
     index: u64,
     listed: BTreeMap<u64, Choice>,
 }
 
 impl State {
-    /// A branch is drawn anew, whatever the scenario lists.
+    /// A branch draws its own decisions, even if the scenario lists choices.
     fn follows_list(&self) -> bool {
         self.listed.is_some() && random::branch() == 0
     }

@@ -22,7 +22,8 @@ struct Tape {
     results: Vec<Decoded>,
 }
 
-/// Makes a run whose first distinct vectors decode to `results`. Also returns the results of all its distinct vectors.
+/// Executes a run whose first distinct vectors decode to `results`. Also returns the results of all its distinct
+/// vectors.
 pub fn starting_with<T>(results: Vec<Decoded>, run: impl FnOnce() -> T) -> (T, Vec<Decoded>) {
     TAPE.set(Some(Tape { places: BTreeMap::new(), results }));
     let ran = run();

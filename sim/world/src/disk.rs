@@ -24,19 +24,19 @@ mod pages;
 pub use self::DiskImage as Platter;
 use file::File;
 
-/// How long work with a healthy disk takes at most.
+/// The maximum duration of an operation on a healthy disk.
 pub const DISK_DELAY_MAX: Duration = Duration::from_millis(2);
 
 /// What a power failure leaves of the operations that were not synced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Crash {
-    /// Each operation survives, vanishes or is torn (each sector of 512 bytes for itself), whatever happened to others.
+    /// Each operation independently survives, is lost, or is torn at the granularity of 512-byte sectors.
     Torn,
-    /// The first so many survive: a cache that keeps the order.
+    /// A prefix of the operations survives, as with a cache that preserves order.
     Prefix,
     /// None survives.
     LoseAll,
-    /// All survive: the process was killed, the machine went on.
+    /// All survive, as when the process is killed but the machine keeps running.
     KeepAll,
 }
 
@@ -59,11 +59,11 @@ impl Crash {
 /// A failure mode of a disk that has power.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trouble {
-    /// Nothing more fits on it: no file grows, and none is made or replaced.
+    /// The disk is full: files cannot grow, be created or be replaced.
     Full,
-    /// It can be read, and fails at whatever is written or synced.
+    /// Reads succeed, but writes and syncs fail.
     Failing,
-    /// It cannot be read either.
+    /// Reads fail as well.
     Dead,
 }
 
@@ -124,7 +124,7 @@ impl DiskImage {
         self.state().off = true;
     }
 
-    /// Whether the power is off, be it by [`DiskImage::power_off`] or by [`DiskImage::arm`].
+    /// Whether the power is off, through either [`DiskImage::power_off`] or [`DiskImage::arm`].
     #[must_use]
     pub fn is_off(&self) -> bool {
         self.state().off
@@ -141,7 +141,7 @@ impl DiskImage {
         state.fails_at = Some(state.counts.writes + state.counts.syncs + operations);
     }
 
-    /// Takes [`DiskImage::arm`] back. A power failure that has happened stays.
+    /// Cancels [`DiskImage::arm`], unless the power has already failed.
     pub fn disarm(&self) {
         self.state().fails_at = None;
     }
@@ -171,7 +171,7 @@ impl DiskImage {
         state.recorder.note(crate::runtime::now(), state.node, Kind::Fault, text);
     }
 
-    /// Damages so many pages of the databases, of those that were ever written.
+    /// Corrupts this many of the database pages that were ever written.
     pub fn damage(&self, how: Damage, pages: u64) {
         let mut state = self.state();
         state.is_spoilt = true;
@@ -288,8 +288,7 @@ impl SimDisk {
 impl Disk for SimDisk {
     type Backend = SimBackend;
 
-    /// A file that does not exist appears as an empty database, whole and durable: what a temporary file, written,
-    /// synced and renamed, leaves.
+    /// A missing file is created atomically and durably as an empty database, as by write, sync and rename.
     fn open(&self, name: &str) -> io::Result<SimBackend> {
         let exists = self.exists(name)?;
         let image = (!exists).then(file::empty_database);
@@ -348,7 +347,8 @@ impl Disk for SimDisk {
         self.act(|state| state.files.get(name).map(File::text).transpose())
     }
 
-    /// What a temporary file, written, synced and renamed, leaves: before the power fails the old text, or the new one.
+    /// Replaces the file atomically, as write, sync and rename do: a power failure leaves either the old or the new
+    /// text.
     fn write(&self, name: &str, text: &str) -> io::Result<()> {
         self.act(|state| {
             state.room(true)?;
@@ -382,7 +382,7 @@ pub struct SimBackend {
 impl SimBackend {
     fn act<T>(&self, act: impl FnOnce(&mut State, &mut File) -> io::Result<T>) -> io::Result<T> {
         self.disk.act(|state| {
-            // Taken out for the time of the operation, so that file and disk can be borrowed at once.
+            // The files are moved out during the operation, so that the file and the disk can be borrowed at once.
             let mut files = core::mem::take(&mut state.files);
             let file = files.get_mut(&self.name).ok_or_else(|| io::ErrorKind::NotFound.into());
             let result = file.and_then(|file| act(state, file));
@@ -501,7 +501,7 @@ impl State {
         Ok(())
     }
 
-    /// Fails if the disk does not take what is written, which may need more room than there was.
+    /// Fails if the disk rejects the write. `grows` says whether the write needs more space.
     fn room(&self, grows: bool) -> io::Result<()> {
         match self.trouble {
             Some(Trouble::Full) if grows => Err(io::ErrorKind::StorageFull.into()),
@@ -510,7 +510,7 @@ impl State {
         }
     }
 
-    /// Fails from the operation on that [`DiskImage::arm`] named.
+    /// Fails once the operation that [`DiskImage::arm`] chose is reached.
     fn power(&mut self) -> io::Result<()> {
         if self.fails_at.is_some_and(|at| self.counts.writes + self.counts.syncs >= at) {
             self.off = true;
@@ -521,7 +521,7 @@ impl State {
         Ok(())
     }
 
-    /// What decides which parts of the files a failure hits.
+    /// The generator that decides which parts of the files a failure hits.
     fn pattern(&self) -> Random {
         let draw = |random: &mut Random| random.range(0, Aspect::Remains.max_value());
         Random::new(self.failures.decide(|failure| failure.count(Aspect::Remains, draw)))

@@ -1,4 +1,4 @@
-//! What a node reports, as the JSON object that the chain and traces have: see [`zipnet_reports_format::effect`].
+//! Encodes a node's reports as the JSON objects in chains and traces: see [`zipnet_reports_format::effect`].
 
 use serde::Serialize;
 use zipnet_core::committee::Transition;

@@ -1,4 +1,4 @@
-//! How much memory nodes hold.
+//! Measures the heap memory of nodes, by counting what is freed when they are dropped.
 
 use std::alloc::System;
 
@@ -8,7 +8,7 @@ use cap::Cap;
 #[global_allocator]
 static HEAP: Cap<System> = Cap::new(System, usize::MAX);
 
-/// How many KiB are freed by this.
+/// How many KiB are freed while this future runs.
 pub async fn freed_kib(by: impl Future<Output = ()>) -> u64 {
     let before = HEAP.allocated();
     by.await;

@@ -49,9 +49,10 @@ pub type Follower = Arc<dyn Fn(Step<'_>) + Send + Sync>;
 /// Midnight of 2026-01-01 UTC in seconds since the Unix epoch: the true time at the start of a simulation.
 pub const WALL_CLOCK_START: u64 = 1_767_225_600;
 
-/// Runs a simulation to its end on this thread and returns what it returns.
+/// Runs a simulation to its end on this thread, and returns its result.
 ///
-/// `chance` is a seed, or more than that. A panic in a node is one of this function, unless a scenario is being carried out.
+/// `chance` is a seed, optionally with pinned choices. A panic in a node propagates to the caller, unless a scenario is
+/// being run.
 pub fn simulate<T, F: Future<Output = T>>(
     chance: impl Into<Chance>,
     config: NetworkConfig,
@@ -187,7 +188,7 @@ pub struct Host {
     running: Option<Arc<Mutex<Life>>>,
 }
 
-/// The life of a process.
+/// The state of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Life {
     Running,
@@ -195,10 +196,10 @@ enum Life {
 }
 
 impl Host {
-    /// Starts a process: spawns the future that `program` makes, on this machine. Gives access to its end.
+    /// Starts a process by spawning the future that `program` creates on this machine. Returns a handle to its result.
     ///
     /// # Panics
-    /// If a process runs.
+    /// If a process is already running.
     pub fn start<T, F>(&mut self, program: impl FnOnce(SimWorld) -> F) -> Process<T>
     where
         T: Send + 'static,
@@ -414,7 +415,7 @@ impl End {
     }
 }
 
-/// The end of a process as a future: what it returned. Waits for ever if the process is killed.
+/// A future for the result of a process. It never resolves if the process is killed.
 #[derive(Debug)]
 pub struct Process<T> {
     output: Arc<Mutex<Output<T>>>,
@@ -500,7 +501,7 @@ struct Inner {
     disk: SimDisk,
     processor: Processor,
     clock: WallClock,
-    /// Of the machine, so that no restart repeats it.
+    /// Belongs to the machine, so that a restarted process does not repeat earlier values.
     entropy: Arc<Mutex<Entropy>>,
     recorder: Recorder,
     sink: Sink,

@@ -59,7 +59,7 @@ pub struct Delivery {
 /// Sees every delivered message, in order.
 pub type Observer = Arc<dyn Fn(&Delivery) + Send + Sync>;
 
-/// The network that all nodes of a run share. Clones are the same network.
+/// The network that all nodes of a run share. Clones share state.
 #[derive(Clone)]
 pub struct Network(Arc<Shared>);
 
@@ -296,7 +296,7 @@ async fn deliver(network: Weak<Shared>) {
                     sleep = None;
                     state.armed = None;
                 }
-                // A timer that fires earlier than needed is cheaper than a further one.
+                // Keeping a timer that fires early is cheaper than adding another one.
                 (Some(next), Some(armed)) if sleep.is_some() && armed <= next && armed > time => {}
                 (Some(next), _) => {
                     sleep = Some(SimRuntime::sleep(next.since(time)));

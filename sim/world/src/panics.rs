@@ -8,7 +8,7 @@ use std::sync::Once;
 
 use futures_util::FutureExt as _;
 
-/// Where the code lives that runs within a node's tasks and is not the node's.
+/// The source folders of code that runs within a node's tasks but is not part of the node.
 const OURS: [&str; 3] = ["sim/", "reports/", "scenarios/"];
 
 /// Receives the location and message of a node's panic, while its task is still the current one.
@@ -67,7 +67,7 @@ fn of_a_node(panic: &PanicHookInfo<'_>) -> Option<String> {
     (!is_ours).then(|| format!("{}:{}: {said}", portable(place.file()), place.line()))
 }
 
-/// A file of a dependency from the name of its crate on: where crates are kept differs between machines.
+/// Shortens a dependency's path to start at the crate name, because the rest differs between machines.
 fn portable(file: &str) -> &str {
     let folder = file.rsplit_once("/src/").filter(|_| file.starts_with('/'));
     folder.and_then(|(folder, _)| file.get(folder.rfind('/')? + 1..)).unwrap_or(file)

@@ -1,4 +1,4 @@
-//! How fast a machine computes, and how fast its monotonic clock runs.
+//! Simulates a machine's CPU speed and the rate of its monotonic clock.
 
 use core::future::{Future, poll_fn};
 use core::task::ready;
@@ -37,12 +37,12 @@ struct Drift {
 }
 
 impl Processor {
-    /// From now on a task takes this long each time that it wakes up, and the others wait meanwhile.
+    /// Makes each wakeup of a task take this long, during which the other tasks wait.
     pub fn slow_down(&self, takes: Duration) {
         self.state().takes = takes;
     }
 
-    /// From `now` on the clock counts so many milliseconds in a second.
+    /// From `now` on, the clock advances by `speed` milliseconds per second.
     pub fn drift(&self, now: Time, speed: u64) {
         let showed = self.clock(now);
         self.state().drift = Some(Drift { since: now, showed, speed });

@@ -18,7 +18,7 @@ thread_local! {
 /// A run that matches another one up to an event, and is reseeded from there on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Branch {
-    /// The last event that is the same for sure.
+    /// The last event that is guaranteed to be the same.
     pub event: u64,
     /// Which of the runs that share this past, counted from one.
     pub number: u64,
@@ -67,7 +67,7 @@ impl Random {
         Self { branch, ..Self::new(u64::from_le_bytes([a, b, c, d, e, f, g, h])) }
     }
 
-    /// The same stream, and all below it, whatever [`Branch`] the simulation is in.
+    /// Makes this stream and its forks independent of the [`Branch`] that the simulation is in.
     #[must_use]
     pub fn in_all_branches(self) -> Self {
         Self { branch: None, ..self }
@@ -193,7 +193,7 @@ impl fmt::Debug for Random {
     }
 }
 
-/// What openraft draws election timeouts and request ids from.
+/// The generator for openraft's election timeouts and request ids.
 impl rand_core::TryRng for Random {
     type Error = core::convert::Infallible;
 
@@ -313,7 +313,7 @@ mod tests {
 
     #[test]
     fn the_generators_are_the_published_ones() {
-        // What the C code of the authors prints for these states.
+        // The expected values come from the authors' reference implementation in C.
         let mut random = Random { origin: 0, state: [1, 2, 3, 4], branch: Some(0) };
         let drawn: Vec<u64> = (0..6).map(|_| random.bits()).collect();
         assert_eq!(

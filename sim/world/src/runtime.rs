@@ -1,4 +1,4 @@
-//! openraft's runtime on madsim: its tasks and its virtual time, and nothing else of it.
+//! Implements openraft's async runtime on madsim, using only madsim's tasks and virtual time.
 
 use core::cell::RefCell;
 use core::fmt;
@@ -155,7 +155,7 @@ impl AsyncRuntime for SimRuntime {
     }
 
     fn thread_rng() -> Random {
-        // A generator is handed out by value: give a child that the next caller does not get as well.
+        // The generator is returned by value, so each caller gets a different child.
         with_local(|local| Random::new(local.random.bits())).unwrap_or_else(|| Random::new(0))
     }
 

@@ -10,7 +10,7 @@ use crate::ui::say::say;
 use crate::ui::{output, terminal};
 use crate::{about, embedded};
 
-/// Prints what matters about this machine and this build; fails if something is in the way.
+/// Prints the relevant facts about this machine and this build. Fails if any of them prevents simulations.
 pub(crate) fn examine(out: &Path) -> Exit {
     row("ok", "version", &about::build().to_string());
     // Without the flag this crate does not compile.

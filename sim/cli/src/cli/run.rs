@@ -1,4 +1,4 @@
-//! `zipnet-sim run`: from its flags to a sweep.
+//! `zipnet-sim run`: converts its flags into the options of a sweep.
 
 use core::time::Duration;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Which scenarios a command is for, and the commands that only read them: `check` and `list`.
+//! Selects the scenarios for a command, and implements the commands that only read them: `check` and `list`.
 
 use std::path::PathBuf;
 
@@ -91,7 +91,7 @@ fn shown(scenario: &Selected) -> &str {
     builtin_path::name_in(scenario.path.as_ref()).unwrap_or(&scenario.path)
 }
 
-/// Reads what the paths stand for. Says what is wrong, and with which exit code the process ends, if anything is.
+/// Reads the selected scenarios. On failure, prints the errors and returns the exit code.
 pub(super) fn select(flags: &SelectFlags) -> Result<Vec<Selected>, Exit> {
     let mut paths = flags.paths.clone();
     for name in &flags.builtin {

@@ -1,7 +1,7 @@
 //! Conformance check: real nodes and the core must produce the same records.
 //!
-//! The committed commands of a server that really ran are applied once more, by the core alone: no network, no clock, no
-//! disk. What comes out is compared with the records that a reader verified while the committee ran.
+//! The commands that a real server committed are applied again by the core alone, without network, clock or disk. The
+//! resulting records are compared with those that a reader verified while the committee ran.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, OpenOptions};
@@ -234,7 +234,7 @@ fn apply(recording: &Recording) -> Result<Applied, String> {
     Ok(applied)
 }
 
-/// The committee that the log is of, as its own commands name it. None if no round was ever opened.
+/// The committee configuration, reconstructed from the log's commands. `None` if no round was ever opened.
 fn config(recording: &Recording) -> Result<Option<committee::Config>, String> {
     let (mut header, mut instance) = (None, None);
     for entry in &recording.entries {

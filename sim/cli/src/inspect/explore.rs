@@ -18,7 +18,7 @@ mod view;
 
 use view::{Next, View};
 
-/// To the alternate screen, without a cursor and without wrapping of long lines; and back.
+/// The escape sequences that enter and leave the alternate screen, with the cursor hidden and line wrapping off.
 const ENTER: &str = "\x1b[?1049h\x1b[?25l\x1b[?7l";
 const LEAVE: &str = "\x1b[?7h\x1b[?25h\x1b[?1049l";
 

@@ -64,7 +64,7 @@ pub(crate) struct Exported {
     node: Option<String>,
     kind: String,
     detail: String,
-    /// Of an effect: its name in logs and scenarios, and the JSON object of its log line.
+    /// For an effect: its name in logs and scenarios, and the JSON object of its log line.
     #[serde(skip_serializing_if = "Option::is_none")]
     name: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -149,7 +149,7 @@ fn ndjson(events: &Events<'_>, places: Range<usize>, to: &mut impl Write) -> io:
     Ok(())
 }
 
-/// Timers and the work of disks are left out: ShiViz draws every event, and they tie no node to another one.
+/// Timers and disk operations are omitted, because ShiViz draws every event and these connect no nodes.
 fn shiviz(events: &Events<'_>, places: Range<usize>, to: &mut impl Write) -> io::Result<()> {
     type Clock = BTreeMap<String, u64>;
     // The second line is the delimiter between runs, which is unused.

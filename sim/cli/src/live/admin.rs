@@ -16,7 +16,7 @@ use crate::stopwatch::Stopwatch;
 /// What a node answered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Answer {
-    /// 200 and so on.
+    /// The HTTP status code.
     pub(super) status: u16,
     pub(super) body: String,
 }

@@ -21,7 +21,7 @@ struct Broadcast {
     slots: Vec<Slot>,
 }
 
-/// A message of it.
+/// A message in a broadcast.
 #[derive(Clone, Debug, Deserialize)]
 struct Slot {
     text: Option<String>,
@@ -38,13 +38,13 @@ pub(super) struct Broadcasts {
     layouts: Vec<Layout>,
     /// The payloads, as each layout carries them.
     given: BTreeSet<(Layout, Vec<u8>)>,
-    /// By process and number: what was to be published.
+    /// The submitted payloads, by process and request ID.
     requests: BTreeMap<(u64, RequestId), Vec<u8>>,
     /// By deployment: the messages of every round that was read.
     read: BTreeMap<usize, BTreeMap<Key, BTreeSet<Vec<u8>>>>,
     /// By deployment: the rounds that servers finished.
     finished: BTreeMap<usize, BTreeSet<Key>>,
-    /// Those that are not proven.
+    /// The receipts that no broadcast has confirmed yet.
     receipts: Vec<Receipt>,
 }
 
@@ -67,7 +67,7 @@ impl Broadcasts {
         self.layouts.get(home).copied().unwrap_or(Layout::Slots)
     }
 
-    /// A client gets a payload, or may have got it.
+    /// Records a payload that a client has received, or may have received.
     pub(super) fn give(&mut self, payload: &[u8]) {
         self.given.extend(self.layouts.iter().map(|layout| (*layout, carried(*layout, payload))));
     }

@@ -1,4 +1,4 @@
-//! The binaries of nodes, of one build or of several.
+//! Locates the node binaries of one or more builds, and queries their versions.
 
 use core::fmt;
 use std::collections::BTreeMap;
@@ -18,13 +18,13 @@ pub(crate) fn build_command() -> &'static str {
     if crate::embedded::get().is_dev { "cargo build --bins" } else { "cargo build --release --bins" }
 }
 
-/// Where other builds are, below the folder of the first one: each in a folder of its own.
+/// The subfolder of the first build that holds the other builds, each in its own folder.
 const OTHERS: &str = "builds";
 
 /// The folder, below that of the first build, with the binaries that an `upgrade` without other changes installs.
 const UPGRADE: &str = "upgrade";
 
-/// The binaries of all roles, of each build that there is.
+/// The binaries of all roles, for every available build.
 #[derive(Clone, Debug)]
 pub(crate) struct Binaries {
     folder: PathBuf,
@@ -41,7 +41,7 @@ pub(super) struct Build {
 }
 
 impl Build {
-    /// The same as the node's own type; none if no node can be built like that.
+    /// Converts to the node's own type. `None` if no node can have these versions.
     pub(super) fn node(&self, params: RoundParams) -> Option<zipnet_node::config::Build> {
         Some(zipnet_node::config::Build {
             params,

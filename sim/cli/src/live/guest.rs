@@ -59,7 +59,7 @@ impl Guests {
         [self.path(node, "placement.json").display().to_string(), role.name().to_owned()]
     }
 
-    /// The settings that the documentation has operators make.
+    /// The variables that the documentation tells operators to set.
     pub(super) fn variables(&self, node: NodeId) -> BTreeMap<String, String> {
         let shows = if self.platforms.shows_nothing(node) { "none" } else { "tdx" };
         let all = [
@@ -94,7 +94,7 @@ impl Guests {
         self.folder.join(node.to_string()).join(name)
     }
 
-    /// Writes what the process on a node reads, as far as it is not there already.
+    /// Writes any missing files that the process on a node reads.
     fn furnish(&self, node: NodeId) -> io::Result<()> {
         let placement = self.platforms.placement(node, &self.folder.join("newest-quote"));
         let (Some(placement), Some(Files { manifest, collateral })) = (placement, self.platforms.files(node))
@@ -108,7 +108,7 @@ impl Guests {
             self.replace(node, &format!("collateral/{name}"), text)?;
         }
         if collateral.len() < 2 {
-            // What was published early is in force, or there was nothing.
+            // The early collateral has taken effect, or there never was any.
             match fs::remove_file(self.path(node, "collateral/early.json")) {
                 Err(reason) if reason.kind() != io::ErrorKind::NotFound => return Err(reason),
                 Ok(()) | Err(_) => {}

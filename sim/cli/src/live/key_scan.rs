@@ -40,7 +40,7 @@ impl KeyScan {
         if !folder.is_dir() {
             return Ok(());
         }
-        // A process that was killed leaves a log that is not readable at once; the next one that ends in order does.
+        // The log of a killed process cannot be read directly. It can after the next graceful shutdown.
         if let Ok(recording) = conform::read(folder) {
             for entry in &recording.entries {
                 if let Recorded::Command { command, .. } = entry {
@@ -64,7 +64,7 @@ impl KeyScan {
         Ok(())
     }
 
-    /// Whether it is known what to look for.
+    /// Whether any public keys are known, without which there is nothing to search for.
     pub(super) fn has_keys(&self) -> bool {
         !self.announced.is_empty()
     }
@@ -92,7 +92,7 @@ fn announced(command: &[u8], peer: PeerId) -> Vec<PublicKey> {
     }
 }
 
-/// Whether these could be 32 random bytes; one in many millions of random ones is not taken for it.
+/// Whether this window looks like 32 random bytes. Only one in many millions of random windows is missed.
 fn is_random(window: &[u8; KEY]) -> bool {
     let mut values = *window;
     values.sort_unstable();

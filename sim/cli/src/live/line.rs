@@ -1,4 +1,4 @@
-//! A line of a node's log, as it stands in the file.
+//! Parses a line of a node's JSON log.
 
 use serde::Deserialize;
 use zipnet_facts::{Account, Fact};
@@ -14,7 +14,7 @@ pub(super) struct Line {
     pub(super) fact: Option<Fact>,
 }
 
-/// What every line has.
+/// The fields that every line has.
 #[derive(Deserialize)]
 struct Named {
     event: String,

@@ -1,11 +1,11 @@
-//! No line of a log holds a secret or a payload.
+//! Checks that no log line contains a secret or a payload.
 
 use std::collections::{BTreeSet, VecDeque};
 
-/// As results name it.
+/// The name of the property in results.
 pub(super) const PROPERTY: &str = "discretion";
 
-/// As a report shows it.
+/// The statement of the property in reports.
 pub(super) const SENTENCE: &str = "No log line contains a secret or a payload.";
 
 /// How many of the newest payloads are searched for: log lines concern current events, not old ones.
@@ -14,24 +14,24 @@ const PAYLOADS_KEPT: usize = 64;
 /// The shortest text that is unlikely to appear in a line by chance.
 const LEN_MIN: usize = 8;
 
-/// What no line may hold.
+/// The strings that no log line may contain.
 #[derive(Debug, Default)]
 pub(super) struct LogLeakCheck {
-    /// For ever.
+    /// Kept for the whole run.
     secrets: BTreeSet<String>,
     /// As text and in hexadecimal.
     payloads: VecDeque<String>,
 }
 
 impl LogLeakCheck {
-    /// No line may hold this from now on.
+    /// Forbids this secret in all later lines.
     pub(super) fn keep_secret(&mut self, secret: &str) {
         if secret.len() >= LEN_MIN {
             self.secrets.insert(secret.to_owned());
         }
     }
 
-    /// No line may hold this payload, nor its beginning in hexadecimal.
+    /// Forbids this payload, and its beginning in hexadecimal, in later lines.
     pub(super) fn keep_private(&mut self, payload: &[u8]) {
         if payload.len() < LEN_MIN {
             return;
@@ -45,7 +45,7 @@ impl LogLeakCheck {
         }
     }
 
-    /// What a line holds that it may not.
+    /// What a line leaks, if anything.
     pub(super) fn breach(&self, line: &str) -> Option<&'static str> {
         if self.secrets.iter().any(|secret| line.contains(secret.as_str())) {
             Some("a secret")

@@ -1,7 +1,7 @@
-//! Processes of nodes: started, signalled, awaited, and never left behind.
+//! Starts, signals and reaps node processes, and ensures that none is left behind.
 //!
-//! A node is started through this very binary (`zipnet-sim guard`), which asks the system to be killed when its parent
-//! is gone and then becomes the node. So no node outlives its run, however that ends.
+//! Each node is started through `zipnet-sim guard`, which asks the kernel to kill it when its parent exits and then
+//! executes the node. So no node outlives its run, however the run ends.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -29,13 +29,13 @@ pub(crate) struct Guard {
     command: Vec<OsString>,
 }
 
-/// This very binary. Where the system offers it, by a name that stays right if the file is replaced meanwhile.
+/// The path of this binary. Where possible, a path that stays valid if the file is replaced meanwhile.
 pub(crate) fn own_binary() -> io::Result<PathBuf> {
     let held = PathBuf::from("/proc/self/exe");
     if held.exists() { Ok(held) } else { std::env::current_exe() }
 }
 
-/// Becomes the command. Returns only if that fails.
+/// Replaces this process with the command. Returns only if that fails.
 pub(crate) fn guard(flags: &Guard) -> Exit {
     if let Err(reason) = tie(flags.parent, Signal::SIGKILL) {
         warn(&format!("error: failed to tie this process to its parent: {reason}"));
@@ -67,7 +67,7 @@ fn signal_after_parent(signal: Signal) -> io::Result<()> {
     Ok(nix::sys::prctl::set_pdeathsig(signal)?)
 }
 
-/// There is no such request here: nodes are killed by a run that ends, but outlive one that is killed itself.
+/// This system has no parent-death signal. A run that ends kills its nodes, but they outlive a run that is killed.
 #[cfg(not(target_os = "linux"))]
 fn signal_after_parent(_: Signal) -> io::Result<()> {
     Ok(())
@@ -114,7 +114,7 @@ impl Process {
             .args(arguments);
         command.env_clear().envs(environment);
         command.stdin(Stdio::null()).stdout(append(stdout)?).stderr(append(stderr)?);
-        // An interrupt at the terminal is for the run, which then ends its nodes.
+        // Ctrl-C must reach only the run, which then ends its nodes.
         command.process_group(0);
         Ok(Self { child: command.spawn()?, paused: false })
     }
@@ -137,19 +137,19 @@ impl Process {
         writeln!(OpenOptions::new().create(true).append(true).open(file)?, "{}", executable.display())
     }
 
-    /// Asks for an orderly stop.
+    /// Requests a graceful shutdown.
     pub(super) fn terminate(&mut self) {
         self.resume();
         self.signal(Signal::SIGTERM);
     }
 
-    /// Freezes it.
+    /// Freezes the process.
     pub(super) fn pause(&mut self) {
         self.signal(Signal::SIGSTOP);
         self.paused = true;
     }
 
-    /// Lets it go on.
+    /// Resumes a frozen process.
     pub(super) fn resume(&mut self) {
         if core::mem::take(&mut self.paused) {
             self.signal(Signal::SIGCONT);

@@ -34,7 +34,7 @@ use crate::stopwatch::Stopwatch;
 /// The first port at which nodes may listen.
 const INNER: u16 = 10_000;
 
-/// The first port at which the proxy may.
+/// The first port at which the proxy may listen.
 const OUTER: u16 = 20_000;
 
 /// The most nodes that a run can have.
@@ -43,7 +43,7 @@ const NODES_MAX: u16 = 1_000;
 /// How many ranges of ports are tried: a container beside this one may have the same host and the same process number.
 const RANGES: u16 = 10;
 
-/// The longest time until a proxy that is dropped ends.
+/// The longest time that a dropped proxy takes to stop.
 const LOOK: Duration = Duration::from_millis(20);
 
 /// How long a path keeps its sampled latency: on real networks, the delays of consecutive packets are correlated.
@@ -67,7 +67,7 @@ pub(super) struct NetworkProxy {
 #[derive(Clone, Copy, Debug)]
 struct Addresses {
     host: Ipv4Addr,
-    /// How far ports are moved up.
+    /// The offset of the port range.
     range: u16,
 }
 
@@ -91,7 +91,7 @@ pub(super) struct Carried {
 }
 
 impl NetworkProxy {
-    /// A network of so many nodes, with all paths alike.
+    /// Starts a network of this many nodes, with the same model for all paths.
     ///
     /// # Errors
     /// If the addresses cannot be bound or the thread cannot be spawned.
@@ -132,7 +132,7 @@ impl NetworkProxy {
         self.addresses.of(OUTER, u16::try_from(node).unwrap_or(NODES_MAX))
     }
 
-    /// Makes the paths as steps and faults want them, for datagrams to come.
+    /// Applies these network conditions to future datagrams.
     pub(super) fn set(&self, paths: Paths) {
         *self.shared.paths() = paths;
     }
@@ -190,7 +190,7 @@ impl Addresses {
     }
 }
 
-/// An address on loopback for the number of a process. Where there is only one, it is that.
+/// A loopback address derived from a process ID, or the only one if the system has no others.
 fn host(process: u32) -> Ipv4Addr {
     if cfg!(target_os = "linux") {
         let [_, high, middle, low] = process.to_be_bytes();
@@ -201,7 +201,7 @@ fn host(process: u32) -> Ipv4Addr {
     }
 }
 
-/// A datagram that is under way, by when it arrives.
+/// A datagram in flight, ordered by arrival time.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct UnderWay {
     at: Time,
@@ -212,13 +212,13 @@ struct UnderWay {
     bytes: Vec<u8>,
 }
 
-/// What is known of a path.
+/// The state of a path.
 #[derive(Debug, Default)]
 struct Link {
     /// What its latency was drawn from.
     model: Option<Model>,
     latency: Duration,
-    /// How long it stays so.
+    /// When the latency is sampled again.
     until: Time,
     /// When the last byte that it was given has left.
     free_at: Time,
@@ -226,7 +226,7 @@ struct Link {
     newest: Time,
 }
 
-/// What the thread of a proxy works with.
+/// The state of the proxy's thread.
 struct Carrier {
     shared: Arc<Shared>,
     /// Where each node listens.
@@ -255,7 +255,7 @@ impl Carrier {
         Time::default().after(self.watch.elapsed())
     }
 
-    /// Waits until a datagram comes or is due; the nodes for which some came.
+    /// Waits until a datagram arrives or is due. Returns the nodes that have incoming datagrams.
     fn wait(&self) -> Vec<NodeId> {
         let due = self.under_way.peek().map_or(LOOK, |Reverse(next)| next.at.since(self.now()));
         let mut asked: Vec<_> =
@@ -283,7 +283,7 @@ impl Carrier {
         }
     }
 
-    /// Decides what becomes of a datagram.
+    /// Applies the path's model to a datagram.
     fn judge(&mut self, from: NodeId, to: NodeId, bytes: &[u8]) {
         let (cut, model) = {
             let paths = self.shared.paths();
@@ -322,7 +322,7 @@ impl Carrier {
         self.under_way.push(Reverse(UnderWay { at, number: self.taken, from, to, bytes }));
     }
 
-    /// Hands over what has arrived.
+    /// Forwards the datagrams that are due.
     fn deliver(&mut self) {
         let now = self.now();
         while let Some(Reverse(next)) = self.under_way.peek()
@@ -351,7 +351,7 @@ mod tests {
     /// How many datagrams are sent at once, well below what queues of the system hold.
     const MANY: u64 = 200;
 
-    /// Longer than anything takes here on a machine that is busy.
+    /// A timeout that suffices even on a busy machine.
     const PATIENCE: Duration = Duration::from_secs(120);
 
     fn network(base: Model) -> (NetworkProxy, Vec<UdpSocket>) {

@@ -1,4 +1,5 @@
-//! A reader of each deployment: `zipnet tail`, which checks every signature, roster and link of the chain by itself.
+//! Runs `zipnet tail` as the reader of each deployment. It independently verifies every signature, roster and chain
+//! link.
 
 use core::time::Duration;
 use std::collections::BTreeMap;

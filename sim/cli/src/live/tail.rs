@@ -1,4 +1,4 @@
-//! The end of a growing file.
+//! Follows a growing file, like `tail -f`.
 
 use std::fs::File;
 use std::io::{self, Read as _};
@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 pub(super) struct Tail {
     path: PathBuf,
     file: Option<File>,
-    /// A line whose end is not written yet.
+    /// An incomplete last line.
     rest: Vec<u8>,
 }
 

@@ -28,7 +28,7 @@ use crate::ui::input::Input;
 use crate::ui::say::{say, warn};
 use crate::ui::{output, values};
 
-/// Before, in and after the sync.
+/// Models a power failure before, during and after the sync.
 const FATES: [DiskFate; 3] = [DiskFate::LoseAll, DiskFate::Torn, DiskFate::KeepAll];
 
 /// An operation number that no disk reaches.
@@ -198,7 +198,7 @@ fn durable(events: &Events<'_>, name: &str, step: &str) -> Vec<u64> {
             ("note", Some("start"), who) if who == Some(name) => machine = Some(node),
             ("note", Some("step"), id) => is_meant = id == Some(step),
             ("note", Some("procedure"), _) => break,
-            // No operation at which the power can fail.
+            // Creating a file is not an operation at which the power can fail.
             ("disk-write", Some("create"), _) => {}
             ("disk-write" | "disk-sync", _, Some(what)) if machine == Some(node) => {
                 operation += 1;

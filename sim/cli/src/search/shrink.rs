@@ -47,7 +47,7 @@ const OTHER_SEEDS: u64 = 40;
 /// Up to this many mistakes, each smaller case is checked to still depend on them.
 const VERIFIED_MAX: usize = 3;
 
-/// More choices than people read on a screen.
+/// The most choices that are printed, which is about one screen.
 const SHOWN_MAX: usize = 20;
 
 /// How much later a smaller case may fail, in milliseconds, on top of half the failure's time.
@@ -114,7 +114,7 @@ impl Case {
     fn as_made(&self, result: Option<&RunResult>) -> Self {
         let Some(result) = result else { return self.clone() };
         let ends = Span::from_millis(result.simulated_s.millis() / 2 * 3 + LATER);
-        // One that hit a limit would hit a lower one as well.
+        // A run that hit a limit would also hit a lower one.
         let ends = ends.filter(|_| result.verdict != Verdict::Inconclusive).unwrap_or(Span::MAX);
         Self { ends, ..self.with(chance::read(&result.choices)) }
     }
@@ -150,7 +150,7 @@ impl Shrinker {
         let scenario = simulated::resolve(&decided, job.seed).scenario().clone();
         let (failure, result) =
             failing::made(&Job { choices: true, ..job.clone() }).ok_or_else(|| failing::holds(job))?;
-        // The steps of a `for_each` have the name of a node behind their id.
+        // The steps of a `for_each` have a node's name appended to their id.
         let has_begun = |id: &str| {
             result.as_ref().is_none_or(|it| it.steps.iter().any(|step| step.id.split('[').next() == Some(id)))
         };

@@ -1,4 +1,4 @@
-//! Which seeds a scenario runs with, and which of its runs are made twice.
+//! Which seeds a scenario runs with, and which of its runs are repeated.
 
 use core::ops::RangeInclusive;
 
@@ -8,29 +8,29 @@ pub(crate) enum Choice {
     /// None in particular: [`DEFAULT_SEEDS`] for a sweep, up to [`HUNT_SEEDS`] for a canary.
     #[default]
     Default,
-    /// A single one. What must happen in some seed is not judged.
+    /// A single seed. Checks over all seeds are skipped.
     One(u64),
-    /// These.
+    /// A range of seeds.
     Sweep(Seeds),
 }
 
 /// How many seeds a scenario is run with.
 pub(crate) const DEFAULT_SEEDS: u64 = 20;
 
-/// With how many seeds at most a scenario is run until it is saturated.
+/// The maximum number of seeds when running until saturation.
 pub(crate) const SEARCH_SEEDS: u64 = 10_000;
 
 /// Within how many seeds a planted defect must be found.
 pub(crate) const HUNT_SEEDS: u64 = 50;
 
-/// So many seeds a canary may take, whatever its median. Every change of the code gives other runs, and chance alone
-/// exceeds twice the median in up to one build of four.
+/// The number of seeds that a canary may always take, whatever its median. Every code change gives different runs, and
+/// chance alone exceeds twice the median in up to one build of four.
 pub(crate) const HUNT_SEEDS_MIN: u64 = 10;
 
 /// Consecutive seeds; possibly none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Seeds {
-    /// Not a single one.
+    /// No seeds.
     None,
     /// From the first to the last, both included.
     Through {
@@ -62,7 +62,7 @@ impl Default for Shard {
 }
 
 impl Shard {
-    /// As it is written on the command line; none for the whole.
+    /// The shard as the command line writes it, or `None` if it is the whole sweep.
     pub(crate) fn name(self) -> Option<String> {
         (self.count > 1).then(|| format!("{}/{}", self.index + 1, self.count))
     }

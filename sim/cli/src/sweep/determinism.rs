@@ -23,10 +23,10 @@ const UNLINKABLE: &str = "unlinkable";
 /// differ earlier than the pair before, outside the window that was asked for.
 const ATTEMPTS: u32 = 4;
 
-/// Lines shown before and behind the first different event.
+/// Lines shown before and after the first different event.
 const CONTEXT: usize = 5;
 
-/// Letters that are shown of the place where two long lines differ.
+/// How many characters are shown where two long lines differ.
 const LETTERS: usize = 100;
 
 /// Whether this run belongs to the share that is repeated.
@@ -44,7 +44,7 @@ pub(crate) fn is_comparison(failure: &Failure) -> bool {
     [PROPERTY, UNLINKABLE].contains(&failure.property.as_str())
 }
 
-/// Whether two runs did the same.
+/// Whether two runs have the same events and verdict.
 pub(crate) fn agree(one: &RunResult, other: &RunResult) -> bool {
     (one.events, &one.chain, one.verdict) == (other.events, &other.chain, other.verdict)
 }
@@ -93,7 +93,7 @@ pub(crate) struct Parting {
     pub(crate) event: u64,
     at_s: Seconds,
     node: Option<String>,
-    /// Both runs around it, in words.
+    /// The surrounding events of both runs, as text.
     pub(crate) shown: String,
 }
 
@@ -136,7 +136,7 @@ fn parting<E>(
         }
         match difference(&left, &right) {
             Some(earlier) => window = earlier,
-            // This time both did the same; the next pair may not.
+            // This pair of runs agreed, but the next may not.
             None => continue,
         }
     }
@@ -152,7 +152,7 @@ fn checkpoints(result: &RunResult) -> Vec<Checkpoint> {
         .map(|checkpoint| Checkpoint {
             events: checkpoint.events,
             time: Time(checkpoint.at_ns),
-            // What is no digest differs from every digest only if the other side's text does.
+            // Hash an invalid digest, so that two of them are equal only if their texts are.
             chain: blake3::Hash::from_hex(&checkpoint.chain)
                 .unwrap_or_else(|_| blake3::hash(checkpoint.chain.as_bytes()))
                 .into(),

@@ -1,4 +1,4 @@
-//! What the runs of a scenario add up to.
+//! Evaluates a scenario over all its runs: `sometimes` expectations, faults, thresholds, baselines and planted defects.
 
 use zipnet_reports::baseline::RUNS_MIN;
 use zipnet_reports::coverage::Coverage;
@@ -18,16 +18,16 @@ pub(crate) const BASELINE: &str = "baseline";
 /// The property of a finding that runs were not made.
 pub(crate) const COMPLETENESS: &str = "completeness";
 
-/// What a scenario came to.
+/// The combined result of a scenario's runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Judgement {
-    /// The gravest of everything in it.
+    /// The most severe exit code of its runs and findings.
     pub(crate) exit: Exit,
-    /// What no single run shows. Empty if each run speaks for itself.
+    /// The failures that no single run shows.
     pub(crate) findings: Vec<Finding>,
     /// How often each `sometimes` happened.
     pub(crate) sometimes: Vec<Seen>,
-    /// How often each fault struck.
+    /// How often each fault fired.
     pub(crate) faults: Vec<Seen>,
     /// The statistics that have bounds.
     pub(crate) thresholds: Vec<Measured>,
@@ -44,8 +44,8 @@ pub(crate) fn judge(task: &Task, cut: Option<&str>) -> Judgement {
         let sentence = "Every requested run is executed.";
         findings.push(finding(Verdict::Inconclusive, COMPLETENESS, sentence, detail));
     }
-    // A demand that some seed meets needs all seeds; so does a statistic. What already happened stays happened.
-    // Without any result there is nothing to judge, and the broken runs say enough.
+    // Failing a `sometimes` or a statistic requires all seeds, although one occurrence satisfies a `sometimes` for
+    // good. Without any result there is nothing to evaluate, and the crashed runs are already reported.
     let results: Vec<&RunResult> = task.sweep.results().collect();
     let happened = |result: &RunResult, id: &str| u64::from(result.sometimes.get(id) == Some(&true));
     let struck = |result: &RunResult, id: &str| result.faults.get(id).copied().unwrap_or(0);
@@ -99,7 +99,7 @@ fn seen(demand: &Demand, results: &[&RunResult], times: impl Fn(&RunResult, &str
     Seen { id: demand.id.clone(), say: demand.say.clone(), line: demand.line, runs, times }
 }
 
-/// What had to happen in some run, and did in none.
+/// A finding for each thing that had to happen in some run, but never did.
 fn never(demands: &[Seen], detail: &str) -> impl Iterator<Item = Finding> {
     demands.iter().filter(|demand| demand.runs == 0).map(move |demand| Finding {
         verdict: Verdict::Inconclusive,
@@ -120,7 +120,7 @@ fn unsaturated(results: &[&RunResult]) -> Option<Finding> {
         .then(|| finding(Verdict::Inconclusive, "saturation", sentence, detail))
 }
 
-/// Says what came of a planted defect.
+/// Describes the outcome of the search for a planted defect.
 fn hunted(task: &Task, hunt: &Hunt, unfinished: bool, findings: &mut Vec<Finding>) -> String {
     let defect = &hunt.planted.defect;
     let expected = hunt.planted.property.as_deref().unwrap_or("a failure of any kind");
@@ -209,7 +209,7 @@ fn exceeded(measured: &Measured, is_shard: bool) -> Option<Finding> {
     Some(Finding { line: measured.line, ..finding(verdict, &measured.id, &measured.say, detail) })
 }
 
-/// Whether as much happens as in an earlier sweep.
+/// A finding if the rates differ from the baseline.
 fn changed(before: &Before, results: &[&RunResult]) -> Option<Finding> {
     let (verdict, detail) = match before {
         Before::Unasked => return None,

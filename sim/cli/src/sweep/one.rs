@@ -1,7 +1,7 @@
 //! Runs one scenario with one seed in a child process, and parses the child's result for the sweep.
 //!
-//! Process-wide state leaks from one run into the next, so each run has a process of its own. The answer is one
-//! result line on standard output; everything else on standard output is an error.
+//! Process-wide state would leak from one run into the next, so each run has its own process. The child prints one
+//! result line on standard output. Any other standard output is an error.
 
 use core::ops::Range;
 use std::fs::{self, File};
@@ -100,7 +100,7 @@ pub(crate) struct Extra {
 }
 
 impl Extra {
-    /// How it is asked for.
+    /// The command-line flag that selects these faults.
     pub(crate) fn flag(self) -> Option<&'static str> {
         self.strike.then_some("--strike").or(self.swarm.then_some("--swarm"))
     }
@@ -158,14 +158,14 @@ fn read(flags: &Flags) -> Result<(Scenario, String), Unreadable> {
     Ok((selection::parse(&flags.scenario, &text)?, text))
 }
 
-/// A run that ended, and what of it could not be written.
+/// A finished run, and the error if some of its files could not be written.
 struct Ran {
     /// None if it was interrupted.
     result: Option<RunResult>,
     unwritten: Option<String>,
 }
 
-/// Writes what is going to be run.
+/// Writes the resolved scenario before the run.
 fn prepare(scenario: &Scenario, flags: &Flags) -> Result<(), String> {
     if let Some(out) = &flags.out {
         fs::create_dir_all(out).map_err(|reason| format!("make {}: {reason}", out.display()))?;
@@ -274,7 +274,7 @@ fn pack(path: &Path, header: &Header, events: &Path, result: &RunResult) -> io::
     writer.finish(&RunResult { window: Vec::new(), ..result.clone() })
 }
 
-/// From which event on a trace of so many events has all of them, unless all were asked for.
+/// The first event that a trace of this many events keeps, unless all were requested.
 pub(crate) const fn whole_from(events: u64) -> u64 {
     events.saturating_sub(EVENTS_KEPT)
 }

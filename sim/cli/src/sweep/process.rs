@@ -1,4 +1,4 @@
-//! One run as a process: started, awaited, its answer read; made twice where determinism is checked.
+//! Executes one run as a child process and reads its result. Repeats the run to check determinism or unlinkability.
 
 use core::ops::Range;
 use std::collections::BTreeMap;
@@ -23,7 +23,7 @@ use crate::live::process::own_binary;
 use crate::sweep::one::Extra;
 use crate::sweep::{INTERRUPTED, determinism, one};
 
-/// One run to be made.
+/// One run to execute.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Job {
     /// Which task it belongs to.
@@ -32,7 +32,7 @@ pub(crate) struct Job {
     pub(crate) part: Part,
     /// The scenario file.
     pub(crate) scenario: PathBuf,
-    /// What stood in it when it was read.
+    /// The text of the file when it was read.
     pub(crate) text: Arc<str>,
     /// The seed.
     pub(crate) seed: u64,
@@ -40,19 +40,19 @@ pub(crate) struct Job {
     pub(crate) live: Option<PathBuf>,
     /// The defect to plant.
     pub(crate) defect: Option<String>,
-    /// What else goes wrong in it.
+    /// The random faults that replace those of the scenario.
     pub(crate) extra: Extra,
-    /// Whether to make the run twice and compare.
+    /// Whether to execute the run twice and compare.
     pub(crate) repeat: bool,
-    /// Whether to look from outside for what gives away who writes.
+    /// Whether to check that an outside observer cannot tell whether clients publish.
     pub(crate) unlink: bool,
     /// Where the artefacts of the run go.
     pub(crate) out: Option<PathBuf>,
-    /// Where the run is kept if it does not hold.
+    /// Where to write the trace if the run fails.
     pub(crate) trace: Option<PathBuf>,
-    /// Whether it is kept there also if it holds, and with every event.
+    /// Whether to trace a passing run too, and to keep every event.
     pub(crate) trace_all: bool,
-    /// From where on everything is drawn anew.
+    /// The point from which randomness is reseeded.
     pub(crate) branch: Option<Branch>,
     /// The event after which every node is asked for its status.
     pub(crate) until: Option<u64>,
@@ -66,7 +66,7 @@ impl Job {
         Self { scenario, text, seed, defect, ..Self::default() }
     }
 
-    /// The run that a trace is of.
+    /// The run that a trace records.
     pub(crate) fn of_trace(header: &Header) -> Self {
         let Header { scenario, text, seed, defect, strike, swarm, .. } = header;
         Self {
@@ -84,7 +84,7 @@ impl Job {
     }
 }
 
-/// The two things a scenario is run for.
+/// The purpose of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Part {
     /// Everything must hold.
@@ -94,29 +94,29 @@ pub(crate) enum Part {
     Hunt,
 }
 
-/// What came of a run.
+/// The outcome of a job.
 #[derive(Debug)]
 pub(crate) enum Outcome {
-    /// It has a result.
+    /// The run produced a result.
     Finished(Box<RunResult>),
-    /// It has none, and should have one: a bug in the simulator.
+    /// The run produced no result, which is a bug in the simulator.
     Broken(Broken),
-    /// It was killed or not even started because the sweep ends.
+    /// The run was killed or never started, because the sweep is ending.
     Cut,
 }
 
-/// A run that died, or answered with something that is no result.
+/// A run that crashed, or printed an invalid result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Broken {
-    /// One sentence.
+    /// A one-sentence description.
     pub(crate) what: String,
-    /// The end of what the process said.
+    /// The end of the process's output.
     pub(crate) said: String,
-    /// The command that shows it again.
+    /// The command that reproduces it.
     pub(crate) reproduce: String,
 }
 
-/// Keeps the processes of a sweep together, and ends them together.
+/// Tracks the child processes of a sweep, so that they can be ended together.
 #[derive(Debug, Default)]
 pub(crate) struct Fence {
     inner: Mutex<Inner>,
@@ -125,23 +125,23 @@ pub(crate) struct Fence {
 #[derive(Debug, Default)]
 struct Inner {
     closed: Option<&'static str>,
-    /// What the first run said that could not write its artefacts.
+    /// The error of the first run that could not write its artifacts.
     unwritten: Option<String>,
     next: u64,
     running: BTreeMap<u64, Running>,
 }
 
-/// A process that runs.
+/// A running child process.
 #[derive(Clone, Debug)]
 struct Running {
     child: Arc<Mutex<Child>>,
-    /// It has processes of its own to end, and does so when it is asked to.
+    /// It has children of its own to end, so it is asked to terminate before it is killed.
     is_asked_first: bool,
 }
 
 impl Fence {
-    /// Lets no further process start, and ends those that run. The first reason stays. Who was asked and goes on is
-    /// killed by the second call.
+    /// Prevents further starts and ends the running processes. The first reason is kept. A second call kills any
+    /// process that was asked to terminate and is still running.
     pub(crate) fn close(&self, reason: &'static str) {
         self.close_softly(reason);
         let running: Vec<_> = self.inner().running.values_mut().map(Running::end).collect();
@@ -167,7 +167,7 @@ impl Fence {
         self.inner().closed
     }
 
-    /// What a run said that has a result and could not write all that was asked for.
+    /// The error of a run that has a result but could not write all requested files.
     pub(crate) fn unwritten(&self) -> Option<String> {
         self.inner().unwritten.clone()
     }
@@ -189,7 +189,7 @@ fn terminate(child: &Child) -> std::io::Result<()> {
     Ok(kill(Pid::from_raw(id), Signal::SIGTERM)?)
 }
 
-/// Makes the run, and once more if the job says so.
+/// Executes the run, and repeats it if the job requires that.
 pub(crate) fn run(job: &Job, fence: &Fence) -> Outcome {
     match attempt(job, fence) {
         Ok(result) => Outcome::Finished(Box::new(result)),
@@ -200,7 +200,7 @@ pub(crate) fn run(job: &Job, fence: &Fence) -> Outcome {
     }
 }
 
-/// Works on the items in order, so many at a time, as long as it `goes_on`. Returns what came of those that it got to, in order.
+/// Processes the items in order and in parallel, while `goes_on` is true. Returns the results so far, in order.
 pub(crate) fn in_parallel<T: Sync, R: Send>(
     items: &[T],
     jobs: usize,
@@ -236,7 +236,7 @@ impl Trouble {
 
 fn attempt(job: &Job, fence: &Fence) -> Result<RunResult, Trouble> {
     let first = start(job, &Wanted { out: job.out.as_deref(), ..Wanted::default() }, fence)?;
-    // Keeping every event takes time. A run that is wanted as a trace is made again for it.
+    // Recording every event is slow, so a run is repeated if its trace is needed.
     let trace = job.trace.as_deref().filter(|_| job.trace_all || first.verdict != Verdict::Held);
     if !job.repeat && trace.is_none() {
         return unlinked(first, job, fence);
@@ -252,8 +252,8 @@ fn attempt(job: &Job, fence: &Fence) -> Result<RunResult, Trouble> {
     })
 }
 
-/// Makes a run that held twice more as it shows from outside, in one of them with clients that do not write, and says
-/// whether the two look the same. Does nothing if the job does not ask for that.
+/// Repeats a passing run twice in the outside view, once with silent clients, and checks that the two look the same.
+/// Does nothing unless the job asks for it.
 fn unlinked(first: RunResult, job: &Job, fence: &Fence) -> Result<RunResult, Trouble> {
     if !job.unlink || first.verdict != Verdict::Held {
         return Ok(first);
@@ -270,25 +270,25 @@ fn unlinked(first: RunResult, job: &Job, fence: &Fence) -> Result<RunResult, Tro
     determinism::told_apart(first, (writes, &silent), &job.reproduce(), |window| pair(Some(&window)))
 }
 
-/// What is wanted of a run beside its result.
+/// The outputs that are wanted from a run besides its result.
 #[derive(Clone, Copy, Default)]
 struct Wanted<'a> {
-    /// Its artefacts, in this folder.
+    /// Its artifacts, in this folder.
     out: Option<&'a Path>,
     /// A trace, in this file.
     trace: Option<&'a Path>,
-    /// These events in words.
+    /// These events as text.
     window: Option<&'a Range<u64>>,
-    /// Only what shows from outside.
+    /// Only what an outside observer sees.
     outside: Option<Speech>,
 }
 
-/// Makes a run that was made before, and puts some of its events into words.
+/// Repeats an earlier run, and returns some of its events as text.
 pub(crate) fn again(job: &Job, window: Option<&Range<u64>>, fence: &Fence) -> Result<RunResult, String> {
     start(job, &Wanted { window, ..Wanted::default() }, fence).map_err(Trouble::words)
 }
 
-/// Makes a run that was made before, and keeps it as a trace.
+/// Repeats an earlier run, and writes its trace.
 pub(crate) fn again_into(job: &Job, trace: &Path, fence: &Fence) -> Result<RunResult, String> {
     start(job, &Wanted { trace: Some(trace), ..Wanted::default() }, fence).map_err(Trouble::words)
 }
@@ -309,7 +309,7 @@ fn start(job: &Job, wanted: &Wanted<'_>, fence: &Fence) -> Result<RunResult, Tro
     command.env_clear().args(arguments(job, wanted));
     command.envs(coverage_file());
     if job.live.is_some() {
-        // Nodes have folders somewhere; where that is does not tell on what they do.
+        // Nodes need a place for their folders, and its location does not affect their behavior.
         command.env("TMPDIR", std::env::temp_dir());
     } else {
         // With transparent huge pages for its heap, a short run has a quarter of the page faults. Only glibc reads this.
@@ -335,14 +335,15 @@ fn start(job: &Job, wanted: &Wanted<'_>, fence: &Fence) -> Result<RunResult, Tro
         (child.stdin.take(), child.stdout.take(), child.stderr.take())
     };
     if let Some(mut stdin) = stdin {
-        // One that has ended already says why.
+        // A child that has already exited reports its own error.
         drop(stdin.write_all(job.text.as_bytes()));
     }
     let (stdout, stderr) = std::thread::scope(|scope| {
         let stderr = scope.spawn(move || read(stderr));
         (read(stdout), stderr.join().unwrap_or_default())
     });
-    // Both pipes are closed, so that the process has ended or is about to: this keeps nobody from killing it.
+    // Both pipes are closed, so the process has exited or is about to. Holding the lock cannot block an attempt to kill
+    // it.
     let status = lock(&child).wait();
     fence.inner().running.remove(&number);
 

@@ -63,7 +63,7 @@ pub(crate) struct Reporter<'o> {
     shown: BTreeMap<usize, usize>,
     /// Tasks before this one have their line.
     settled: usize,
-    /// What the runs came to, whatever became of the files.
+    /// The verdict of the runs, regardless of write errors.
     verdict: Exit,
     has_write_error: bool,
     tally: Tally,
@@ -144,7 +144,7 @@ impl<'o> Reporter<'o> {
         self.progress.update(tasks);
     }
 
-    /// Prints what came of one run: a result line, or a failure in full.
+    /// Prints the outcome of one run: a result line, or a failure in full.
     pub(crate) fn run(&mut self, task: &Task, job: &Job, outcome: &Outcome) {
         match outcome {
             Outcome::Cut => {}
@@ -163,7 +163,8 @@ impl<'o> Reporter<'o> {
         }
     }
 
-    /// Takes in runs that these of the `expected` shards made, and prints those that did not hold. The whole ends no better than with `exit`.
+    /// Takes the runs of these sweeps, out of `expected` shards, and prints those that failed. The overall exit code is
+    /// at least as severe as `exit`.
     pub(crate) fn recall(&mut self, tasks: &[Task], sweeps: &[SweepResult], expected: u64, exit: Exit) {
         self.covered.push(format!("{} of {}", sweeps.len(), counted(expected, "shard")));
         self.tally.lacking += u64::from(exit != Exit::Held);
@@ -460,7 +461,7 @@ impl<'o> Reporter<'o> {
     }
 }
 
-/// The command line of this process, as a shell takes it.
+/// The command line of this process, quoted for the shell.
 fn command() -> String {
     let arguments = std::env::args_os().skip(1).map(|argument| one::quoted(&argument.to_string_lossy()));
     ["zipnet-sim".to_owned()].into_iter().chain(arguments).collect::<Vec<_>>().join(" ")

@@ -1,4 +1,4 @@
-//! From paths on the command line to scenarios, and what of them a sweep has to know.
+//! Reads the scenarios that the command line names, and extracts what a sweep needs from each.
 
 use core::fmt;
 use std::collections::BTreeSet;
@@ -27,27 +27,27 @@ const SCENARIO_BYTES_MAX: u64 = 32 * input::MIB;
 pub(crate) struct Selected {
     /// The file.
     pub(crate) path: String,
-    /// What stood in it: every run is of this text, whatever becomes of the file.
+    /// The text of the file when it was read. Every run uses this text, even if the file changes.
     pub(crate) text: Arc<str>,
     /// Folder and name without the extension; unique within a selection.
     pub(crate) name: String,
-    /// How the names of its traces begin; also unique.
+    /// The prefix of its traces' file names; also unique.
     pub(crate) trace_stem: String,
     /// The names under which a baseline may have it. It is saved under the first.
     pub(crate) stored_names: Vec<String>,
-    /// The title it gives itself.
+    /// Its title.
     pub(crate) title: String,
-    /// What it can be selected by.
+    /// Its tags.
     pub(crate) tags: Vec<String>,
-    /// The seeds that every sweep has.
+    /// The seeds that every sweep must include.
     pub(crate) seeds: Vec<u64>,
     /// Whether a workload or a step gives clients messages.
     pub(crate) has_messages: bool,
     /// The defect it must find, if it is a canary.
     pub(crate) canary: Option<Planted>,
-    /// How many seeds that is recorded to take.
+    /// The recorded median number of seeds that finding the defect takes.
     pub(crate) median_seeds: Option<u64>,
-    /// The defect without which it is no misuse, if it has a control.
+    /// The defect under which it must fail, if it has a control.
     pub(crate) control: Option<Planted>,
     /// What must happen in at least one seed.
     pub(crate) sometimes: Vec<Demand>,
@@ -57,7 +57,7 @@ pub(crate) struct Selected {
     pub(crate) thresholds: Vec<Threshold>,
 }
 
-/// Something in a scenario that is judged over all its runs.
+/// A requirement of a scenario that is checked over all its runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Demand {
     /// Its id.
@@ -68,7 +68,7 @@ pub(crate) struct Demand {
     pub(crate) line: u32,
 }
 
-/// A defect that is planted on purpose, and what must be seen then.
+/// A planted defect, and the failure that it must cause.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Planted {
     /// The guard that is removed.
@@ -84,12 +84,12 @@ pub(crate) enum Unreadable {
     Path {
         /// The path.
         path: PathBuf,
-        /// What the system says.
+        /// The operating system's error.
         reason: io::Error,
     },
     /// There is a file, but no scenario in it.
     Invalid {
-        /// Everything that is wrong with it; at least one.
+        /// All its errors; at least one.
         diagnostics: Vec<Diagnostic>,
     },
 }
@@ -126,7 +126,7 @@ impl fmt::Display for Unreadable {
     }
 }
 
-/// How to get at the built-in scenario that a missing path may have meant.
+/// A hint on how to select the built-in scenario that a missing path may have meant.
 fn builtin_hint(path: &Path) -> String {
     if builtin_path::name_in(path).is_some() {
         return "this build has no such built-in scenario".to_owned();
@@ -260,7 +260,7 @@ impl Selected {
     }
 }
 
-/// A bound as a sample is: a count, or milliseconds.
+/// A bound in the unit of samples: a count, or milliseconds.
 pub(crate) const fn bound(amount: Amount) -> u64 {
     match amount {
         Amount::Count(count) => count,

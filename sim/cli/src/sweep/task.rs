@@ -1,4 +1,4 @@
-//! One scenario of a sweep: which runs it needs, in which order, and when it is done.
+//! Schedules the runs of one scenario in a sweep: which are needed, in which order, and when it is done.
 
 use core::ops::RangeInclusive;
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,18 +42,18 @@ pub(crate) struct Task {
     out: Option<PathBuf>,
     traces: Option<PathBuf>,
     trace_all: bool,
-    /// What is said of the runs if they are compared with those of an earlier sweep.
+    /// The baseline to compare the runs with.
     pub(crate) before: Before,
 }
 
-/// What an earlier sweep says about a scenario.
+/// A scenario's baseline from an earlier sweep.
 #[derive(Clone, Debug)]
 pub(crate) enum Before {
-    /// Nobody asks.
+    /// No comparison was requested.
     Unasked,
-    /// It was not part of that sweep.
+    /// The scenario was not part of that sweep.
     Missing,
-    /// This.
+    /// The scenario's baseline.
     Known(Baseline),
 }
 
@@ -66,7 +66,7 @@ pub(crate) struct Sweep {
     running: BTreeSet<u64>,
     /// A run was ended before it had a result.
     is_cut: bool,
-    /// What came of each finished run.
+    /// The outcome of each finished run, by seed.
     pub(crate) done: BTreeMap<u64, Result<RunResult, Broken>>,
 }
 
@@ -83,7 +83,7 @@ pub(crate) struct Hunt {
     running: BTreeSet<u64>,
     /// A run was ended before it had a result.
     is_cut: bool,
-    /// What came of each finished run.
+    /// The outcome of each finished run, by seed.
     pub(crate) done: BTreeMap<u64, Result<RunResult, Broken>>,
     is_over: bool,
 }
@@ -92,9 +92,9 @@ pub(crate) struct Hunt {
 #[derive(Clone, Debug, Default)]
 struct Schedule {
     seeds: Option<RangeInclusive<u64>>,
-    /// Every how many seeds one is ours; zero stands for one.
+    /// The distance between this shard's seeds; zero means one.
     stride: u64,
-    /// Further ones.
+    /// Additional seeds.
     pinned: BTreeSet<u64>,
 }
 
@@ -123,14 +123,14 @@ impl Task {
             }
         };
         let planted_by_hand = options.defect.is_some();
-        // Nothing can be planted in real binaries, and a strike may hide what was.
+        // Defects cannot be planted in real binaries, and an injected fault may mask one.
         let hunts = !planted_by_hand && options.live.is_none() && options.extra == Extra::default();
         let canary = scenario.canary.as_ref().filter(|_| hunts);
         let control = scenario.control.as_ref().filter(|_| options.control);
         let hunt = canary
             .map(|planted| hunt_for(planted, true))
             .or_else(|| control.map(|planted| hunt_for(planted, false)));
-        // The control of a canary is run once it is known over which seeds.
+        // A canary's runs without the defect start once the search has determined the seeds.
         let usual = if options.until_saturated { SEARCH_SEEDS } else { DEFAULT_SEEDS };
         let waiting = if canary.is_some() { Schedule::default() } else { schedule(usual) };
         let until_saturated = options.until_saturated && canary.is_none();
@@ -165,7 +165,7 @@ impl Task {
         }
     }
 
-    /// A task whose runs were made before.
+    /// A task for runs that have already been executed.
     pub(crate) fn of_runs(scenario: Selected, options: &Options, runs: Vec<RunResult>) -> Self {
         let mut task = Self::new(scenario, options);
         for run in runs {
@@ -255,7 +255,7 @@ impl Task {
         self.until_saturated && self.sweep.begun().is_multiple_of(coverage::RUNS_MIN)
     }
 
-    /// Whether further seeds are unlikely to change what the scenario comes to.
+    /// Whether further seeds are unlikely to change the scenario's result.
     fn has_seen_enough(&self) -> bool {
         let Selected { sometimes, faults, .. } = &self.scenario;
         let happened = |id| self.sweep.results().any(|result| result.sometimes.get(id) == Some(&true));
@@ -274,7 +274,7 @@ impl Task {
             (Part::Hunt, None) | (Part::Sweep, _) => seed.to_string(),
         };
         let out = self.out.as_ref().map(|out| out.join(&self.scenario.name).join(folder));
-        // What must fail is no news.
+        // Runs that are meant to fail need no trace.
         let traces = self.traces.as_ref().filter(|_| part == Part::Sweep);
         let trace = traces.map(|traces| trace_path(traces, &self.scenario, seed));
         let (scenario, live) = (PathBuf::from(&self.scenario.path), self.live.clone());
@@ -285,13 +285,13 @@ impl Task {
         Job { task, part, live, extra, repeat, unlink, out, trace, trace_all, ..alone }
     }
 
-    /// Takes in what came of a run. Returns whether it went wrong.
+    /// Records the outcome of a run. Returns whether it went wrong.
     pub(crate) fn take(&mut self, job: &Job, outcome: Outcome) -> bool {
         let result = match outcome {
             Outcome::Finished(result) => Ok(RunResult { steps: Vec::new(), ..result.without_checkpoints() }),
             Outcome::Broken(broken) => Err(broken),
             Outcome::Cut => {
-                // Not made after all: the sweep is about to end.
+                // The run was cancelled, because the sweep is ending.
                 let (running, is_cut) = match job.part {
                     Part::Sweep => (&mut self.sweep.running, &mut self.sweep.is_cut),
                     Part::Hunt => {
@@ -328,13 +328,13 @@ impl Task {
     }
 }
 
-/// The seeds of a scenario that a sweep would not have otherwise. They fall to its first share.
+/// The scenario's own seeds that the sweep might not reach otherwise. The first shard runs them.
 fn pinned(scenario: &Selected, swept: Seeds, options: &Options) -> BTreeSet<u64> {
     let Some(swept) = swept.range().filter(|_| options.shard.index == 0) else { return BTreeSet::new() };
     scenario.seeds.iter().copied().filter(|seed| options.until_saturated || !swept.contains(seed)).collect()
 }
 
-/// Whether a further seed is run by this shard: by the one that has it anyway, or else by the first.
+/// Whether this shard runs an additional seed. It belongs to the shard whose range has it, or else to the first.
 fn falls_to_shard(seed: u64, options: &Options) -> bool {
     let swept = match options.seeds {
         Choice::One(_) => None,
@@ -633,7 +633,7 @@ mod tests {
     fn a_canary_that_is_no_other_failure_is_not_found_by_it() {
         let mut task = Task::new(canary(), &options());
         let hunt_before = run_all(&mut task, |job| match (&job.defect, job.seed) {
-            // A run that does not get anywhere is passed over, a violation of another property is not.
+            // A run that does not converge is skipped, but a violation of another property is not.
             (Some(_), 0) => RunResult { verdict: Verdict::NotConverged, ..failed(0, "rounds") },
             (Some(_), 1) => failed(1, "durability"),
             (Some(_) | None, seed) => result(seed, Verdict::Held),

@@ -1,6 +1,6 @@
-//! Features that each seed turns on or off independently, so that every pair of them meets: attestation, attested clients, pins,
-//! new releases, Byzantine nodes, relays, a standby aggregator, the hardened configuration, compact records, message
-//! deadlines, a reader and archives.
+//! Features that each seed turns on or off independently, so that every pair of them is tested together: attestation,
+//! attested clients, pins, new releases, Byzantine nodes, relays, a standby aggregator, the hardened configuration,
+//! compact records, message deadlines, a reader and archives.
 
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::env::Setting;
@@ -35,7 +35,7 @@ const DEVIATIONS: [(Role, &str); 8] = [
 const RELAY_DEVIATIONS: [&str; 5] =
     ["exclude-client", "single-participant", "forge-participants", "write-noise", "sign-anything"];
 
-/// What a procedure has.
+/// The features that are enabled for a procedure.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Features {
     pub(super) pins: bool,

@@ -39,7 +39,7 @@ impl Committee {
     /// Restarts any number of the nodes that read a variable with a wrong value of it, and then with the right one. The
     /// log must be the same afterwards.
     pub(super) fn mistake(&mut self) {
-        // What decides which log a server has is drawn as often as all the rest.
+        // Variables that determine which log a server has are drawn about as often as all others together.
         let decides =
             |variable: &&Variable| matches!(variable.holds, Holds::Name | Holds::Secret | Holds::Flag);
         let is_narrow = self.random.permille(400);

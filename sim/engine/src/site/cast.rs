@@ -55,7 +55,7 @@ pub struct Member {
     has_unread_settings: bool,
     /// The variables as the scenario writes them.
     env: BTreeMap<&'static str, String>,
-    /// The same when its latest process started.
+    /// The variables with which its latest process started.
     started_with: BTreeMap<&'static str, String>,
     /// Its variables and its identity before a `try-start`.
     before_trial: Option<(BTreeMap<&'static str, String>, PeerId)>,
@@ -122,7 +122,7 @@ impl Cast {
         cast
     }
 
-    /// Makes each relay one of all aggregators, and lists it on those and on the clients, unless the scenario sets that.
+    /// Attaches each relay to all aggregators, and lists it on those and on the clients, unless the scenario sets that.
     fn connect_relays(&mut self) {
         for node in 0..self.len() {
             let all = self.of_role(self.get(node).home, Role::Aggregator);

@@ -20,9 +20,9 @@ pub(crate) enum LinkFault {
     },
     /// Its messages take this long.
     Slow(Quantiles),
-    /// So many of 1,000 of its messages are lost besides.
+    /// This many of 1,000 messages are lost, in addition to the base loss.
     Lossy(u32),
-    /// So many bytes reach it in a second, from all others together, and so many leave it.
+    /// The node's total bandwidth in bytes per second, in each direction.
     Narrow(u64),
 }
 
@@ -32,13 +32,13 @@ impl LinkFault {
         Self::Slow(quantiles(latency))
     }
 
-    /// This share of messages is lost besides.
+    /// This share of messages is lost, in addition to the base loss.
     pub(crate) fn lossy(loss: &Share) -> Self {
         Self::Lossy(permille(loss))
     }
 }
 
-/// What steps and faults ask for.
+/// The network conditions that steps and faults have requested.
 #[derive(Debug)]
 pub(crate) struct Wires {
     nodes: usize,

@@ -1,7 +1,7 @@
-//! Faults that openraft once had, imitated from outside.
+//! Imitates bugs that openraft once had.
 //!
-//! The openraft that runs is the mended one. What a server sends is changed on the way, so that the others meet the effect
-//! of the fault. Such a server is no liar: the properties take it for honest. Each canary says how close it comes.
+//! The linked openraft has the fixes. A tap rewrites what a server sends, so that its peers see the effect of the bug.
+//! The property checkers treat such a server as honest. Each canary describes how close its imitation comes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use zipnet_node::consensus::types::{LogId, Membership, Payload, StoredMembership
 use zipnet_node::world::Channel;
 use zipnet_sim_world::network::Tap;
 
-/// A rule that openraft once broke, with the commit that mended it.
+/// A rule that openraft once broke, with the commit that fixed it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Historic {
     /// Entries are sent with the id of the entry before them (19f2f037).
@@ -54,7 +54,7 @@ impl Historic {
             {
                 *prev = None;
             }
-            // A follower that takes the request has `prev`, and so has the leader: that makes two.
+            // A follower that accepts the request has `prev`, and so does the leader, which makes two copies.
             (Self::QuorumCounted, Frame::Request(_, Request::Append { prev, commit, .. })) => {
                 *commit = (*commit).max(*prev);
             }

@@ -1,4 +1,4 @@
-//! The property `anonymity` before real keyrings, with and without the rules that anonymity rests on.
+//! Tests the property `anonymity` against real keyrings, with and without the rules that anonymity depends on.
 
 use std::sync::{Arc, Mutex};
 
@@ -21,7 +21,7 @@ use super::{Announced, Defects, PropertyProbe};
 
 const GROUP: GroupId = GroupId([2; 32]);
 
-/// The property and the first thing that was wrong.
+/// The property checker and its first violation.
 type Watched = Arc<Mutex<(Anonymity, Result<(), String>)>>;
 
 struct Member {
@@ -115,7 +115,7 @@ impl Play {
         })
     }
 
-    /// Every client seals, the first one a message.
+    /// Every client seals an envelope. Only the first one has a message.
     fn seal(&mut self, round: u64) {
         let header = self.header(round);
         for client in &mut self.clients {
@@ -142,7 +142,7 @@ impl Play {
         assert!(matches!(self.servers[0].keyring.perform(&job, || [7; 32]), Done::HeaderSigned(_)));
     }
 
-    /// The first server is asked for a partial of these clients; whether it gives one.
+    /// Asks the first server for a partial over these clients, and returns whether it gives one.
     fn unblind(&mut self, round: u64, clients: &[usize]) -> bool {
         let job = Job::MakePartial {
             key_epoch: Epoch(1),
@@ -154,7 +154,7 @@ impl Play {
         matches!(self.servers[0].keyring.perform(&job, || [7; 32]), Done::PartialMade(_))
     }
 
-    /// The first server is asked to say that it gave none; whether it does.
+    /// Asks the first server for a signed abort, and returns whether it gives one.
     fn disclaim(&mut self, round: u64) -> bool {
         let header = self.header(round);
         let job = Job::Disclaim {
@@ -173,7 +173,7 @@ impl Play {
         assert!(self.unblind(1, &[0, 1, 2]));
     }
 
-    /// The round is over. What was found so far.
+    /// Ends the round, and returns the first violation so far.
     fn end(&self, round: u64) -> Result<(), String> {
         let (header, reason) = (self.header(round).digest(), Abandonment::MissingPartial);
         let round = Round(round);
@@ -228,7 +228,7 @@ fn a_false_disclaimer_is_found_where_promises_are_forgotten() {
         let mut play = Play::new(without, [false, false]);
         play.first_round();
         play.end(1).expect("a sum of three");
-        // The client believes it, and seals its message again.
+        // The client trusts the abort, and seals its message again.
         if play.disclaim(1) {
             play.seal(2);
         }

@@ -1,4 +1,4 @@
-//! Clients that give away whether they write, each in another way. Only a comparison of two runs finds that.
+//! Defects that make a client leak whether it is sending a message. Only a comparison of two runs detects them.
 
 use core::time::Duration;
 use std::sync::OnceLock;
@@ -16,24 +16,24 @@ use zipnet_sim_world::SimWorld;
 use zipnet_sim_world::network::Tap;
 use zipnet_sim_world::processor::Processor;
 
-/// What is different if an envelope holds a message.
+/// How a client's behavior differs if its envelope holds a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Leak {
-    /// It is sent twice.
+    /// The envelope is sent twice.
     Retry,
-    /// The record of its round is asked for.
+    /// The client requests the record of the round.
     Receipt,
-    /// The message behind it is longer.
+    /// The protocol message that follows the envelope is longer.
     Size,
-    /// That message has another number in it.
+    /// That protocol message contains a different number.
     Field,
-    /// That message comes first.
+    /// That protocol message is sent before the envelope.
     Order,
     /// The client is a little slower for a while.
     Timing,
-    /// A number in a log line.
+    /// A number in a log line differs.
     LogLine,
-    /// A gauge.
+    /// A gauge differs.
     Metric,
 }
 
@@ -64,12 +64,12 @@ impl Leaking {
         Self { leak, processor, world: OnceLock::new(), writes: AtomicBool::new(false) }
     }
 
-    /// The process begins.
+    /// Attaches the leak to the world of the starting process.
     pub fn enter(&self, world: &SimWorld) {
         self.world.get_or_init(|| world.clone());
     }
 
-    /// Its keyring has done something.
+    /// Observes the keyring, to learn whether the latest envelope holds a message.
     pub fn follow(&self, seen: Seen<'_>) {
         if let Seen::Mixed(Mixed { what: Mixture::Envelope { payload }, .. }) = seen {
             self.writes.store(payload.is_some(), Ordering::SeqCst);
@@ -89,7 +89,7 @@ impl Tap for Leaking {
         let asks = |round| {
             (channel, Bytes::from_owner(wire::encode(&Message::RecordsWanted { from: Round(round) })))
         };
-        // Nobody answers a question about this round.
+        // No peer answers a request for this round.
         let never = 1 << 15;
         match self.leak {
             Leak::Retry => said.extend(writes.then_some((channel, message))),

@@ -1,4 +1,4 @@
-//! One file: what is durable, and what was written since the last sync.
+//! A simulated file, which separates its durable contents from the writes since the last sync.
 //!
 //! Pages are shared between the durable image, the view and the list of operations, so that a written page is copied
 //! once, and a sync moves pages instead of bytes.
@@ -16,7 +16,7 @@ use crate::random::Random;
 use crate::util::lock;
 
 const PAGE_U64: u64 = 4_096;
-/// What a drive writes at once or not at all.
+/// The unit that a drive writes atomically.
 const SECTOR: usize = 512;
 
 /// A simulated file; see the module documentation.
@@ -234,7 +234,7 @@ impl fmt::Debug for File {
 /// The durable bytes of a file.
 #[derive(Clone, Default)]
 struct Image {
-    /// None is a page of zeros; also whatever is beyond the end.
+    /// `None` stands for a page of zeros, as does everything beyond the end.
     pages: Vec<Option<Page>>,
     len: u64,
 }
@@ -288,7 +288,7 @@ impl Image {
         }
     }
 
-    /// Lets each sector of a write survive or vanish for itself; a change of length survives or vanishes.
+    /// Applies a random subset of a write's sectors. A change of length is either applied or lost.
     fn tear(&mut self, operation: Operation, random: &mut Random) {
         match operation {
             Operation::SetLen(_) => {

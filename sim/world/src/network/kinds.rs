@@ -38,7 +38,7 @@ impl Kinds {
         name
     }
 
-    /// By name.
+    /// The counts, by the name of the kind.
     pub(super) fn sent(&self) -> BTreeMap<String, u64> {
         self.sent.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect()
     }

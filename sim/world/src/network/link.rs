@@ -1,4 +1,4 @@
-//! The node's traits on top of the simulated network.
+//! Implements the node's network traits on top of the simulated network.
 
 use core::fmt;
 use core::future::{Future, poll_fn};
@@ -43,7 +43,7 @@ impl SimLink {
         Self { network, node, incarnation, peer, address, tap: None }
     }
 
-    /// The same with a tap on every connection to come.
+    /// Installs a tap on all future connections.
     #[must_use]
     pub fn with_tap(self, tap: Option<Arc<dyn Tap>>) -> Self {
         Self { tap, ..self }

@@ -15,25 +15,25 @@ pub struct Model {
     pub duplicate_permille: u32,
     /// How many of 1,000 datagrams take several times as long, so that later ones overtake them.
     pub reorder_permille: u32,
-    /// How many bytes pass in a second; further ones queue. None: any number.
+    /// The bandwidth in bytes per second, or `None` for unlimited. Excess data is queued.
     pub bandwidth: Option<u64>,
-    /// Where they queue.
+    /// Which links share that bandwidth.
     pub bottleneck: Bottleneck,
 }
 
 /// Which links share a bandwidth.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bottleneck {
-    /// None.
+    /// Each link has its own.
     Link,
-    /// Those that begin at the same node.
+    /// All links from the same node share it.
     Sender,
-    /// Those that end at the same node.
+    /// All links to the same node share it.
     Receiver,
 }
 
 impl Model {
-    /// Half a millisecond, up to two; nothing is lost.
+    /// A lossless link with a median latency of 0.5 ms and a 99th percentile of 2 ms.
     #[must_use]
     pub fn local() -> Self {
         Self {
@@ -85,7 +85,7 @@ pub struct NetworkConfig {
     pub queue_bytes_max: usize,
     /// The longest message of a reliable channel.
     pub message_bytes_max: usize,
-    /// The longest datagram; by default what gossip counts on.
+    /// The longest datagram. The default is the size that gossip relies on.
     pub datagram_bytes_max: usize,
     /// How many connections may wait to be accepted.
     pub backlog_max: usize,
@@ -113,11 +113,11 @@ impl Default for NetworkConfig {
 pub struct NetworkCounts {
     /// Messages that nodes handed over.
     pub sent: u64,
-    /// Bytes of them.
+    /// The total size of sent messages.
     pub sent_bytes: u64,
     /// Messages that arrived, repetitions included.
     pub delivered: u64,
-    /// Bytes of them.
+    /// The total size of delivered messages.
     pub delivered_bytes: u64,
     /// Messages that never arrive.
     pub dropped: u64,

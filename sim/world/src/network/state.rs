@@ -166,7 +166,7 @@ struct Stream {
     /// When the last message sent will arrive.
     last: Time,
     under_way: VecDeque<Bytes>,
-    /// How many of them, from the front, have arrived but for a cut.
+    /// How many of these messages, from the front, would have arrived if the path were not cut.
     due: usize,
     /// A cut stopped a message; later ones wait behind it.
     stopped: bool,
@@ -855,7 +855,7 @@ impl State {
             let (from, to) = (connection.end(side).node, connection.end(side.other()).node);
             let model = self.model(from, to);
             let takes = self.fates(from, to, "resume").decide(Occasion::takes);
-            // The sender tries again at some moment of its retransmission timer.
+            // The sender retransmits at a random point of its retransmission timeout.
             let waits = model.retransmission(1) * u32::try_from(takes).unwrap_or(1_000) / 1_000;
             let delay = waits + model.latency.quantile(takes);
             let dialler = side == Side::Dialler;
@@ -917,7 +917,7 @@ impl State {
         self.links.entry((from, to)).or_default()
     }
 
-    /// What becomes of the messages of one kind on one link.
+    /// The stream of random decisions for the messages of one kind on one link.
     fn fates(&mut self, from: NodeIndex, to: NodeIndex, kind: &'static str) -> &chance::Stream {
         let name = |node: NodeIndex| self.names.get(&node).cloned().unwrap_or_else(|| node.to_string());
         let open = || self.chance.stream(Concern::Link, &format!("{} {} {kind}", name(from), name(to)));
@@ -947,7 +947,7 @@ impl State {
         self.recorder.note(now(), node, kind, text);
     }
 
-    /// Records something about a message: at whom, the node at the other side, the connection, and every byte.
+    /// Records an event about a message, with both nodes, the connection and the full content.
     fn message(
         &self,
         kind: Kind,

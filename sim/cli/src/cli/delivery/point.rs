@@ -1,4 +1,4 @@
-//! One measurement: its scenario, and what came of it.
+//! One point of the delivery curve: its scenario and its measured result.
 
 use serde_json::{Value, json};
 use zipnet_core::layout::params::RoundParams;
@@ -56,12 +56,12 @@ impl Point {
         (10_000 * self.load * VECTOR_BYTES).div_ceil(self.clients * running * MESSAGE_BYTES).min(1_000)
     }
 
-    /// How many round periods it takes to offer so many messages.
+    /// How many round periods it takes to offer this many messages.
     pub(super) const fn rounds_for(self, messages: u64) -> u64 {
         with_margin((100 * messages * MESSAGE_BYTES).div_ceil(self.load * VECTOR_BYTES))
     }
 
-    /// The scenario in which the load lasts for so many round periods.
+    /// The scenario in which the load lasts for this many round periods.
     pub(super) fn scenario(self, rounds: u64) -> String {
         let Self { layout, clients, .. } = self;
         let (millis, gap) = (rounds * PERIOD_MS, SESSION_MS / clients);

@@ -57,7 +57,7 @@ enum Pane {
     Help,
 }
 
-/// What is to be done after a key.
+/// What the caller must do after a key press.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Next {
     Draw,
@@ -73,7 +73,7 @@ pub(super) struct Line {
 }
 
 impl<'a> View<'a> {
-    /// At the failure, or else at the first event. None if there is no event.
+    /// Starts at the failure, or else at the first event. `None` if there are no events.
     pub(super) fn new(title: String, events: &'a Events<'a>, failure: Option<&'a Failure>) -> Option<Self> {
         (!events.all().is_empty()).then(|| Self {
             title,
@@ -93,7 +93,7 @@ impl<'a> View<'a> {
         })
     }
 
-    /// The event that is looked at.
+    /// The selected event.
     pub(super) fn event(&self) -> &'a Event<'a> {
         &self.events.all()[self.place]
     }

@@ -1,4 +1,5 @@
-//! Perfetto's own format. The messages at the end are those parts of its `perfetto_trace.proto` that are written.
+//! Exports a trace in Perfetto's protobuf format. The messages at the end are the needed subset of
+//! `perfetto_trace.proto`.
 
 use core::ops::Range;
 use std::collections::BTreeMap;
@@ -14,7 +15,7 @@ const SLICE_BEGIN: i32 = 1;
 const SLICE_END: i32 = 2;
 const INSTANT: i32 = 3;
 
-/// Letters in the name of an event. The whole of it is among its arguments.
+/// The maximum length of an event's name. The full text is among its arguments.
 const NAME_LETTERS: usize = 48;
 
 /// Writes the events at these places as instants, and steps, rounds and faults as slices.
@@ -74,7 +75,7 @@ pub(super) fn write(events: &Events<'_>, places: Range<usize>, to: &mut impl Wri
     Ok(())
 }
 
-/// Events of one name have one colour, so that of an effect leaves out its values.
+/// Perfetto colors events by name, so the name of an effect omits its values.
 fn name(event: &Event<'_>, detail: &str) -> String {
     let other = if matches!(event.kind, "note" | "fault") { detail } else { event.kind };
     event.name().map_or_else(|| other.to_owned(), Into::into)
@@ -98,7 +99,7 @@ impl<W: Write> Writer<W> {
         self.packet(TracePacket { timestamp: Some(nanos), track_event, ..TracePacket::default() })
     }
 
-    /// Traces that follow each other in a file are one trace.
+    /// Concatenated protobuf traces form a single trace.
     fn packet(&mut self, packet: TracePacket) -> io::Result<()> {
         let packet = vec![TracePacket { trusted_packet_sequence_id: 1, ..packet }];
         self.to.write_all(&Trace { packet }.encode_to_vec())

@@ -1,4 +1,5 @@
-//! Replays the trace of another build, whose seed gives another run here, with the choices and the tuning that it records.
+//! Replays a trace from another build. The seed gives a different run in this build, so the recorded choices and tuning
+//! are used.
 
 use zipnet_reports::cluster::Alike;
 use zipnet_reports::{Build, Exit, RunResult};

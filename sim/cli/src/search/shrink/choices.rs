@@ -11,11 +11,11 @@ use super::parts::ranges;
 /// Above this count, choices are not removed singly: shrinking the scenario pays more, as it makes every run shorter.
 const FEW: usize = 64;
 
-/// Some choices that may be left out together.
+/// A set of choices to try removing together.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Cut {
     Concern(Concern),
-    /// All that name this node, fault or kind of message.
+    /// All choices that name this node, fault or kind of message.
     Naming(String),
     Span(Range<usize>),
 }
@@ -31,13 +31,13 @@ impl Cut {
     }
 }
 
-/// Everything that is tried, in order. Each leaves out at least one choice.
+/// The cuts to try, in order. Each removes at least one choice.
 pub(super) fn cuts(choices: &[Choice]) -> Vec<Cut> {
     let mut cuts: Vec<_> = ranges(choices.len()).into_iter().take(3 * FEW).map(Cut::Span).collect();
     let concerns: BTreeSet<_> = choices.iter().map(|choice| choice.concern).collect();
     let names = choices.iter().filter(|_| choices.len() > FEW).flat_map(|choice| choice.subject.split(' '));
     let names = names.collect::<BTreeSet<_>>().into_iter().map(|name| Cut::Naming(name.to_owned()));
-    // Behind the span of all.
+    // Insert after the cut that removes all choices.
     let place = cuts.len().min(1);
     cuts.splice(place..place, concerns.into_iter().rev().map(Cut::Concern).chain(names));
     cuts
@@ -48,7 +48,7 @@ pub(super) fn calm(choices: &[Choice]) -> Vec<Choice> {
     choices.iter().filter_map(|choice| plain(choice, Aspect::Takes)).collect()
 }
 
-/// Lists in which one choice is simpler: an aspect of it is plain, or a fault comes or ends sooner.
+/// The lists in which one choice is simpler: an aspect has its default, or a fault starts or ends sooner.
 pub(super) fn simpler(choices: &[Choice]) -> Vec<Vec<Choice>> {
     let mut lists = Vec::new();
     for (place, choice) in choices.iter().enumerate().filter(|_| choices.len() <= FEW) {

@@ -45,7 +45,7 @@ pub(super) enum Call {
     Acts,
 }
 
-/// Everything that is tried, in order.
+/// The parts to try removing, in order.
 pub(super) fn parts(scenario: &Scenario) -> Vec<Part> {
     let tables = [
         (Table::Thresholds, scenario.thresholds.len()),
@@ -79,7 +79,7 @@ pub(super) fn parts(scenario: &Scenario) -> Vec<Part> {
     parts
 }
 
-/// All, both halves, all quarters and so on, down to one alone.
+/// The whole range, then its halves, its quarters and so on, down to single items.
 pub(super) fn ranges(count: usize) -> Vec<Range<usize>> {
     let mut ranges = Vec::new();
     let mut width = count;

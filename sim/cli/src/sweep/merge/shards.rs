@@ -19,7 +19,7 @@ use crate::sweep::task::Task;
 /// Runs by scenario file.
 type Runs = BTreeMap<String, Vec<RunResult>>;
 
-/// What one sweep has printed.
+/// The parsed output of one sweep or shard.
 pub(super) struct Shard {
     /// Where its last line is.
     pub(super) place: String,

@@ -1,10 +1,10 @@
-//! What the nodes did in all runs of a scenario.
+//! The counters that `--verbose` prints, summed over all runs of a scenario.
 
 use std::collections::BTreeMap;
 
 use zipnet_reports::{Counts, RunResult, Seconds};
 
-/// What the runs of a scenario add up to.
+/// The totals over the runs of a scenario.
 #[derive(Debug, Default)]
 pub(super) struct Sums {
     pub(super) simulated: Seconds,
@@ -13,9 +13,9 @@ pub(super) struct Sums {
     faults: BTreeMap<String, u64>,
     /// Coded rounds by kind and verdict.
     verdicts: BTreeMap<String, u64>,
-    /// They were made on real processes.
+    /// Whether the runs used real processes.
     live: bool,
-    /// What those left out, each once.
+    /// The actions that live runs skipped, without duplicates.
     pub(super) not_controlled: Vec<String>,
 }
 
@@ -49,7 +49,7 @@ impl core::fmt::Display for Sums {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         let mut counts = self.counts.named().to_vec();
         if self.live {
-            // Disks and links are the system's: nobody counts there.
+            // A live run uses the system's disks and links, so these counters are not available.
             let elsewhere =
                 ["syncs", "messages", "drops", "duplicates", "bytes sent", "bytes written", "dials"];
             counts.retain(|(name, _)| !elsewhere.contains(name));

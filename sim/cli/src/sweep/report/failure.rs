@@ -1,4 +1,4 @@
-//! A run that failed or crashed, in words.
+//! Describes a run that failed or crashed.
 
 use zipnet_reports::RunResult;
 use zipnet_reports::words::printable;
@@ -7,7 +7,7 @@ use super::lines::{INDENT, verbatim};
 use crate::sweep::process::Broken;
 use crate::ui::terminal;
 
-/// Lines that are shown of the beginning of a broken run's own words, and of their end.
+/// How many lines are shown from the beginning of a crashed run's output, and from its end.
 const SAID: usize = 12;
 
 /// What failed, where, and the command that repeats it, wrapped for the terminal.
@@ -52,7 +52,7 @@ pub(super) fn describe_broken(scenario: &str, seed: u64, broken: &Broken) -> Str
     lines.join("\n")
 }
 
-/// The beginning and the end of what a process said: the first of its errors is the cause of the others.
+/// The beginning and the end of a process's output. The first error is the cause of the others.
 fn shortened(said: &str) -> Vec<String> {
     let lines: Vec<&str> = said.lines().collect();
     let left_out = lines.len().saturating_sub(2 * SAID);

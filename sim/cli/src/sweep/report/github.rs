@@ -1,4 +1,4 @@
-//! What a job of GitHub Actions shows: annotations, and the summary page.
+//! Writes annotations and the job summary for GitHub Actions.
 
 use std::fs::OpenOptions;
 use std::io::{self, Write as _};

@@ -9,10 +9,10 @@ use crate::ui::terminal;
 /// Aligns details with the time of the line that they belong to.
 pub(super) const INDENT: &str = "        ";
 
-/// What stands before the name: label, time, and a space after each.
+/// The width before the name: label, time, and a space after each.
 const BEFORE_NAME: usize = 17;
 
-/// What stands after it at most, with the default number of seeds: `  20 of 20 failed`.
+/// The maximum width after the name, with the default number of seeds: `  20 of 20 failed`.
 const AFTER_NAME: usize = 17;
 
 /// The first word of a line.

@@ -1,4 +1,4 @@
-//! How far a sweep is, on standard error: a bar on a terminal, and a line now and then elsewhere.
+//! Shows the progress of a sweep on standard error: a bar on a terminal, and periodic lines otherwise.
 
 use core::time::Duration;
 

@@ -196,7 +196,8 @@ impl Cast {
         self.statement(operator, sequence, &servers, address)
     }
 
-    /// Has further statements name these last records. Returns the operators of a node's instance, each with its servers.
+    /// Adds these last records to all later statements. Returns the operators of a node's instance, each with its
+    /// servers.
     pub(crate) fn end_logs(
         &mut self,
         node: NodeId,
