@@ -1,6 +1,6 @@
 //! The drivers of the [`client`] and the [`reader`], and what the drivers of `zipnet-node` share with them.
 //!
-//! A [`runner`] holds a role's state [`machine`] and steps it.
+//! A driver connects one role's state [`machine`] to the event loop. A [`runner`] holds the machine and its effects.
 
 pub mod client;
 pub mod machine;

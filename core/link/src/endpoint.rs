@@ -1,15 +1,15 @@
 //! The event loop of a node, and its connections.
 //!
 //! Everything that happens to a node passes through one queue. Decisions are made by a state machine of [`zipnet_core`]
-//! or by a pure rule of [`crate::connection::admit`]. Whatever depends on the role is asked of a [`Driver`].
+//! or by a pure rule of [`crate::connection::admit`]. Role-specific behavior is delegated to a [`Driver`].
 //!
 //! - `start`: construction; `inbox`: the queues; `check`: invariants
-//! - `handshake`, `links`: from a connection to a link; `frames`: what arrives; `records`: compact records
+//! - `handshake`, `links`: from a connection to a link; `frames`: incoming messages; `records`: compact records
 //! - `evidence`, `counterparts`: attestation of linked peers, and of the nodes that share pads with this one
-//! - `readers`: what a peer may do that is exempt from attestation as a reader
+//! - `readers`: the limits on readers that are exempt from attestation
 //! - `peers`, `dial`, `last_seen`: where peers are, and when they are dialled
-//! - `statements`, `statement_store`: the operators' statements; `lists`: which peers have allow-lists
-//! - `view`: the status page; `written`: small files
+//! - `statements`: the operators' statements; `lists`: which peers have allow-lists
+//! - `view`: the status; `written`: write tracking for small files
 
 mod check;
 mod counterparts;
@@ -88,7 +88,7 @@ const _: () =
 /// A timer and the time at which it fires.
 type Alarm<H> = (Time, Pin<Box<<<H as Host>::Runtime as AsyncRuntime>::Sleep>>);
 
-/// The state of a node that others dial.
+/// The state of a node that announces its address and takes part in gossip.
 struct Listener {
     address: Address,
     gossip: Box<dyn FailureDetector>,
@@ -96,10 +96,10 @@ struct Listener {
     contacts: BTreeSet<PeerId>,
 }
 
-/// What was logged about stalled rounds.
+/// The history of stalls, which decides what is logged and which delays are blamed on peers.
 #[derive(Debug)]
 pub struct Stalls {
-    /// The names of the causes. Empty while rounds finish.
+    /// The names of the causes that were last logged. Empty while rounds finish.
     logged: Vec<&'static str>,
     /// When rounds last finished in time, or stalled for a known cause.
     pub explained_at: Time,
@@ -138,7 +138,7 @@ pub struct Endpoint<H: Host> {
     pub counterparts: Counterparts,
     /// Limits each peer's requests.
     pub rate_limiter: RateLimiter,
-    /// The bootstrap peers and members that refuse this node: why, and when they last did.
+    /// The bootstrap peers and members that refuse this node, with the reason, their role and the last time.
     refusals: BTreeMap<PeerId, (Refusal, Option<Role>, Time)>,
     /// The round parameters of refused peers, with the time of the last warning about each.
     other_params: BTreeMap<RoundParams, Time>,
@@ -153,13 +153,13 @@ pub struct Endpoint<H: Host> {
     /// `None` without a descriptor.
     statements: Option<Statements>,
 
-    /// What was logged about stalled rounds.
+    /// The history of stalled rounds.
     pub stalls: Stalls,
     /// When the event loop began.
     pub started: Time,
     housekeeping_at: Time,
     announce_at: Time,
-    /// An orderly stop was requested.
+    /// Whether an orderly stop was requested.
     pub stopping: bool,
     /// Ends the event loop once it is set.
     pub end: Option<Exit>,

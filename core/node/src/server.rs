@@ -5,7 +5,7 @@
 //! - `links`: which peers are linked and trusted; `reach`: which servers reach each other
 //! - `membership`: who leads and who votes; `unjoined`: what a server without a log does
 //! - `heartbeats`: pings for aggregator failover
-//! - `view`: the status page
+//! - `view`: the status
 
 pub mod accepted_senders;
 pub mod founding;
@@ -70,7 +70,7 @@ const OTHER_LOG_SHOWN: Duration = Duration::from_secs(10 * 60);
 enum ServerEvent {
     /// The machine has effects.
     Effects,
-    /// Consensus has another leader, or none.
+    /// The leader has changed, or is unknown.
     Leader(Option<PeerId>),
     /// Consensus cannot continue.
     Failed { fault: Fault, reason: String },
@@ -78,17 +78,17 @@ enum ServerEvent {
     ChangeEnded,
     /// The voters of the log have changed.
     MembersChanged,
-    /// The commit index is synced, so this record signature may be proposed. Otherwise a restart could make the server sign
-    /// a second record for the round.
+    /// The commit index is synced, so this record signature may be proposed. Otherwise a restart could make the server
+    /// sign a second record for the round.
     CommitSynced(Command),
 }
 
-/// Why a server starts again within its process.
+/// Why a server restarts within its process.
 #[derive(Debug)]
 enum Restart {
-    /// To set its log aside and join this server's.
+    /// It sets its log aside and joins that of the given server.
     Join(PeerAddress),
-    /// To store the first snapshot of the log that follows a migrated one.
+    /// It stores the first snapshot of the log that follows a migrated one.
     Found { voters: BTreeSet<RaftId>, retired: BTreeSet<PeerId> },
 }
 
@@ -147,13 +147,13 @@ struct ServerDriver<W: Observer, C: Checks> {
     part: ServerPart,
     me: RaftId,
 
-    /// Forced bootstrap: the operator told it to start a log, and it yields to no other.
+    /// Whether the operator forced this server to start a log. Such a log is never given up for another.
     is_forced: bool,
     /// How many logs without records this process has given up.
     yields: u32,
     /// How many voters the first round of a log waits for.
     first_voters: usize,
-    /// The log that it may found with others, as long as it has none.
+    /// The state of founding a log with other servers, while this server has none.
     founding: Founding,
     /// When each of the other founders was last linked.
     founders_seen: BTreeMap<RaftId, Time>,
@@ -166,16 +166,16 @@ struct ServerDriver<W: Observer, C: Checks> {
     leader: Option<PeerId>,
     led_since: Time,
     leader_contact: LeaderContact,
-    /// A membership change is under way.
+    /// Whether a membership change is in progress.
     changing: bool,
     /// The voters that the linked servers were last told, and the index of the entry that made them voters.
     told_voters: (Option<u64>, BTreeSet<RaftId>),
     reach: Reach,
 
     strangers: Strangers,
-    /// The state that was read from the disk has been logged.
+    /// Whether the state that was read from the disk has been logged.
     restored: bool,
-    /// Voters that are not on the operator's list.
+    /// The voters that are not on the operator's allow-list.
     unlisted: BTreeSet<PeerId>,
     /// The last server that had records in another log: its id, that log, and when it connected.
     other_log: Option<(PeerId, LogId, Time)>,
@@ -352,7 +352,7 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
     }
 
     fn housekeep(&mut self, node: &mut Node<W, C>, now: Time) {
-        // The aggregator of the log sends the bundles of a thousand clients at once.
+        // Lift the transport's limits for the log's aggregator, which may send the bundles of all clients at once.
         if let Some(link) = self.aggregator().and_then(|aggregator| node.links.link(&aggregator)) {
             link.connection.trust();
         }

@@ -1,4 +1,5 @@
-//! Requests that servers, aggregators and relays answer alike.
+//! Link-level services that several drivers share: passing on attestation `quotes`, the `survey` behind `zipnet nodes`,
+//! and the `witness` protocol for audit logs.
 
 pub(crate) mod quotes;
 pub(crate) mod survey;

@@ -1,4 +1,5 @@
-//! Steps a role's state machine in a way that the [`Host`] can follow.
+//! One interface to the state machines of all roles. It reports each step to the [`Host`], so that the simulator can
+//! check the machine against a model.
 
 use zipnet_core::aggregator::Aggregator;
 use zipnet_core::checks::Checks;
@@ -14,7 +15,7 @@ use crate::host::Host;
 
 /// The state machine of a role.
 pub trait Machine {
-    /// What it handles.
+    /// The machine's input type.
     type Input: Clone + From<Input>;
 
     /// Wraps an input for [`Host::follow`].
@@ -23,10 +24,10 @@ pub trait Machine {
     /// Handles an input. Use [`Machine::step`] instead.
     fn apply(&mut self, host: &impl Host, now: Time, input: Self::Input, out: &mut Outbox);
 
-    /// When it needs a tick.
+    /// When the machine next needs a tick.
     fn due(&self) -> Time;
 
-    /// Handles an input now, and shows the step to the host.
+    /// Handles an input at the current time, and reports the step to the host.
     fn step<H: Host>(&mut self, host: &H, input: impl Into<Self::Input>, out: &mut Outbox) {
         let (now, input) = (host.now(), input.into());
         let copy = H::FOLLOWS.then(|| Self::WRAP(input.clone()));

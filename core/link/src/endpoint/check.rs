@@ -6,7 +6,8 @@ use super::{Endpoint, HOUSEKEEPING};
 use crate::host::Host;
 
 impl<H: Host> Endpoint<H> {
-    /// Called after everything that was due at `ticked` has been done. Iterates over nothing that peers can make long.
+    /// Called after everything that was due at `ticked` has been done. It runs after every event, so its cost must not
+    /// depend on the number of peers.
     pub(super) fn check(&self, ticked: Time) {
         let now = self.host.now();
         assert!(self.due() > ticked, "a timer was missed");

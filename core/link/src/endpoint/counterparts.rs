@@ -1,4 +1,5 @@
-//! Fetches and verifies the quotes of the nodes that share pads with this one.
+//! Fetches and verifies the quotes of a node's counterparts: the nodes that share pads with it. A client and its
+//! servers need not be linked, so the quotes are requested from the peers that the driver names.
 
 use zipnet_core::crypto::pad::PadParty;
 use zipnet_core::signatures::attestation::Rejection;
@@ -63,7 +64,7 @@ impl<H: Host> Endpoint<H> {
         self.links.send(aggregator, &Frame::Quote { peer: self.own.peer, quote: quote.to_vec() });
     }
 
-    /// A source has answered with the quote of `owner`.
+    /// Handles a source's answer with the quote of `owner`.
     pub(super) fn quote_received(
         &mut self,
         driver: &dyn Driver<H>,

@@ -21,7 +21,7 @@ use crate::endpoint::driver::Driver;
 use crate::event::Event;
 use crate::host::Host;
 
-/// The limit for a peer's pings. Each second process with this node's identity causes one.
+/// The limit for a peer's pings. Each duplicate process with this node's identity causes one.
 const PINGS: Rate = Rate { most: 16, every: Duration::from_millis(250) };
 /// The limit for a peer's requests for addresses. One comes with each link and each announce interval.
 const PEERS_WANTED: Rate = Rate { most: 4, every: Duration::from_secs(1) };
@@ -71,13 +71,14 @@ impl<H: Host> Endpoint<H> {
                 Ok(None) | Err(_) => self.refuse(driver, id, peer, Refusal::Malformed),
             };
         }
-        // The peer repeats whatever it sends before this end uses the connection.
+        // Messages that arrive before this end uses the connection are dropped. The peer repeats them.
         let (stage @ (Stage::Used | Stage::Linked), Some(hello)) = (entry.stage(), entry.hello()) else {
             return;
         };
         let (role, store) = (hello.role, hello.store);
         if stage == Stage::Used {
-            // This message has overtaken the peer's welcome, which travels on another channel. It may never be repeated.
+            // This message has overtaken the peer's welcome, which travels on another channel. It may never be
+            // repeated.
             self.welcomed(driver, id);
         }
         match channel {

@@ -28,16 +28,16 @@ use crate::host::{Conn, Host};
 
 /// How often the warning about one set of other round parameters is repeated.
 const MISMATCH_PAUSE: Duration = Duration::from_secs(60);
-/// The most such warnings in that time, because any peer can cause one.
+/// The limit for such warnings in that time, because any peer can cause one.
 const MISMATCHES_MAX: usize = 8;
 
 impl<H: Host> Endpoint<H> {
-    /// Where others dial this node, if they do.
+    /// The address that this node announces, if it takes part in gossip.
     pub fn address(&self) -> Option<&Address> {
         self.listener.as_ref().map(|listener| &listener.address)
     }
 
-    /// Takes a new connection, if there is room for it, and sends the hello.
+    /// Accepts a connection, if there is room for it, and sends the hello.
     pub(super) fn connected(&mut self, driver: &mut dyn Driver<H>, connection: Conn<H>) {
         let (peer, exporter) = (connection.peer(), connection.exporter());
         let (now, id) = (self.host.now(), self.links.number());
@@ -179,7 +179,7 @@ impl<H: Host> Endpoint<H> {
         }
     }
 
-    /// A peer refuses this node. The node exits if its bootstrap peers do so and no server has accepted it.
+    /// Handles a refusal by a peer. The node exits if its bootstrap peers do so and no server has accepted it.
     pub(super) fn refused_by(
         &mut self,
         driver: &mut dyn Driver<H>,
@@ -193,7 +193,7 @@ impl<H: Host> Endpoint<H> {
         if matches!(reason, Refusal::Full | Refusal::Attestation)
             && let Some(dial) = address.and_then(|address| self.dials.get_mut(&address))
         {
-            // Neither changes soon. The jitter keeps refused nodes from retrying all at once.
+            // Neither reason goes away soon. The jitter keeps refused nodes from retrying all at once.
             let jitter = Duration::from_millis(self.random.below(1_000));
             dial.next = self.host.now().after(BACKOFF_MAX.saturating_add(jitter));
         }
@@ -290,7 +290,7 @@ impl<H: Host> Endpoint<H> {
         }
     }
 
-    /// The peer uses this connection.
+    /// Handles the peer's welcome, which says that it has chosen this connection.
     pub(super) fn welcomed(&mut self, driver: &mut dyn Driver<H>, id: ConnectionId) {
         if let Some(entry) = self.links.get_mut(id) {
             entry.welcome();

@@ -1,4 +1,4 @@
-//! The queues of the event loop.
+//! The queues that feed the event loop: input from peers, results of background tasks, and a driver's own events.
 
 use std::collections::VecDeque;
 use std::io;
@@ -17,7 +17,7 @@ use crate::connection::admit::ConnectionId;
 use crate::connection::transport::{Address, Channel, LinkError};
 use crate::host::{Conn, Host, lock};
 
-/// What the event loop waits for.
+/// An input of the event loop.
 #[derive(Debug)]
 pub(super) enum LoopEvent<N> {
     /// Another node opened a connection.
@@ -52,7 +52,8 @@ impl<H: Host, E: Send + 'static> Mailbox<H, E> {
         Self { events: Arc::default(), wake: inbox.sender.clone() }
     }
 
-    /// Queues an event. The loop calls [`Driver::mail`](crate::endpoint::driver::Driver::mail) once for each, unless it has ended.
+    /// Queues an event. The loop calls [`Driver::mail`](crate::endpoint::driver::Driver::mail) once for each, unless it
+    /// has ended.
     pub fn send(&self, event: E) {
         lock(&self.events).push_back(event);
         drop(self.wake.unbounded_send(LoopEvent::Mail));

@@ -22,12 +22,12 @@ use crate::connection::transport::{Channel, Connection, LinkVersion};
 /// The time limit for the exchange of hellos.
 pub(super) const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// One connection.
+/// A connection, with the state of its handshake.
 #[derive(Debug)]
 pub struct Entry<N> {
     /// The transport's handle.
     pub connection: N,
-    /// The other end.
+    /// The peer at the other end.
     pub peer: PeerId,
     pub(super) opened: Time,
     /// The log that this node named in its hello.
@@ -148,7 +148,7 @@ impl<N> Entry<N> {
     }
 }
 
-/// A link, borrowed.
+/// A borrowed link, with the peer's hello.
 #[derive(Debug)]
 #[expect(missing_docs, reason = "the types say what the fields are")]
 pub struct Linked<'a, N> {
@@ -160,17 +160,17 @@ pub struct Linked<'a, N> {
 /// A closed link.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Gone {
-    /// The other end.
+    /// The peer at the other end.
     pub peer: PeerId,
-    /// Its role.
+    /// The role in its hello.
     pub role: Role,
-    /// The close reason that it gave, if any.
+    /// The close reason that the peer gave, if any.
     pub farewell: Option<Farewell>,
     /// See [`Entry::quote`].
     pub quote: Option<Arc<[u8]>>,
 }
 
-/// All connections.
+/// All connections of a node, with an index of those that are links.
 #[derive(Debug)]
 pub struct Links<N> {
     entries: BTreeMap<ConnectionId, Entry<N>>,
@@ -243,7 +243,7 @@ impl<N: Connection> Links<N> {
         self.entries.get(&id)
     }
 
-    /// Like [`Links::get`].
+    /// Like [`Links::get`], but mutable.
     pub fn get_mut(&mut self, id: ConnectionId) -> Option<&mut Entry<N>> {
         self.entries.get_mut(&id)
     }
@@ -263,7 +263,7 @@ impl<N: Connection> Links<N> {
         self.is_linked(peer) || self.entries.values().any(|entry| entry.peer == *peer)
     }
 
-    /// Every linked peer with its hello, in PeerId order.
+    /// Every linked peer with its hello, ordered by peer id.
     pub fn linked(&self) -> impl Iterator<Item = (&PeerId, &Hello)> {
         self.links.iter().filter_map(|(peer, id)| Some((peer, self.entries.get(id)?.hello()?)))
     }
@@ -285,7 +285,7 @@ impl<N: Connection> Links<N> {
         self.link(peer)?.hello()
     }
 
-    /// The linked peers of a role, in PeerId order.
+    /// The linked peers of a role, ordered by peer id.
     pub fn peers(&self, role: Role) -> impl Iterator<Item = PeerId> {
         self.with_role(role).map(|(peer, _)| *peer)
     }
@@ -295,7 +295,7 @@ impl<N: Connection> Links<N> {
         self.with_role(role).map(|(_, id)| *id).collect()
     }
 
-    /// Every link, in PeerId order.
+    /// Every link, ordered by peer id.
     pub fn linked_entries(&self) -> impl Iterator<Item = Linked<'_, N>> {
         self.links.values().filter_map(|id| {
             let entry = self.entries.get(id)?;
@@ -354,8 +354,8 @@ impl<N: Connection> Links<N> {
         }
     }
 
-    /// Sends a frame on a connection. Errors are ignored: the reader task reports a closed connection, and dropped frames
-    /// are resent.
+    /// Sends a frame on a connection. Errors are ignored: the reader task reports a closed connection, and dropped
+    /// frames are resent.
     pub fn send(&self, id: ConnectionId, frame: &Frame) {
         if let Some(entry) = self.entries.get(&id) {
             entry.connection.send(Channel::Control, frame.encode().into()).unwrap_or_default();

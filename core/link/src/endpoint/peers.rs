@@ -33,7 +33,8 @@ const UNTRUSTED_BURST: u32 = 16;
 
 /// The longest encoding of a number in a frame.
 const NUMBER_BYTES_MAX: usize = 10;
-/// The size of an entry without its address: peer, instance, length-prefixed signature, role, sequence and address length.
+/// The size of an entry without its address: peer, instance, length-prefixed signature, role, sequence and address
+/// length.
 const ENTRY_BYTES_MAX: usize = 32 + 32 + 65 + 1 + NUMBER_BYTES_MAX + 3;
 
 const _: () = assert!(ENTRIES_LEN_MAX == 64, "one answer is taken whole");
@@ -51,7 +52,8 @@ const _: () =
 const _: () = assert!(UNTRUSTED_BURST < ENTRIES_BURST, "trusted peers have the larger budget");
 
 impl<H: Host> Endpoint<H> {
-    /// The peers that the operator named: bootstrap peers, uplinks, pins, a descriptor's servers and a server's aggregator.
+    /// The peers that the operator named: bootstrap peers, uplinks, pins, a descriptor's servers and a server's
+    /// aggregator.
     fn named(&self) -> impl Iterator<Item = PeerId> + '_ {
         self.config
             .bootstrap

@@ -1,7 +1,7 @@
-//! Unattested readers of a node that requires evidence from clients.
+//! Lets readers connect without attestation to a node that requires evidence from clients.
 //!
-//! A reader has the client role on the wire. So a client that presents no evidence is admitted as a reader, and is refused
-//! as soon as it acts as a client.
+//! A reader has the client role on the wire. So a client that presents no evidence is admitted as a reader, and is
+//! refused as soon as it acts as a client.
 
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::wire;
@@ -27,8 +27,8 @@ pub(super) const fn is_readers_frame(frame: &Frame) -> bool {
 impl<H: Host> Endpoint<H> {
     /// The roles in which this peer needs evidence.
     ///
-    /// A registered client is never exempt. Its host knows its secret, and could otherwise take its link and keep it in the
-    /// registry.
+    /// A registered client is never exempt. Its host knows its secret, and could otherwise take its link and keep it in
+    /// the registry.
     pub(super) fn asks_of(&self, driver: &dyn Driver<H>, peer: &PeerId, has_evidence: bool) -> Asks {
         let attestation = &self.config.attestation;
         let is_exempt = attestation.exempts_readers && !has_evidence && !driver.is_registered(peer);
@@ -49,7 +49,8 @@ impl<H: Host> Endpoint<H> {
         self.reject(driver, id, peer, Role::Client, Flaw::Missing.into());
     }
 
-    /// Refuses readers that have entered the registry since their handshake, or that this node did not know to be in it.
+    /// Refuses readers that have entered the registry since their handshake, or that this node did not know to be in
+    /// it.
     pub(super) fn review_readers(&mut self, driver: &mut dyn Driver<H>) {
         if !self.config.attestation.exempts_readers {
             return;

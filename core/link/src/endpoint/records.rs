@@ -1,4 +1,5 @@
-//! Sends protocol messages, and uses [compact records](zipnet_core::wire::compact) on the links that have asked for them.
+//! Sends protocol messages, and uses [compact records](zipnet_core::wire::compact) on the links that have asked for
+//! them.
 
 use std::sync::Arc;
 
@@ -12,7 +13,7 @@ use crate::connection::frame::Frame;
 use crate::connection::transport::{Channel, Connection, LinkVersion};
 use crate::host::{Conn, Host};
 
-/// The last record and its shortest form. A record goes to all clients in a row, so it is compressed once.
+/// Caches the shortest form of the last record. A record is sent to all clients in a row, so it is compressed once.
 #[derive(Debug, Default)]
 pub(super) struct LastRecord(Option<(Arc<[u8]>, Bytes)>);
 

@@ -1,4 +1,5 @@
-//! Builds an endpoint in two steps. The driver is made in between, because it needs the node's identity and queue.
+//! Builds an endpoint in two steps. The driver is constructed in between, because it needs the node's identity and
+//! queue.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -114,8 +115,8 @@ impl<H: Host> Startup<H> {
         Mailbox::new(&self.inbox)
     }
 
-    /// Makes this a node that others dial: it announces its address and takes part in gossip. `gossip` is called with the
-    /// node's id, an incarnation number and a source of randomness.
+    /// Makes this a node that others dial: it announces its address and takes part in gossip. `gossip` is called with
+    /// the node's id, an incarnation number and a source of randomness.
     #[must_use]
     pub fn listening<G: FailureDetector + 'static>(self, gossip: fn(PeerId, u64, Random) -> G) -> Self {
         let gossip = Box::new(gossip(self.own.peer, self.host.wall_clock(), self.random.fork("gossip")));
@@ -123,7 +124,8 @@ impl<H: Host> Startup<H> {
         Self { listener: Some(listener), ..self.unannounced() }
     }
 
-    /// Makes this a node that others dial only if their settings have its address: it logs the address, and tells no peer.
+    /// Makes this a node that others dial only if their settings have its address: it logs the address, and tells no
+    /// peer.
     #[must_use]
     pub fn unannounced(self) -> Self {
         Self { address: Some(self.advertised()), ..self }
@@ -133,8 +135,8 @@ impl<H: Host> Startup<H> {
         self.config.advertise.clone().unwrap_or_else(|| self.host.link().address())
     }
 
-    /// Takes the first attestation quote and starts to accept connections. `pins` are the peers that the operator named
-    /// besides the bootstrap peers.
+    /// Requests the first attestation quote and starts to accept connections. `pins` are the peers that the operator
+    /// named besides the bootstrap peers.
     ///
     /// # Errors
     /// If attestation is misconfigured, or its manifest or collateral is older than the last process's, or the stored

@@ -1,7 +1,7 @@
 //! Stores, uses and passes on the statements of a descriptor's operators.
 //!
-//! A statement takes effect only once it is on disk, so that a replay after a restart cannot restore an older one. Requests
-//! follow links and a timer, never a message that is waiting to be published.
+//! A statement takes effect only once it is on disk, so that a replay after a restart cannot restore an older one.
+//! Requests are triggered by links and a timer, never by a pending message, so they do not reveal authors.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -21,7 +21,8 @@ use crate::event::Event;
 use crate::host::{Files, Host};
 use crate::state_files::statement_store::Statements;
 
-/// How long a reader with an outdated descriptor ignores records while it fetches newer statements. It asks for them again.
+/// How long a reader with an outdated descriptor ignores records while it fetches newer statements. It requests those
+/// records again later.
 const CATCH_UP: Duration = Duration::from_secs(2);
 
 impl<H: Host> Endpoint<H> {
@@ -128,7 +129,8 @@ impl<H: Host> Endpoint<H> {
         driver.statements_changed(&self.host, now);
         let former = self.statements.as_ref().and_then(|statements| statements.former.as_deref());
         driver.statements_replaced(now, former.unwrap_or_default());
-        // A server's bootstrap peers decide which log it joins, so only clients and readers take addresses from statements.
+        // A server's bootstrap peers decide which log it joins, so only clients and readers take addresses from
+        // statements.
         if self.own.role == Role::Client {
             let (old, new) = (address_hints(before), address_hints(now));
             self.bootstrap.retain(|first| !old.contains(first) && !new.contains(first));
@@ -145,7 +147,8 @@ impl<H: Host> Endpoint<H> {
         }
     }
 
-    /// Whether this node is a reader that would reject current records for its outdated pins, and is about to get new ones.
+    /// Whether this node is a reader that would reject current records for its outdated pins, and is about to get new
+    /// ones.
     pub(super) fn reader_awaits_statements(&self) -> bool {
         let waits =
             |it: &Statements| it.catch_up_until.is_some_and(|end| self.host.now() < end) && it.is_behind();

@@ -1,9 +1,9 @@
-//! Write tracking for small files in the state folder.
+//! Tracks background writes of small files in the state folder, so that they neither overlap nor repeat.
 
 /// The content of such a file. Allows one write at a time, and only when the content has changed.
 #[derive(Debug, Default)]
 pub struct Written<T> {
-    /// On disk, or being written.
+    /// The content that is on disk, or is being written.
     value: T,
     is_under_way: bool,
 }

@@ -1,6 +1,7 @@
 //! The servers that an aggregator trusts, saved across its restarts.
 //!
-//! If the file is lost, the aggregator trusts the servers that its operator names, or else the first ones that it meets.
+//! If the file is lost, the aggregator trusts the servers that its operator names, or else the first ones that it
+//! meets.
 
 use std::io;
 

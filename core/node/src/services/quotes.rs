@@ -1,4 +1,5 @@
-//! Answers requests for other nodes' quotes.
+//! Answers requests for other nodes' attestation quotes. Clients and servers verify each other without being linked,
+//! so the nodes between them pass the quotes on.
 
 mod forwarding;
 
@@ -22,7 +23,8 @@ const SERVERS_ASK: Rate = Rate { most: 4_096, every: Duration::from_millis(50) }
 /// The limit for a client's requests, which are for the servers of a roster.
 const OTHERS_ASK: Rate = Rate { most: 16, every: Duration::from_millis(250) };
 
-/// Checks the asker's role and rate. `is_uplink`: the link is between an aggregator and one of its relays or servers.
+/// Checks the requester's role and rate limit. `is_uplink` says that the link is between an aggregator and one of its
+/// relays or servers.
 pub(crate) fn may_ask<H: Host>(endpoint: &mut Endpoint<H>, id: ConnectionId, is_uplink: bool) -> bool {
     let sender = |entry: &Entry<_>| Some((entry.peer, entry.role()?));
     let Some((asker, role)) = endpoint.links.get(id).and_then(sender) else { return false };

@@ -1,7 +1,8 @@
-//! The table of all nodes: asks linked servers, the aggregator and its relays for their build, uptime and log index.
+//! Builds the table of `zipnet nodes`, by asking linked servers, the aggregator and its relays for their build, uptime
+//! and log index.
 //!
-//! Nothing is sent unless an operator asks. The request is a ping with a reserved nonce, because earlier releases close a
-//! link on a frame that they do not know: they answer with a pong alone, and newer ones send their vitals before it.
+//! Nothing is sent unless an operator asks. The request is a ping with a reserved nonce, because earlier releases close
+//! a link on a frame that they do not know: they answer with a pong alone, and newer ones send their vitals before it.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,6 +1,6 @@
 //! Which relay a client dials and keeps, and when it falls back to the aggregator.
 //!
-//! Nothing here depends on whether the client has a message.
+//! No decision depends on whether the client has a message, so routing does not reveal authors.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::config::PeerAddress;
 
 /// Without a usable relay, the client dials one more of them after each such interval.
 const NEXT_RELAY: Duration = Duration::from_secs(1);
-/// After this long without one, it also dials the aggregator.
+/// After this long without a usable relay, the client also dials the aggregator.
 const FALLBACK: Duration = Duration::from_secs(3);
 /// How long finding and dialing the aggregator may take before the status calls it unreachable.
 const FALLBACK_PATIENCE: Duration = Duration::from_secs(10);
@@ -30,10 +30,10 @@ pub(super) fn by_preference(relays: &[PeerAddress], client: &PeerId) -> Vec<Peer
     relays
 }
 
-/// The state of a client that has relays. They are named by their rank in its order of preference.
+/// The state of a client that has relays. Relays are identified by their rank in its order of preference.
 ///
-/// A relay that keeps failing would take the client back after each restart, and lose its envelope at the next failure. The
-/// client therefore avoids it for a while, unless it has no other path.
+/// A relay that keeps failing would take the client back after each restart, and lose its envelope at the next failure.
+/// The client therefore avoids it for a while, unless it has no other path.
 #[derive(Debug)]
 pub(super) struct Routing {
     route: Route,
@@ -41,15 +41,15 @@ pub(super) struct Routing {
     in_use: Option<usize>,
     /// Whether the client has a path that is not an avoided relay.
     has_choice: bool,
-    /// By rank.
+    /// Indexed by rank.
     failures: Vec<Failures>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Route {
-    /// This is the best relay that is usable and not avoided.
+    /// The rank of the best relay that is usable and not avoided.
     Relay(usize),
-    /// There has been no such relay since then.
+    /// There has been no such relay since this time.
     Searching(Time),
 }
 
@@ -76,7 +76,7 @@ impl Routing {
         Self { route: Route::Searching(now), in_use: None, has_choice: false, failures }
     }
 
-    /// Takes the state of each relay, and whether the client is linked with the aggregator in use.
+    /// Chooses the route from the state of each relay. `is_direct` says that the aggregator in use is linked.
     pub(super) fn update(&mut self, now: Time, relays: &[Reach], is_direct: bool) {
         let lost = self.in_use.filter(|rank| relays.get(*rank) == Some(&Reach::Unlinked));
         if let Some(failures) = lost.and_then(|rank| self.failures.get_mut(rank)) {
@@ -98,8 +98,8 @@ impl Routing {
         self.in_use
     }
 
-    /// How many of the most preferred relays to dial. Better ones are tried too, so that a relay regains its clients after
-    /// a restart.
+    /// How many of the most preferred relays to dial. Better ones are tried too, so that a relay regains its clients
+    /// after a restart.
     pub(super) fn relays_to_dial(&self, now: Time) -> usize {
         let last = match self.route {
             Route::Relay(rank) => Ok(rank),

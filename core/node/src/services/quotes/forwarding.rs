@@ -1,6 +1,7 @@
 //! Passes requests for quotes across the link between a relay and its aggregator, and the answers back.
 //!
-//! Nothing is cached, because a node's quote changes when it restarts. Concurrent requests for one quote share an answer.
+//! Nothing is cached, because a node's quote changes when it restarts. Concurrent requests for one quote share an
+//! answer.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +24,7 @@ struct Request {
 }
 
 impl Forwarding {
-    /// Requests for `asker` the quotes of those `owners` that have a `source`. Returns the other owners.
+    /// Requests, on behalf of `asker`, the quotes of those `owners` that have a `source`. Returns the other owners.
     pub(crate) fn request<H: Host>(
         &mut self,
         endpoint: &Endpoint<H>,
