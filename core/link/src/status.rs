@@ -1,17 +1,26 @@
 //! A node's status, as a table and as data, with the causes of stalled rounds.
 //!
-//! [`Status::of`] is a pure function of a [`View`], which the node fills in.
+//! Each driver builds a [`NodeView`] of its role, which the node publishes as a flat [`View`]. [`Status::of`] is a pure
+//! function of that.
 //!
-//! - `view`: the node's state
-//! - `cause`: why rounds do not finish; `evidence`: which of that is due to attestation; `notes`: other warnings
-//! - `table`: the text rendering
-//! - `nodes`: the table of all nodes
+//! - `server`, `aggregator`, `relay`, `client`, `reader`: the state of each role; `common`, `round`: what they share
+//! - `node_view`: the conversions; `view`: the flat form
+//! - `cause`: why rounds do not finish; `notes`: other warnings
+//! - `table`: the text rendering; `nodes`: the table of all nodes
+//! - [`own_rounds`]: how roles other than the server measure progress
 
+mod aggregator;
 mod cause;
-mod evidence;
+mod client;
+mod common;
+mod node_view;
 mod nodes;
 mod notes;
 pub mod own_rounds;
+mod reader;
+mod relay;
+mod round;
+mod server;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -29,18 +38,28 @@ use zipnet_facts::fact::Name;
 
 #[doc(hidden)]
 pub use self::Diagnostic as Matter;
+pub use self::aggregator::AggregatorView;
+pub(crate) use self::cause::diagnose;
+use self::cause::text::names;
 pub use self::cause::{Cause, causes};
+pub use self::client::{ClientView, Declined, Floors, RoutingView};
+pub use self::common::CommonView;
+pub use self::node_view::NodeView;
 pub use self::nodes::{NodeStatus, Nodes};
-pub(crate) use self::notes::unsafe_settings;
-use self::notes::{awaited, notes};
-pub use self::view::{Awaits, Declined, Finalized, OpenRound, RecordView, Relaying, View};
+use self::notes::notes;
+pub(crate) use self::notes::{no_participant_floor, start_ahead_of_log};
+pub use self::reader::ReaderView;
+pub use self::relay::RelayView;
+pub use self::round::{Awaits, Finalized, OpenRound, Progress, RecordView, RoundView, announced_repeat};
+pub use self::server::{AggregatorChoice, ConsensusView, Exclusions, ServerView};
+pub use self::view::{Relaying, View};
 use crate::committee::members::ServerState;
 
 /// A cause or a note.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Diagnostic {
-    /// Its stable name.
+    /// The stable name, for scripts and metrics.
     pub name: Name,
     /// The full ids of the peers concerned.
     pub peers: Vec<String>,
@@ -71,55 +90,55 @@ impl fmt::Display for Diagnostic {
 pub struct Status {
     /// The instance's name.
     pub instance: String,
-    /// Its round parameters. Releases that do not report them have the default ones.
+    /// The instance's round parameters. Releases that do not report them use the defaults.
     pub parameters: RoundParams,
-    /// This node, in full.
+    /// This node's full peer id.
     pub peer: String,
-    /// Its role.
+    /// `server`, `aggregator`, `relay`, `client` or `reader`.
     pub role: Name,
     /// Whether rounds finish and hide their participants, as far as this node knows.
     pub ready: bool,
-    /// Why not; the names are [`Cause::NAMES`].
+    /// Why the node is not ready. The names are [`Cause::NAMES`].
     pub causes: Vec<Diagnostic>,
     /// What an operator should know although rounds may finish.
     pub notes: Vec<Diagnostic>,
     /// Seconds since the start.
     pub uptime_s: u64,
-    /// The committee that a server belongs to: instance, committee secret and machine signature together.
+    /// The id of a server's committee, derived from the instance, the committee secret and the machine signature.
     pub group: Option<String>,
-    /// The log of a server's committee.
+    /// The log that this node follows. A client reports none.
     pub log: Option<String>,
-    /// Whether no change of the voters is under way.
+    /// Whether no membership change is in progress.
     pub members_settled: bool,
-    /// Whether the disk of this server has a vote, agreed upon, and no other disk of it has one.
+    /// Whether the committed membership gives a vote to this server's disk, and to no other disk of this server.
     pub votes: bool,
-    /// The leader.
+    /// The leader's short id.
     pub leader: Option<String>,
     /// One line per server.
     pub servers: Vec<ServerStatus>,
     /// The attestation results for this node, then for servers, if evidence is required.
     pub evidence: Vec<EvidenceStatus>,
-    /// The aggregator.
+    /// The short id of the aggregator in use.
     pub aggregator: Option<String>,
-    /// Clients in the registry.
+    /// The number of registered clients.
     pub clients: u32,
     /// How many clients each server refuses, by its peer id; servers that refuse none are left out.
     pub refusals: BTreeMap<String, usize>,
-    /// The smallest round.
+    /// The participant floor.
     pub min_participants: u32,
-    /// The smallest roster, if it is not every server.
+    /// The roster floor, if a registered server sets `ZIPNET_MIN_SERVERS`.
     pub min_servers: Option<u32>,
-    /// The open round.
+    /// The number of the open round.
     pub open_round: Option<u64>,
-    /// What it waits for, in words.
+    /// What the open round waits for, in words.
     pub awaits: Option<String>,
     /// How many rounds this process has seen finalized while it took part.
     pub finalized_count: u64,
-    /// The last of them.
+    /// The number of the last such round.
     pub finalized_round: Option<u64>,
-    /// Its participants.
+    /// How many clients took part in that round.
     pub finalized_participants: Option<u32>,
-    /// Seconds since then.
+    /// Seconds since that round was finalized.
     pub finalized_age_s: Option<u64>,
 }
 
@@ -127,14 +146,14 @@ pub struct Status {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ServerStatus {
-    /// The first ten digits of its peer id.
+    /// The first ten digits of the server's peer id.
     pub server: String,
-    /// Its peer id.
+    /// The full peer id.
     pub peer: String,
-    /// Whether it leads.
+    /// Whether the server is the leader.
     pub leader: bool,
-    /// `voter`, `learner` or `none`; `old-disk` if the vote belongs to a disk that the server no longer has. `unknown` on
-    /// nodes other than servers.
+    /// `voter`, `learner` or `none`; `old-disk` if the vote belongs to a disk that the server no longer has. `unknown`
+    /// on nodes other than servers.
     pub vote: Name,
     /// `registered`, `departed`, `leaving`, `retired` or `unknown`.
     pub standing: Name,
@@ -148,15 +167,15 @@ pub struct ServerStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct EvidenceStatus {
-    /// Its peer id.
+    /// The node's full peer id.
     pub peer: String,
     /// The label of the release that it runs; `None` if its evidence was refused.
     pub release: Option<String>,
-    /// The state of its platform, in Intel's words.
+    /// Intel's TCB status for the node's platform.
     pub tcb_status: Option<String>,
     /// Until when its evidence is accepted if nothing changes, in seconds since 1970.
     pub until: Option<u64>,
-    /// Why it was refused, or will be from then on: the name of the reason, what was found, what is needed, what helps.
+    /// Why the evidence was refused, or will be after `until`: the reason, what was found and expected, and the remedy.
     pub refusal: String,
 }
 
@@ -180,8 +199,8 @@ impl Status {
     /// Derives the status from a view.
     #[must_use]
     pub fn of(view: &View) -> Self {
-        let causes = causes(view);
-        let causes: Vec<_> = causes.iter().map(Diagnostic::of).collect();
+        let node = NodeView::from(view);
+        let causes: Vec<_> = diagnose(&node).iter().map(Diagnostic::of).collect();
         let mut all: BTreeSet<PeerId> = view.known_servers().collect();
         all.extend(view.servers.keys());
         let servers = all.iter().map(|peer| ServerStatus {
@@ -220,7 +239,7 @@ impl Status {
             }),
             ready: causes.is_empty(),
             causes,
-            notes: notes(view),
+            notes: notes(&node),
             uptime_s: view.uptime.as_secs(),
             group: view.group.map(|group| group.to_string()),
             log: view.log.map(|log| log.to_string()),
@@ -239,7 +258,7 @@ impl Status {
             min_participants: view.min_participants,
             min_servers: view.min_servers,
             open_round: view.open.as_ref().map(|open| open.round.0),
-            awaits: view.open.as_ref().map(|open| awaited(view, open)),
+            awaits: node.round().and_then(|round| awaited(round, view.aggregator)),
             finalized_count: view.finalized_count,
             finalized_round: view.finalized.map(|finalized| finalized.round.0),
             finalized_participants: view.finalized.map(|finalized| finalized.participants),
@@ -266,6 +285,25 @@ impl Status {
             Err(self.causes.iter().map(Diagnostic::to_string).collect())
         }
     }
+}
+
+/// What the open round waits for, in words.
+fn awaited(round: &RoundView, aggregator: Option<PeerId>) -> Option<String> {
+    let open = round.open.as_ref()?;
+    Some(match &open.awaits {
+        Awaits::HeaderSignatures(from) => format!("waiting for the header signature of {}", names(from)),
+        Awaits::Aggregate => match (&round.turnout, aggregator) {
+            (Some(turnout), _) if turnout.round == open.round => format!(
+                "waiting for clients: {} of {} envelopes received",
+                turnout.envelopes,
+                round.envelopes_needed(open.round)
+            ),
+            (_, Some(aggregator)) => format!("waiting for the aggregate of {}", aggregator.short()),
+            (_, None) => "waiting for an aggregate".to_owned(),
+        },
+        Awaits::Partials(from) => format!("waiting for the partial of {}", names(from)),
+        Awaits::Servers(from) => format!("waiting for {} to append the aggregate to the log", names(from)),
+    })
 }
 
 /// How long a client may be without an aggregator, or unregistered, before its publisher gets a `ConnectTimeout`.

@@ -13,7 +13,6 @@ use zipnet_core::machine::{Effect, Input, Report};
 use zipnet_core::step::Step;
 use zipnet_core::types::id::{Epoch, PeerId, Role};
 use zipnet_core::types::time::Time;
-use zipnet_core::wire::message::Turnout;
 use zipnet_link::control::{Control, Controls, Exit};
 use zipnet_link::drivers::runner::Runner;
 use zipnet_link::endpoint::driver::{Counterparts, DialTargets, Driver, Handshake, Peers, Status};
@@ -29,7 +28,7 @@ use crate::gossip::Gossip;
 use crate::host::{Node, NodeHost};
 use crate::services::quotes::Forwarding;
 use crate::services::survey::{self, Survey};
-use crate::status::{Awaits, OpenRound, RecordView, View};
+use crate::status::{AggregatorView, Awaits, NodeView, OpenRound, RecordView, RoundView, announced_repeat};
 use crate::{services::quotes, services::witness};
 
 pub(crate) async fn run<W: Observer, C: Checks>(
@@ -56,7 +55,6 @@ pub(crate) async fn run<W: Observer, C: Checks>(
     host.follow(Step::Aggregator(&settings));
     let mut driver = AggregatorDriver {
         runner: Runner::with_params(Aggregator::new(settings, host.checks.clone()), startup.own.params),
-        params: startup.own.params,
         pins: part.pins.clone(),
         saved,
         writes: startup.mailbox(),
@@ -77,13 +75,13 @@ pub(crate) async fn run<W: Observer, C: Checks>(
 
 struct AggregatorDriver<W: Observer, C: Checks> {
     runner: Runner<Aggregator<C>>,
-    params: RoundParams,
     pins: BTreeSet<PeerId>,
     /// The trusted servers, as the state folder has them.
     saved: Written<TrustedServers>,
-    /// The results of writing them.
+    /// The results of saving the trusted servers.
     writes: Mailbox<NodeHost<W, C>, Result<(), trusted::StoreError>>,
-    /// The roles and quotes of registered clients and trusted servers that are offline. A node that restarts asks for them.
+    /// The roles and quotes of registered clients and trusted servers that are offline. A node that restarts asks for
+    /// them.
     unlinked_quotes: BTreeMap<PeerId, (Role, Arc<[u8]>)>,
     survey: Survey,
     /// `ZIPNET_RELAYS`.
@@ -103,7 +101,7 @@ impl<W: Observer, C: Checks> AggregatorDriver<W, C> {
         self.runner.machine.believed().servers.into_iter().collect()
     }
 
-    /// Answers with the quotes that are here, and requests those of relayed clients from their relays.
+    /// Answers with the quotes that this node holds, and requests those of relayed clients from their relays.
     fn quotes_wanted(
         &mut self,
         node: &mut Node<W, C>,
@@ -122,8 +120,8 @@ impl<W: Observer, C: Checks> AggregatorDriver<W, C> {
         }
     }
 
-    /// Asks another server of the roster for the quotes of those without a link to this node. Rounds do not need that link,
-    /// but clients need the quotes, and get them with their next request.
+    /// Asks another server of the roster for the quotes of those without a link to this node. Rounds do not need that
+    /// link, but clients need the quotes, and get them with their next request.
     fn fetch_server_quotes(&mut self, node: &mut Node<W, C>, mut owners: BTreeSet<PeerId>) {
         let Some(header) = self.runner.machine.header() else { return };
         let (linked, unlinked): (Vec<_>, Vec<_>) =
@@ -135,7 +133,8 @@ impl<W: Observer, C: Checks> AggregatorDriver<W, C> {
         }
     }
 
-    /// A quote identifies a machine. So only trusted servers get those of clients, and untrusted servers' are not relayed.
+    /// A quote identifies a machine. So only trusted servers get the quotes of clients, and the quotes of untrusted
+    /// servers are not passed on.
     fn quote(&self, node: &Node<W, C>, peer: &PeerId, is_for_server: bool) -> Option<Arc<[u8]>> {
         let linked = node.links.link(peer).and_then(|entry| Some((entry.role()?, entry.quote.clone()?)));
         let (role, quote) = linked.or_else(|| self.unlinked_quotes.get(peer).cloned())?;
@@ -250,7 +249,8 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
 }
 
 impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for AggregatorDriver<W, C> {
-    /// Less is required of other roles, so a stolen server key could otherwise take the server's link.
+    /// A known server may connect only as a server. Other roles have to prove less, so an attacker with a stolen server
+    /// key could otherwise take over its link.
     fn bars(&self, peer: &PeerId, role: Role) -> Option<Refusal> {
         (role != Role::Server && (self.pins.contains(peer) || self.servers().contains(peer)))
             .then_some(Refusal::Role)
@@ -291,44 +291,48 @@ impl<W: Observer, C: Checks> Peers<NodeHost<W, C>> for AggregatorDriver<W, C> {
 impl<W: Observer, C: Checks> Counterparts<NodeHost<W, C>> for AggregatorDriver<W, C> {}
 
 impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for AggregatorDriver<W, C> {
-    fn progress(&self, now: Time, view: &mut View) {
-        self.runner.progress(now, view);
+    fn is_stalled(&self, node: &Node<W, C>, now: Time) -> bool {
+        self.runner.progress_since(node.started, now).is_stalled()
     }
 
-    fn describe(&self, node: &Node<W, C>, now: Time, view: &mut View) {
-        let aggregator = &self.runner.machine;
-        view.aggregator = aggregator.registry().map(|_| node.own.peer).or(aggregator.stands_by_for());
-        view.relays = aggregator.relays();
-        view.disapproved = aggregator.disapproved().collect();
-        view.clients = aggregator.registry().map_or(0, |registry| registry.len());
-        view.log = aggregator.log();
-        view.turnout = aggregator.turnout();
-        view.expect_repeat(&self.params, aggregator.newest());
-        view.declines = aggregator.declines();
-        if let Some(header) = aggregator.header() {
-            view.min_participants = header.min_participants;
-            view.roster = header.servers.iter().map(|server| server.peer).collect();
-        }
-        if let Some(waiting) = aggregator.waiting() {
-            let lacks = |turnout: &Turnout| turnout.round == waiting.header.round;
-            let awaits = match waiting.missing {
-                Some(missing) => Some(Awaits::Servers(missing)),
-                None => view.turnout.as_ref().is_some_and(lacks).then_some(Awaits::Aggregate),
-            };
-            view.open = awaits.map(|awaits| OpenRound {
-                round: waiting.header.round,
-                age: now.since(waiting.since),
-                awaits,
-            });
-        }
+    fn node_view(&self, node: &Node<W, C>, now: Time) -> Option<NodeView> {
+        let (aggregator, params) = (&self.runner.machine, &node.own.params);
+        let in_use = aggregator.registry().map(|_| node.own.peer).or(aggregator.stands_by_for());
+        let linked: BTreeSet<_> = node.links.peers(Role::Server).collect();
+        let round = round_view(aggregator, params, now);
         let records = aggregator.records();
-        let records = records.map(|(record, digest, confirmed)| {
-            RecordView::with_params(&view.params, record, digest, confirmed)
-        });
-        view.records = records.collect();
-        // Another aggregator is of no use to this one.
-        view.linked = node.links.peers(Role::Server).collect();
-        view.untrusted_round = aggregator.untrusted_round();
-        view.strangers_only = !view.linked.is_empty() && !aggregator.knows_server();
+        let records = records
+            .map(|(record, digest, confirmed)| RecordView::with_params(params, record, digest, confirmed));
+        Some(NodeView::Aggregator(AggregatorView {
+            common: node.common_view(self.runner.progress_since(node.started, now), in_use),
+            only_untrusted_servers: !linked.is_empty() && !aggregator.knows_server(),
+            linked,
+            disapproved: aggregator.disapproved().collect(),
+            log: aggregator.log(),
+            untrusted_round: aggregator.untrusted_round(),
+            declines: aggregator.declines(),
+            relays: aggregator.relays(),
+            records: records.collect(),
+            with_client_list: node.peers_with_list(|lists| lists.clients, |peer| round.roster.contains(peer)),
+            round,
+        }))
+    }
+}
+
+fn round_view<C: Checks>(aggregator: &Aggregator<C>, params: &RoundParams, now: Time) -> RoundView {
+    let (header, turnout) = (aggregator.header(), aggregator.turnout());
+    let open = aggregator.waiting().and_then(|waiting| {
+        let round = waiting.header.round;
+        let lacks_envelopes = turnout.as_ref().is_some_and(|turnout| turnout.round == round);
+        let awaits = waiting.missing.map(Awaits::Servers).or(lacks_envelopes.then_some(Awaits::Aggregate))?;
+        Some(OpenRound { round, age: now.since(waiting.since), awaits })
+    });
+    RoundView {
+        open,
+        roster: header.iter().flat_map(|header| &header.servers).map(|server| server.peer).collect(),
+        clients: aggregator.registry().map_or(0, |registry| registry.len()),
+        min_participants: header.map_or(1, |header| header.min_participants),
+        turnout,
+        repeat: aggregator.newest().and_then(|record| announced_repeat(params, record)),
     }
 }

@@ -1,5 +1,6 @@
-//! The driver of a relay. On the wire it has the role of an aggregator, but it is in no address book: only clients that list
-//! it dial it.
+//! The driver of a relay, which serves clients on behalf of an aggregator.
+//!
+//! On the wire a relay has the role of an aggregator, but it is in no address book: only clients that list it dial it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,7 +25,7 @@ use crate::frame::{Frame, Refusal};
 use crate::host::{Node, NodeHost};
 use crate::services::quotes::{self, Forwarding};
 use crate::services::survey;
-use crate::status::{RecordView, Relaying, View};
+use crate::status::{NodeView, RecordView, RelayView};
 
 pub(crate) async fn run<W: Observer, C: Checks>(
     host: &NodeHost<W, C>,
@@ -188,22 +189,24 @@ impl<W: Observer, C: Checks> Peers<NodeHost<W, C>> for RelayDriver<C> {
 impl<W: Observer, C: Checks> Counterparts<NodeHost<W, C>> for RelayDriver<C> {}
 
 impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for RelayDriver<C> {
-    fn progress(&self, now: Time, view: &mut View) {
-        self.runner.progress(now, view);
+    fn is_stalled(&self, node: &Node<W, C>, now: Time) -> bool {
+        self.runner.progress_since(node.started, now).is_stalled()
     }
 
-    fn describe(&self, _: &Node<W, C>, _: Time, view: &mut View) {
+    fn node_view(&self, node: &Node<W, C>, now: Time) -> Option<NodeView> {
         let relay = &self.runner.machine;
-        view.relaying =
-            Some(Relaying { clients: relay.clients(), unaccepted_by: relay.unaccepted_by().collect() });
-        view.aggregator = relay.aggregator();
-        view.clients = relay.registry().map_or(0, |registry| registry.len());
-        view.log = relay.log();
         let records = relay.records().map(|(record, digest, confirmed)| {
-            RecordView::with_params(&view.params, record, digest, confirmed)
+            RecordView::with_params(&node.own.params, record, digest, confirmed)
         });
-        view.records = records.collect();
-        // These would be listed as servers.
-        view.linked.clear();
+        Some(NodeView::Relay(RelayView {
+            common: node.common_view(self.runner.progress_since(node.started, now), relay.aggregator()),
+            aggregators: node.uplinks.iter().map(|aggregator| aggregator.peer).collect(),
+            unaccepted_by: relay.unaccepted_by().collect(),
+            served_clients: relay.clients(),
+            registered_clients: relay.registry().map_or(0, |registry| registry.len()),
+            log: relay.log(),
+            records: records.collect(),
+            with_client_list: node.peers_with_list(|lists| lists.clients, |_| false),
+        }))
     }
 }

@@ -26,7 +26,7 @@ use crate::endpoint::driver::{Counterparts, DialTargets, Driver, Handshake, Peer
 use crate::endpoint::{Endpoint, RESEND, Startup};
 use crate::event::Event;
 use crate::host::Host;
-use crate::status::{Declined, View};
+use crate::status::{ClientView, Declined, Floors, NodeView, RoutingView, no_participant_floor};
 
 /// Runs a client until it is stopped. `output` receives its machine's reports, except the outcomes of messages, which
 /// go to their receipts.
@@ -112,10 +112,8 @@ impl<H: Host> ClientDriver<H> {
         Ok(())
     }
 
-    /// The relay in use.
-    fn relay(&self, endpoint: &Endpoint<H>) -> Option<PeerId> {
-        let rank = self.routing.as_ref()?.in_use()?;
-        endpoint.uplinks.get(rank).map(|relay| relay.peer)
+    fn floors(&self) -> Option<Floors> {
+        self.runner.machine.round_floor().map(|round| Floors { own: self.min_participants, round })
     }
 }
 
@@ -181,7 +179,7 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
     fn housekeep(&mut self, endpoint: &mut Endpoint<H>, now: Time) {
         let answers = endpoint.links.peers(Role::Aggregator).next().is_some();
         self.warnings.check_connection(endpoint, now, answers, self.runner.machine.is_enrolled());
-        self.warnings.check_settings(&endpoint.host, &endpoint.progress(self));
+        self.warnings.check_setting(&endpoint.host, no_participant_floor(self.floors()));
     }
 
     fn check(&self, endpoint: &Endpoint<H>, ticked: Time) {
@@ -199,8 +197,8 @@ impl<H: Host> Handshake<H> for ClientDriver<H> {
     }
 
     /// A client that has a usable relay needs no other link, except to relays that it prefers. One that has fallen back
-    /// needs none to a relay that it avoids. It keeps its links during a series, whose repeats take the path of the first
-    /// round.
+    /// needs none to a relay that it avoids. It keeps its links during a series, whose repeats take the path of the
+    /// first round.
     fn unused_links(&mut self, endpoint: &Endpoint<H>, now: Time) -> Vec<ConnectionId> {
         let (Some(routing), client) = (&mut self.routing, &self.runner.machine) else { return Vec::new() };
         let is_silent =
@@ -227,7 +225,7 @@ impl<H: Host> Handshake<H> for ClientDriver<H> {
     }
 }
 
-/// A relay's place in the client's order of preference.
+/// A relay's rank in the client's order of preference.
 fn rank<H: Host>(endpoint: &Endpoint<H>, peer: &PeerId) -> Option<usize> {
     endpoint.uplinks.iter().position(|relay| relay.peer == *peer)
 }
@@ -303,30 +301,36 @@ impl<H: Host> Counterparts<H> for ClientDriver<H> {
 }
 
 impl<H: Host> Status<H> for ClientDriver<H> {
-    fn progress(&self, now: Time, view: &mut View) {
-        self.runner.progress(now, view);
-        view.client_floors = self.runner.machine.round_floor().map(|floor| (self.min_participants, floor));
-        view.uncountersigned = self.runner.machine.uncountersigned().cloned();
-        view.unpinned = self.is_unpinned;
+    fn is_stalled(&self, endpoint: &Endpoint<H>, now: Time) -> bool {
+        self.runner.progress_since(endpoint.started, now).is_stalled()
+            || self.floors().is_some_and(Floors::is_cover_only)
     }
 
-    fn describe(&self, endpoint: &Endpoint<H>, now: Time, view: &mut View) {
+    fn node_view(&self, endpoint: &Endpoint<H>, now: Time) -> Option<NodeView> {
         let client = &self.runner.machine;
-        view.enrolled = client.is_enrolled();
-        view.aggregator = client.named_aggregator().or(view.aggregator);
-        view.relay = self.relay(endpoint);
-        view.has_relays = self.routing.is_some();
-        view.has_tried_aggregator = self.routing.as_ref().is_some_and(|it| it.has_tried_aggregator(now));
-        view.barred = client.is_barred();
-        view.roster = client.last_roster().to_vec();
-        view.min_participants = client.round_floor().unwrap_or(view.min_participants);
-        view.records = self.runner.rounds.records().cloned().collect();
-        view.declined = client.untrusted().map(|untrusted| Declined {
-            reason: untrusted.reason,
-            servers: untrusted.roster.len(),
-            floor: client.roster_floor(),
-            missing: client.missed_in(&untrusted.roster),
-        });
-        view.unbonded = self.warnings.disconnected_for(now);
+        let aggregator = client.named_aggregator().or_else(|| endpoint.links.peers(Role::Aggregator).next());
+        Some(NodeView::Client(ClientView {
+            common: endpoint.common_view(self.runner.progress_since(endpoint.started, now), aggregator),
+            linked: endpoint.linked_listeners(),
+            routing: self.routing.as_ref().map(|routing| RoutingView {
+                relays: endpoint.uplinks.iter().map(|relay| relay.peer).collect(),
+                in_use: routing.in_use().and_then(|rank| endpoint.uplinks.get(rank)).map(|relay| relay.peer),
+                has_tried_aggregator: routing.has_tried_aggregator(now),
+            }),
+            disconnected_for: self.warnings.disconnected_for(now),
+            is_registered: client.is_enrolled(),
+            is_refused: client.is_barred(),
+            is_unpinned: self.is_unpinned,
+            floors: self.floors(),
+            roster: client.last_roster().to_vec(),
+            declined: client.untrusted().map(|untrusted| Declined {
+                reason: untrusted.reason,
+                servers: untrusted.roster.len(),
+                floor: client.roster_floor(),
+                missing: client.missed_in(&untrusted.roster),
+            }),
+            uncountersigned: client.uncountersigned().cloned(),
+            records: self.runner.rounds.records().cloned().collect(),
+        }))
     }
 }

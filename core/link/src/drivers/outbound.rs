@@ -1,6 +1,5 @@
-//! What clients and readers share. Both only dial out.
+//! The dialing rules and warnings that clients and readers share. Neither role accepts connections.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use zipnet_core::types::id::{PeerId, Role};
@@ -10,10 +9,10 @@ use crate::endpoint::Endpoint;
 use crate::endpoint::driver::{DialTargets, Peers};
 use crate::event::Event;
 use crate::host::Host;
-use crate::status::{CONNECT_TIMEOUT, View, connect_timeout, unsafe_settings};
+use crate::status::{CONNECT_TIMEOUT, Diagnostic, connect_timeout};
 
-/// Dials aggregators always, and servers only while the node `searches`. Ten thousand clients must not hold links to every
-/// server.
+/// Dials aggregators always, and servers only while the node `searches`. Otherwise every server would hold a link with
+/// every client.
 pub(crate) fn dial_targets<H: Host>(
     endpoint: &Endpoint<H>,
     driver: &dyn Peers<H>,
@@ -26,8 +25,8 @@ pub(crate) fn dial_targets<H: Host>(
     }
 }
 
-/// Whether the node is linked with the `wanted` aggregator, or has an address for it that has not failed. Until a header
-/// names an aggregator, any will do.
+/// Whether the node is linked with the `wanted` aggregator, or has an address for it that has not failed. Until a
+/// header names an aggregator, any will do.
 pub(crate) fn finds_aggregator<H: Host>(endpoint: &Endpoint<H>, wanted: Option<PeerId>) -> bool {
     let will_do = |peer: PeerId| wanted.is_none_or(|wanted| wanted == peer);
     let listed = endpoint.book.iter().filter(|entry| entry.role == Role::Aggregator && will_do(entry.peer));
@@ -35,25 +34,25 @@ pub(crate) fn finds_aggregator<H: Host>(endpoint: &Endpoint<H>, wanted: Option<P
         || listed.filter_map(|entry| entry.address.as_ref()).any(|address| !endpoint.is_unanswered(address))
 }
 
-/// Warns once per outage that the instance does not answer, and once about each unsafe setting.
+/// Warns once per outage that the instance does not answer, and once about the role's unsafe setting.
 #[derive(Debug)]
 pub(crate) struct Warnings {
     connected_at: Time,
     is_outage_logged: bool,
-    /// The unsafe settings that were logged, by name.
-    settings: BTreeSet<&'static str>,
+    is_setting_logged: bool,
 }
 
 impl Warnings {
     pub(crate) const fn new(now: Time) -> Self {
-        Self { connected_at: now, is_outage_logged: false, settings: BTreeSet::new() }
+        Self { connected_at: now, is_outage_logged: false, is_setting_logged: false }
     }
 
     pub(crate) fn disconnected_for(&self, now: Time) -> Duration {
         now.since(self.connected_at)
     }
 
-    /// `answers`: the peer that this node needs is linked. `is_enrolled`: rounds include this node, if they need to.
+    /// The node counts as connected while the peer that it needs `answers` and it `is_enrolled`, which a reader always
+    /// is.
     pub(crate) fn check_connection<H: Host>(
         &mut self,
         endpoint: &Endpoint<H>,
@@ -69,11 +68,10 @@ impl Warnings {
         }
     }
 
-    pub(crate) fn check_settings(&mut self, host: &impl Host, view: &View) {
-        for (name, text) in unsafe_settings(view) {
-            if self.settings.insert(name) {
-                host.observe(Event::Warned(text));
-            }
+    pub(crate) fn check_setting(&mut self, host: &impl Host, note: Option<Diagnostic>) {
+        if let Some(note) = note.filter(|_| !self.is_setting_logged) {
+            self.is_setting_logged = true;
+            host.observe(Event::Warned(note.text));
         }
     }
 }

@@ -7,7 +7,7 @@ use zipnet_core::machine::{Effect, Input, Report};
 use zipnet_core::reader::{self, Reader};
 use zipnet_core::signatures::descriptor::{Operators, Statement};
 use zipnet_core::step::Step;
-use zipnet_core::types::id::{PeerId, Role, Round};
+use zipnet_core::types::id::{LogId, PeerId, Role, Round};
 use zipnet_core::types::time::Time;
 
 use crate::config::{Config, ReaderPart};
@@ -19,7 +19,7 @@ use crate::drivers::runner::Runner;
 use crate::endpoint::driver::{Counterparts, DialTargets, Driver, Handshake, Peers, Status};
 use crate::endpoint::{Endpoint, RESEND, Startup};
 use crate::host::Host;
-use crate::status::View;
+use crate::status::{NodeView, ReaderView, start_ahead_of_log};
 
 /// Runs a reader until it is stopped. `output` receives its machine's reports, which include the records.
 ///
@@ -62,13 +62,21 @@ struct ReaderDriver<H: Host> {
     runner: Runner<Reader<H::Checks>>,
     /// `ZIPNET_SERVERS`.
     local_pins: BTreeSet<PeerId>,
-    /// Those, and the servers of the operators' statements.
+    /// The local pins, and the servers of the operators' statements.
     pins: BTreeSet<PeerId>,
     /// The round at which the owner asked to start.
     from: Option<Round>,
     warnings: Warnings,
     output: Output,
     consumer: Option<Arc<dyn Consumer>>,
+}
+
+impl<H: Host> ReaderDriver<H> {
+    /// See [`ReaderView::behind_start`].
+    fn behind_start(&self) -> Option<(Round, LogId, Round)> {
+        let (from, (log, newest)) = self.from.zip(self.runner.machine.behind_start())?;
+        Some((from, log, newest))
+    }
 }
 
 impl<H: Host> Driver<H> for ReaderDriver<H> {
@@ -111,7 +119,7 @@ impl<H: Host> Driver<H> for ReaderDriver<H> {
 
     fn housekeep(&mut self, endpoint: &mut Endpoint<H>, now: Time) {
         self.warnings.check_connection(endpoint, now, endpoint.links.linked().next().is_some(), true);
-        self.warnings.check_settings(&endpoint.host, &endpoint.progress(self));
+        self.warnings.check_setting(&endpoint.host, start_ahead_of_log(self.behind_start()));
     }
 
     fn check(&self, endpoint: &Endpoint<H>, ticked: Time) {
@@ -120,7 +128,8 @@ impl<H: Host> Driver<H> for ReaderDriver<H> {
 }
 
 impl<H: Host> Handshake<H> for ReaderDriver<H> {
-    /// Besides its aggregator, a reader keeps one server, a pinned one if possible. The aggregator could withhold records.
+    /// Besides its aggregator, a reader keeps one server, a pinned one if possible. The aggregator could withhold
+    /// records.
     fn spare_links(&self, endpoint: &Endpoint<H>, role: Role) -> Vec<ConnectionId> {
         if role == Role::Client || endpoint.links.peers(Role::Aggregator).next().is_none() {
             return Vec::new();
@@ -141,15 +150,18 @@ impl<H: Host> Peers<H> for ReaderDriver<H> {
 impl<H: Host> Counterparts<H> for ReaderDriver<H> {}
 
 impl<H: Host> Status<H> for ReaderDriver<H> {
-    fn progress(&self, now: Time, view: &mut View) {
-        self.runner.progress(now, view);
-        let behind = self.from.zip(self.runner.machine.behind_start());
-        view.behind_start = behind.map(|(from, (log, newest))| (from, log, newest));
+    fn is_stalled(&self, endpoint: &Endpoint<H>, now: Time) -> bool {
+        self.runner.progress_since(endpoint.started, now).is_stalled()
     }
 
-    fn describe(&self, _: &Endpoint<H>, now: Time, view: &mut View) {
-        view.reads = true;
-        view.unbonded = self.warnings.disconnected_for(now);
-        view.log = self.runner.machine.tip().map(|(log, ..)| log);
+    fn node_view(&self, endpoint: &Endpoint<H>, now: Time) -> Option<NodeView> {
+        let progress = self.runner.progress_since(endpoint.started, now);
+        Some(NodeView::Reader(ReaderView {
+            common: endpoint.common_view(progress, endpoint.links.peers(Role::Aggregator).next()),
+            linked: endpoint.linked_listeners(),
+            disconnected_for: self.warnings.disconnected_for(now),
+            log: self.runner.machine.tip().map(|(log, ..)| log),
+            behind_start: self.behind_start(),
+        }))
     }
 }

@@ -1,4 +1,5 @@
-//! A state machine that only the event loop drives: that of every role except the server.
+//! Holds a state machine that only the event loop steps, with its effects and its progress. Every role uses this
+//! except the server, whose machine is also stepped by consensus.
 
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{Effect, Outbox, Report};
@@ -7,26 +8,26 @@ use zipnet_core::types::time::Time;
 use crate::drivers::machine::Machine;
 use crate::host::Host;
 use crate::status::own_rounds::OwnRounds;
-use crate::status::{RecordView, View};
+use crate::status::{Progress, RecordView, View};
 
 /// A machine with its pending effects and the rounds in which it took part.
 #[derive(Debug)]
 pub struct Runner<M> {
     /// The role's state machine.
     pub machine: M,
-    /// Its pending effects.
+    /// The effects that have not been carried out yet.
     pub outbox: Outbox,
-    /// The rounds in which it took part.
+    /// The rounds in which the node took part.
     pub rounds: OwnRounds,
 }
 
 impl<M: Machine> Runner<M> {
-    /// Takes a new machine that has the default round parameters.
+    /// Wraps a machine that has the default round parameters.
     pub fn new(machine: M) -> Self {
         Self::with_params(machine, RoundParams::DEFAULT)
     }
 
-    /// Takes a new machine that has these round parameters.
+    /// Wraps a machine that has these round parameters.
     pub fn with_params(machine: M, params: RoundParams) -> Self {
         Self { machine, outbox: Outbox::new(), rounds: OwnRounds::new(params) }
     }
@@ -58,7 +59,17 @@ impl<M: Machine> Runner<M> {
         Some(effect)
     }
 
-    /// Fills in how rounds are progressing.
+    /// The progress of rounds at a node that has been running since `started`.
+    pub fn progress_since(&self, started: Time, now: Time) -> Progress {
+        Progress {
+            uptime: now.since(started),
+            finalized: self.rounds.last(now),
+            finalized_count: self.rounds.finalized,
+            stall_after: self.rounds.patience(Progress::STALL_AFTER),
+        }
+    }
+
+    /// Like [`Self::progress_since`], for a driver that fills in the flat form.
     pub fn progress(&self, now: Time, view: &mut View) {
         view.finalized = self.rounds.last(now);
         view.finalized_count = self.rounds.finalized;
@@ -68,7 +79,7 @@ impl<M: Machine> Runner<M> {
     /// Asserts that everything that was due at `ticked` has been done.
     ///
     /// # Panics
-    /// If not.
+    /// If a tick or an effect is outstanding, or the tracked rounds are inconsistent.
     pub fn check(&self, now: Time, ticked: Time) {
         assert!(self.deadline() > ticked, "the machine missed a tick");
         assert!(self.outbox.is_empty(), "an effect was not carried out");

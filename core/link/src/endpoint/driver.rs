@@ -18,7 +18,7 @@ use crate::connection::frame::{Farewell, Frame, Hello, Refusal};
 use crate::control::Control;
 use crate::endpoint::{Endpoint, Entry, Gone};
 use crate::host::{Conn, Host};
-use crate::status::View;
+use crate::status::{NodeView, View};
 
 /// Owns the state machine of one role.
 pub trait Driver<H: Host>: Handshake<H> + Peers<H> + Counterparts<H> + Status<H> + Send {
@@ -52,10 +52,11 @@ pub trait Driver<H: Host>: Handshake<H> + Peers<H> + Counterparts<H> + Status<H>
         Err("wrong-role")
     }
 
-    /// These operator statements are stored and in force. Called at the start and at each change, if there is a descriptor.
+    /// Receives the operator statements that are stored and in force. Called at the start and at each change, if there
+    /// is a descriptor.
     fn statements_changed(&mut self, _: &H, _: &Operators) {}
 
-    /// Follows [`Self::statements_changed`], with the earlier statements too. Only a reader keeps those.
+    /// Called after [`Self::statements_changed`], with the earlier statements too. Only a reader keeps those.
     fn statements_replaced(&mut self, _: &Operators, _: &[Statement]) {}
 
     /// Handles one event of the driver's [`Mailbox`](crate::endpoint::Mailbox).
@@ -91,12 +92,12 @@ pub trait Handshake<H: Host> {
         Present::default()
     }
 
-    /// Why a peer may not connect in the role that it claims.
+    /// The refusal for a peer that may not connect in the role that it claims.
     fn bars(&self, _: &PeerId, _: Role) -> Option<Refusal> {
         None
     }
 
-    /// A peer's hello came with this attestation evidence. `question` is set if this node will verify it.
+    /// Called with the attestation evidence in a peer's hello. `question` is set if this node will verify it.
     fn examined(&self, _: &mut Entry<Conn<H>>, _evidence: Option<&[u8]>, _question: Option<&Question>) {}
 
     /// Compares this node's log with a peer's. On [`Verdict::Yield`] the driver has ended the event loop.
@@ -104,7 +105,7 @@ pub trait Handshake<H: Host> {
         Verdict::Same
     }
 
-    /// A connection became a link. The machine is told next.
+    /// Called when a connection has become a link, before the machine is told.
     fn linked(&mut self, _: &Endpoint<H>, _: ConnectionId, _: PeerId, _: Role) {}
 
     /// The links that a new link with a peer of this role has made unnecessary.
@@ -122,7 +123,7 @@ pub trait Handshake<H: Host> {
         Vec::new()
     }
 
-    /// A link is gone. The machine is told next.
+    /// Called when a link has closed, before the machine is told.
     fn unlinked(&mut self, _: &Endpoint<H>, _: &Gone) {}
 
     /// What a refusal by the committee means for this node, if the role knows more than the general text says.
@@ -157,7 +158,7 @@ pub trait Peers<H: Host> {
         false
     }
 
-    /// Dialling a peer has failed this many times in a row.
+    /// Called after a failed dial, with the number of consecutive failures.
     fn dial_failed(&mut self, _: PeerId, _failures: u32) {}
 
     /// Whether a linked peer is trusted to introduce others.
@@ -170,7 +171,7 @@ pub trait Peers<H: Host> {
         true
     }
 
-    /// The committee's servers and aggregator, as far as the role knows them. Room is reserved for them.
+    /// The committee's servers and aggregator, as far as the role knows them. Connection capacity is reserved for them.
     fn members(&self) -> BTreeSet<PeerId> {
         BTreeSet::new()
     }
@@ -188,7 +189,7 @@ pub trait Peers<H: Host> {
 
 /// Attestation of the nodes that a role shares pads with: a client's servers, or a server's clients.
 pub trait Counterparts<H: Host> {
-    /// Their role. Rejections of clients are logged without the details that identify a machine.
+    /// The counterparts' role. Rejections of clients are logged without the details that identify a machine.
     fn counterpart_role(&self) -> Role {
         Role::Client
     }
@@ -208,15 +209,34 @@ pub trait Counterparts<H: Host> {
         Vec::new()
     }
 
-    /// Gives the machine a verdict.
+    /// Tells the machine whether a counterpart's evidence was admitted.
     fn judged(&mut self, _: &mut Endpoint<H>, _: PadParty, _admitted: bool) {}
 }
 
-/// A role's part of the status page.
+/// A role's part of the status.
+///
+/// A driver implements either [`Self::is_stalled`] and [`Self::node_view`], or [`Self::progress`] and
+/// [`Self::describe`], which fill in the flat [`View`] instead.
 pub trait Status<H: Host> {
-    /// Fills in what decides whether rounds have stalled. Called twice a second, so it must be cheap.
-    fn progress(&self, now: Time, view: &mut View);
+    /// Whether rounds have stalled, or finish without this node or its messages. If so, the endpoint logs the causes.
+    /// Called twice a second, so it must be cheap.
+    fn is_stalled(&self, endpoint: &Endpoint<H>, now: Time) -> bool {
+        let mut view = endpoint.blank_view(now);
+        self.progress(now, &mut view);
+        view.is_stalled()
+            || view.client_floors.is_some_and(|(own, of_round)| own > of_round)
+            || view.unlisted_clients.is_some()
+            || view.diverged_at.is_some()
+    }
 
-    /// Fills in the rest.
-    fn describe(&self, endpoint: &Endpoint<H>, now: Time, view: &mut View);
+    /// The role's state, built around [`Endpoint::common_view`]. `None` if the driver fills in the flat form.
+    fn node_view(&self, _: &Endpoint<H>, _: Time) -> Option<NodeView> {
+        None
+    }
+
+    /// Fills in the fields that decide whether rounds have stalled. Called twice a second, so it must be cheap.
+    fn progress(&self, _: Time, _: &mut View) {}
+
+    /// Fills in the other fields.
+    fn describe(&self, _: &Endpoint<H>, _: Time, _: &mut View) {}
 }

@@ -66,6 +66,7 @@ pub(super) struct Attesting {
     generation: u64,
     /// The newest manifest and collateral versions seen.
     seen: Edition,
+    /// The versions that are saved in the state folder.
     kept: Written<Edition>,
     /// The result of verifying this node's own quote.
     own: Option<Result<Clearance, Rejection>>,
@@ -94,7 +95,8 @@ pub(super) enum News {
 }
 
 impl Attesting {
-    /// Checks the gate against rollback, then generates a boot key and requests the first quote if the node has a platform.
+    /// Checks the gate against rollback, then generates a boot key and requests the first quote if the node has a
+    /// platform.
     pub(super) async fn start<H: Host>(host: &H, config: &Config, own: &Own) -> Result<Self, Exit> {
         let checks = host.checks();
         let failed = |reason: String| Exit { code: ExitCode::Config, reason: format!("failed to {reason}") };
@@ -180,7 +182,7 @@ impl Attesting {
     }
 
     /// The warnings that currently apply.
-    pub(super) fn matters(&self) -> impl Iterator<Item = &String> {
+    pub(super) fn warnings(&self) -> impl Iterator<Item = &String> {
         self.no_quote.iter().chain(&self.ending)
     }
 }

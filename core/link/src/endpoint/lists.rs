@@ -1,6 +1,9 @@
-//! Which allow-lists this node and its peers have. One node without a list undoes the lists of the others.
+//! Tells peers which allow-lists this node has, and finds the lists that it lacks. The status warns about those,
+//! because one node without a list defeats the lists of the others.
 
-use zipnet_core::types::id::Role;
+use std::collections::BTreeSet;
+
+use zipnet_core::types::id::{PeerId, Role};
 
 use super::Endpoint;
 use crate::config::Part;
@@ -8,7 +11,6 @@ use crate::connection::admit::ConnectionId;
 use crate::connection::frame::{Frame, Lists, Refusal};
 use crate::connection::transport::{Connection as _, LinkVersion};
 use crate::host::Host;
-use crate::status::View;
 
 impl<H: Host> Endpoint<H> {
     /// Whether a server refuses this one because it is not on that server's list.
@@ -30,24 +32,18 @@ impl<H: Host> Endpoint<H> {
         }
     }
 
-    /// Adds the peers that have a list which this node lacks. Any peer can claim a role, so only known ones count.
-    pub(super) fn describe_lists(&self, view: &mut View) {
-        if self.own.role == Role::Client {
-            return;
+    /// The linked peers that have the `list` which this node lacks. Any peer can claim a role, so only members and the
+    /// peers that the operator named count.
+    pub fn peers_with_list(
+        &self,
+        list: fn(Lists) -> bool,
+        is_member: impl Fn(&PeerId) -> bool,
+    ) -> BTreeSet<PeerId> {
+        if list(self.lists()) {
+            return BTreeSet::new();
         }
-        let own = self.lists();
-        for link in self.links.linked_entries().filter(|link| link.entry.lists != Lists::default()) {
-            let (peer, lists) = (link.entry.peer, link.entry.lists);
-            let is_member = view.voters.contains(&peer) || view.roster.contains(&peer);
-            if !is_member && !self.is_named(&peer) {
-                continue;
-            }
-            if lists.servers && !own.servers && self.own.role == Role::Server {
-                view.with_server_list.insert(peer);
-            }
-            if lists.clients && !own.clients {
-                view.with_client_list.insert(peer);
-            }
-        }
+        let peers =
+            self.links.linked_entries().filter(|link| list(link.entry.lists)).map(|link| link.entry.peer);
+        peers.filter(|peer| is_member(peer) || self.is_named(peer)).collect()
     }
 }

@@ -1,7 +1,10 @@
-//! The part of the status page that all roles share, and the log lines about stalled rounds.
+//! The endpoint's part of a node's status, and the log lines about stalled rounds.
+
+use std::collections::BTreeSet;
 
 use zipnet_core::server::LATE;
-use zipnet_core::types::id::Role;
+use zipnet_core::types::id::{PeerId, Role};
+use zipnet_core::types::time::Time;
 
 use super::Endpoint;
 use super::evidence::NOTHING_SHOWN;
@@ -10,19 +13,55 @@ use crate::connection::frame::Refusal;
 use crate::endpoint::driver::Status;
 use crate::event::Event;
 use crate::host::Host;
-use crate::status::{Cause, View, causes};
+use crate::status::{Cause, CommonView, Progress, View, diagnose};
 
 impl<H: Host> Endpoint<H> {
+    /// The node's state in its published form.
+    pub fn view(&self, driver: &dyn Status<H>) -> View {
+        let now = self.host.now();
+        driver.node_view(self, now).map_or_else(|| self.flat_view(driver, now), View::from)
+    }
+
+    /// The part of the status that all roles have. `aggregator` is the one in use.
+    pub fn common_view(&self, progress: Progress, aggregator: Option<PeerId>) -> CommonView {
+        let link = self.links.linked_entries().find(|link| Some(link.entry.peer) == aggregator);
+        let refusing = |applies: fn(Refusal, Option<Role>) -> bool| {
+            let refusals = self.refusals.iter().filter(|(_, (reason, role, _))| applies(*reason, *role));
+            refusals.map(|(peer, _)| *peer).collect()
+        };
+        let is_unattested = matches!(self.config.attestation.shows, Shows::Nothing);
+        let mut warnings = Vec::from_iter(is_unattested.then(|| NOTHING_SHOWN.to_owned()));
+        warnings.extend(self.attesting.warnings().cloned());
+        for (peer, (reason, ..)) in &self.refusals {
+            warnings.push(format!("{} refuses this node; its reason: {reason}", peer.short()));
+        }
+        CommonView {
+            instance: self.config.instance.name().to_owned(),
+            params: self.config.build.params,
+            me: self.own.peer,
+            announce_interval: self.config.announce_interval,
+            progress,
+            aggregator,
+            aggregator_just_linked: link.is_some_and(|link| self.host.now().since(link.entry.opened) < LATE),
+            evidence: self.evidence_seen(),
+            evidence_rejected_by: refusing(|reason, _| reason == Refusal::Attestation),
+            refusing_aggregators: refusing(|_, role| role == Some(Role::Aggregator)),
+            unlisted_by: refusing(|reason, _| reason == Refusal::NotListed),
+            warnings,
+        }
+    }
+
+    /// The linked peers other than clients.
+    pub fn linked_listeners(&self) -> BTreeSet<PeerId> {
+        self.links.listeners().map(|(peer, _)| *peer).collect()
+    }
+
     /// Logs why rounds stall whenever the causes change, and logs when they resume.
     pub(super) fn log_stalls(&mut self, driver: &dyn Status<H>) {
         let now = self.host.now();
-        let progress = self.progress(driver);
-        // Rounds below a client's floor carry none of its messages.
-        let stalled =
-            progress.is_stalled() || progress.client_floors.is_some_and(|(own, of_round)| own > of_round);
-        // A server counts rounds that others finish without it.
-        let stalled = stalled || progress.unlisted_clients.is_some() || progress.diverged_at.is_some();
-        let causes = if stalled { causes(&self.view(driver)) } else { Vec::new() };
+        let stalled = driver.is_stalled(self, now);
+        let view = || driver.node_view(self, now).unwrap_or_else(|| (&self.flat_view(driver, now)).into());
+        let causes = if stalled { diagnose(&view()) } else { Vec::new() };
         let explains = |cause: &Cause| !matches!(cause, Cause::NoRounds | Cause::NoAnonymity);
         if !stalled || causes.iter().any(explains) {
             self.stalls.explained_at = now;
@@ -41,48 +80,40 @@ impl<H: Host> Endpoint<H> {
         }
     }
 
-    /// The cheap part of the view, which says whether rounds have stalled.
-    pub(crate) fn progress(&self, driver: &dyn Status<H>) -> View {
-        let now = self.host.now();
-        let mut view = View::lonely(self.config.instance.name(), self.own.peer, self.own.role);
-        view.params = self.config.build.params;
-        view.uptime = now.since(self.started);
-        view.announce_interval = self.config.announce_interval;
-        driver.progress(now, &mut view);
-        view
+    /// The view that [`Status::progress`] starts from.
+    pub(super) fn blank_view(&self, now: Time) -> View {
+        View {
+            params: self.config.build.params,
+            uptime: now.since(self.started),
+            announce_interval: self.config.announce_interval,
+            ..View::lonely(self.config.instance.name(), self.own.peer, self.own.role)
+        }
     }
 
-    /// Everything that the status page is made from.
-    pub fn view(&self, driver: &dyn Status<H>) -> View {
-        let mut view = self.progress(driver);
-        let known = self.links.linked().filter(|(_, hello)| hello.role != Role::Client);
-        view.linked = known.map(|(peer, _)| *peer).collect();
+    /// The view of a driver that fills in the flat form itself.
+    fn flat_view(&self, driver: &dyn Status<H>, now: Time) -> View {
+        let mut view = self.blank_view(now);
+        driver.progress(now, &mut view);
+        view.linked = self.linked_listeners();
         view.aggregator = self.links.peers(Role::Aggregator).next();
         view.uplinks = self.uplinks.iter().map(|uplink| uplink.peer).collect();
-        driver.describe(self, self.host.now(), &mut view);
-        self.describe_lists(&mut view);
-        let link = self.links.linked_entries().find(|link| Some(link.entry.peer) == view.aggregator);
-        view.aggregator_just_linked =
-            link.is_some_and(|link| self.host.now().since(link.entry.opened) < LATE);
-        if matches!(self.config.attestation.shows, Shows::Nothing) {
-            view.warnings.push(NOTHING_SHOWN.to_owned());
+        driver.describe(self, now, &mut view);
+        let is_member = |peer: &PeerId| view.voters.contains(peer) || view.roster.contains(peer);
+        if self.own.role == Role::Server {
+            view.with_server_list.extend(self.peers_with_list(|lists| lists.servers, is_member));
         }
-        view.warnings.extend(self.attesting.matters().cloned());
-        view.evidence = self.evidence_seen();
-        let refusing = |why: Refusal| {
-            self.refusals
-                .iter()
-                .filter(move |(_, (reason, ..))| *reason == why)
-                .map(|(peer, _)| *peer)
-                .collect()
-        };
-        view.unfit_for = refusing(Refusal::Attestation);
-        let aggregators = self.refusals.iter().filter(|(_, (_, role, _))| *role == Some(Role::Aggregator));
-        view.refusing_aggregators = aggregators.map(|(peer, _)| *peer).collect();
-        view.unlisted_by = refusing(Refusal::NotListed);
-        for (peer, (reason, ..)) in &self.refusals {
-            view.warnings.push(format!("{} refuses this node; its reason: {reason}", peer.short()));
+        if self.own.role != Role::Client {
+            view.with_client_list.extend(self.peers_with_list(|lists| lists.clients, is_member));
         }
-        view
+        let common = self.common_view(view.progress(), view.aggregator);
+        view.warnings.extend(common.warnings);
+        View {
+            aggregator_just_linked: common.aggregator_just_linked,
+            evidence: common.evidence,
+            unfit_for: common.evidence_rejected_by,
+            refusing_aggregators: common.refusing_aggregators,
+            unlisted_by: common.unlisted_by,
+            ..view
+        }
     }
 }

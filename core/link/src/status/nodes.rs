@@ -1,4 +1,5 @@
-//! One row for each server, the aggregator and its relays, as a node sees them and as they describe themselves.
+//! The table of `zipnet nodes`: one row for each server, aggregator and relay. A row combines what the queried node
+//! knows with what the listed node reports about itself.
 
 use core::fmt;
 
@@ -6,15 +7,16 @@ use serde::{Deserialize, Serialize};
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_facts::fact::Name;
 
-use super::View;
+use super::view::View;
 use crate::connection::frame::Vitals;
 use crate::connection::transport::Address;
 
-/// The table. Field names are an interface for scripts.
+/// The table of all nodes. Field names are an interface for scripts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Nodes {
-    /// The servers in the order of their peer ids, then the aggregator. A server adds the standbys, and an aggregator its relays.
+    /// The servers in the order of their peer ids, then the aggregator. A server adds the standbys, and an aggregator
+    /// its relays.
     pub nodes: Vec<NodeStatus>,
     /// Whether every linked node that was asked has answered.
     pub complete: bool,
@@ -24,21 +26,21 @@ pub struct Nodes {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeStatus {
-    /// Its peer id.
+    /// The node's full peer id.
     pub peer: String,
     /// `server`, `aggregator`, `standby` or `relay`.
     pub role: Name,
-    /// Whether it leads.
+    /// Whether the node is the leader.
     pub leader: bool,
-    /// Whether it is the node that was asked, or linked with that.
+    /// Whether the node is the queried one, or is linked with it.
     pub linked: bool,
-    /// Where it is reached.
+    /// The address at which the node is dialed.
     pub address: Option<String>,
     /// Its version and commit.
     pub build: Option<String>,
     /// The last entry of the log that it has applied.
     pub log_index: Option<u64>,
-    /// How many entries that is behind the furthest server.
+    /// How many entries the node is behind the furthest server.
     pub lag: Option<u64>,
     /// Seconds since its start.
     pub uptime_s: Option<u64>,
@@ -77,7 +79,7 @@ impl NodeStatus {
         }
     }
 
-    /// The row for people. Text that a peer has chosen is escaped for terminals.
+    /// The cells of the printed row. Text that a peer has chosen is escaped for terminals.
     #[must_use]
     pub fn cells(&self) -> [String; 7] {
         let text = |text: &Option<String>| text.as_deref().unwrap_or("-").escape_debug().to_string();

@@ -1,4 +1,7 @@
-//! The rounds that this process was involved in. Old records that peers resend after a restart do not count as progress.
+//! Measures the progress of rounds for every role except the server.
+//!
+//! It tracks the rounds that this process was involved in, so that old records, which peers resend after a restart, do
+//! not count as progress.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -7,13 +10,13 @@ use zipnet_core::committee::RECORDS_KEPT;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::Round;
 use zipnet_core::types::time::Time;
-use zipnet_core::wire::broadcast::{Contents, Status};
 use zipnet_core::wire::message::Record;
 use zipnet_core::wire::series::REPEATS_MAX;
 
-use crate::status::{Finalized, RecordView};
+pub use super::round::series_status;
+use super::round::{Finalized, RecordView};
 
-/// See [`OwnRounds::patience`].
+/// The upper bound of the estimate in [`OwnRounds::patience`].
 const PATIENCE_MAX: Duration = Duration::from_secs(10 * 60);
 
 const _: () = assert!(KEPT >= RECORDS_KEPT, "a record that servers still show is recognised");
@@ -24,16 +27,10 @@ const KEPT: usize = 16;
 /// How many records a client remembers. An outcome comes at the end of a series, and may name its first round.
 const REMEMBERED: usize = RECORDS_KEPT + REPEATS_MAX as usize;
 
-/// The place of a coded record in its series. `None` for the slot layout.
-#[must_use]
-pub fn series_status(params: &RoundParams, record: &Record) -> Option<Status> {
-    params.code().and_then(|_| Contents::of(params, record)?.status)
-}
-
 /// The most recent rounds of this process.
 #[derive(Clone, Debug, Default)]
 pub struct OwnRounds {
-    /// They say how to read records.
+    /// Needed to decode records.
     pub(crate) params: RoundParams,
     /// Rounds that it contributed to.
     taken: VecDeque<Round>,
@@ -52,7 +49,6 @@ pub struct OwnRounds {
 }
 
 impl OwnRounds {
-    /// No rounds yet, in an instance with these parameters.
     pub(crate) fn new(params: RoundParams) -> Self {
         Self { params, ..Self::default() }
     }
@@ -67,8 +63,7 @@ impl OwnRounds {
         remember(&mut self.declined, round);
     }
 
-    /// A record was seen. It counts only if this process had a part in its round, because peers resend old records after a
-    /// restart.
+    /// Counts a record as progress if this process contributed to its round or declined it.
     pub fn saw_record(&mut self, now: Time, record: &Record) {
         if self.has(record.round) {
             self.count_record(now, record);
@@ -85,7 +80,7 @@ impl OwnRounds {
         self.progress(now, record.round, record.participants.count_ones(), is_repeat);
     }
 
-    /// As [`OwnRounds::saw_record`], for a round that is no repeat.
+    /// As [`OwnRounds::saw_record`], for a round that is not a repeat.
     #[deprecated = "use `saw_record`"]
     pub fn saw(&mut self, now: Time, round: Round, participants: u32) {
         if self.has(round) {
@@ -93,7 +88,7 @@ impl OwnRounds {
         }
     }
 
-    /// As [`OwnRounds::count_record`], for a round that is no repeat.
+    /// As [`OwnRounds::count_record`], for a round that is not a repeat.
     #[deprecated = "use `count_record`"]
     pub fn count(&mut self, now: Time, round: Round, participants: u32) {
         self.progress(now, round, participants, false);
@@ -140,8 +135,8 @@ impl OwnRounds {
         self.last.map(|(seen, at)| Finalized { age: now.since(at), ..seen })
     }
 
-    /// How long a round may take, estimated by a node that does not know the round period. Uses the shorter of the last two
-    /// gaps, since the other may be a stall, and is capped in case both are.
+    /// How long a round may take, estimated by a node that does not know the round period. Uses the shorter of the last
+    /// two gaps, since the other may be a stall, and is capped in case both are.
     pub(crate) fn patience(&self, usual: Duration) -> Duration {
         usual.max(self.gaps[0].min(self.gaps[1]).saturating_mul(2).min(PATIENCE_MAX))
     }

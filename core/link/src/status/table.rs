@@ -1,4 +1,4 @@
-//! The text rendering of a status.
+//! Renders a [`Status`] as the table that operators read.
 
 use core::fmt;
 

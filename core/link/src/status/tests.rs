@@ -1,10 +1,14 @@
-use zipnet_core::types::id::{Digest, Role, Round};
+//! Tests of the status through the flat `View`: causes, notes, the table, the JSON, and the conversions.
+
+use zipnet_core::layout::coded::Code;
+use zipnet_core::types::id::{Digest, GroupId, LogId, Role, Round};
 use zipnet_core::types::refused::Refused;
 use zipnet_core::wire::message::Turnout;
 
 use super::*;
+use crate::committee::founding::Step;
 use crate::committee::members::cut_links;
-use crate::sample::peer;
+use crate::sample::{clearance, peer};
 
 /// A last round that is so old that rounds count as stalled.
 const STALLED: Option<Finalized> =
@@ -145,7 +149,7 @@ fn causes_of_stuck_rounds_are_named_in_words() {
     }
 }
 
-/// A round stalls for clients: two of five are away, and two do not like the roster.
+/// A round stalls for clients: two of five are away, and two decline the roster.
 fn unattended() -> View {
     let turnout = Turnout {
         round: Round(18),
@@ -181,7 +185,7 @@ fn nobody_else_is_blamed_for_clients_that_stay_away() {
     let status = Status::of(&aggregator);
     assert_eq!(names(&aggregator), ["too-few-envelopes"]);
     assert!(sentence.starts_with(&status.causes[0].text), "{}", status.causes[0]);
-    // And so does a client, in its own words.
+    // A client reports its own reason.
     let declined = Declined { reason: Refused::RosterTooSmall, servers: 2, floor: 3, missing: vec![peer(3)] };
     let client = View { me: peer(7), enrolled: true, declined: Some(declined), ..linked_client() };
     assert_eq!(
@@ -210,10 +214,10 @@ fn a_cut_link_is_named_by_every_server_that_sees_it() {
     let set = |peers: &[u8]| peers.iter().map(|number| peer(*number)).collect::<BTreeSet<_>>();
     let unsigned = |missing: u8| open(Awaits::HeaderSignatures(vec![peer(missing)]));
     let cut = |reach: &[(u8, &[u8])]| {
-        let reach = reach.iter().map(|(who, whom)| (peer(*who), set(whom))).collect();
+        let reach = reach.iter().map(|(from, to)| (peer(*from), set(to))).collect();
         cut_links(&healthy().voters, &reach)
     };
-    // Between the second and the third; the first reaches both, and the second leads.
+    // The link between servers 2 and 3 is cut. Server 1 reaches both, and server 2 leads.
     let bridge = View {
         finalized: STALLED,
         open: unsigned(3),
@@ -311,7 +315,7 @@ fn until_a_round_is_late_it_is_what_the_last_one_waited_for() {
     assert_eq!(names(&View { open: None, ..next.clone() }), ["missing-partial"], "nor is one open yet");
     let late = View { open: round(19, 3000, Awaits::HeaderSignatures(vec![peer(2)])), ..next.clone() };
     assert_eq!(names(&late), ["unsigned"], "it waits for something else");
-    // What is known of the present comes first.
+    // A current cause takes precedence over that of the abandoned round.
     let below = View { open: None, roster_floor: 4, ..next.clone() };
     assert_eq!(names(&below), ["too-few-servers"]);
     let long_ago = View { open: None, abandoned: round(18, 60_000, partials()), ..next };
@@ -535,6 +539,137 @@ fn a_peer_that_refuses_evidence_is_not_reported_as_down() {
     let status = Status::of(&view);
     assert_eq!(names(&view), ["no-quorum", "aggregator-away", "evidence-refused"]);
     assert_eq!(status.causes[0].peers, [peer(2).to_string()]);
+}
+
+/// A stalled node whose common fields all differ from their defaults, and from each other.
+fn populated(role: Role) -> View {
+    View {
+        uptime: Duration::from_secs(3600),
+        announce_interval: Duration::from_secs(15),
+        params: RoundParams::coded(Code::DEFAULT),
+        finalized: STALLED,
+        finalized_count: 11,
+        patience: Duration::from_secs(20),
+        aggregator: Some(peer(9)),
+        aggregator_just_linked: true,
+        evidence: vec![(peer(2), Ok(clearance()))],
+        unfit_for: [peer(20)].into(),
+        refusing_aggregators: [peer(21)].into(),
+        unlisted_by: [peer(22)].into(),
+        warnings: vec!["a warning".to_owned()],
+        ..lonely(role)
+    }
+}
+
+#[test]
+fn the_flat_and_the_typed_form_agree_for_each_role() {
+    let (set, log) = (|number| BTreeSet::from([peer(number)]), LogId([6; 32]));
+    let records = vec![RecordView {
+        log,
+        round: Round(17),
+        digest: Digest([1; 32]),
+        previous: Digest([2; 32]),
+        participants: 4,
+        servers: vec![peer(2)],
+        confirmed: true,
+        status: None,
+    }];
+    let serving = |role| View {
+        log: Some(log),
+        records: records.clone(),
+        clients: 4,
+        with_client_list: set(30),
+        ..populated(role)
+    };
+    let running_rounds = |role| View {
+        linked: set(2),
+        open: open(Awaits::Aggregate),
+        roster: vec![peer(2)],
+        min_participants: 2,
+        turnout: unattended().turnout,
+        repeat: Some((Round(18), 3)),
+        ..serving(role)
+    };
+    let server = View {
+        group: Some(GroupId([5; 32])),
+        astray: Some(Step::Ask),
+        new_log: true,
+        leader: Some(peer(2)),
+        leader_is_silent: true,
+        voters: set(31),
+        learners: set(32),
+        old_disks: set(33),
+        members_settled: false,
+        votes: true,
+        first_voters: 5,
+        far: set(34),
+        cut: [(peer(2), peer(3))].into(),
+        diverged_at: Some(Round(19)),
+        servers: healthy().servers,
+        roster_floor: 6,
+        min_servers: Some(7),
+        configured: Some(peer(35)),
+        listed: vec![peer(36)],
+        standbys: vec![peer(37)],
+        appointed: Some(peer(38)),
+        declines_aggregator: true,
+        refused_max: 16,
+        refusals: [(peer(1), set(39))].into(),
+        unrefused: set(40),
+        unfit_clients: Some(8),
+        unlisted_clients: Some(9),
+        abandoned: round(17, 200, Awaits::Aggregate),
+        unexplained: Duration::from_secs(10),
+        missed_clients: 12,
+        with_server_list: set(41),
+        ..running_rounds(Role::Server)
+    };
+    let aggregator = View {
+        strangers_only: true,
+        disapproved: vec![(peer(2), Refused::NotAggregator)],
+        untrusted_round: Some(Round(19)),
+        declines: vec![(Refused::PinMissing, 2)],
+        relays: vec![(peer(8), Some(3))],
+        ..running_rounds(Role::Aggregator)
+    };
+    let relaying = Some(Relaying { clients: 3, unaccepted_by: vec![peer(8)] });
+    let relay = View { relaying, uplinks: vec![peer(9)], ..serving(Role::Aggregator) };
+    let outbound = View { linked: set(8), unbonded: Duration::from_secs(1), ..populated(Role::Client) };
+    let client = View {
+        has_relays: true,
+        uplinks: vec![peer(7), peer(8)],
+        relay: Some(peer(8)),
+        has_tried_aggregator: true,
+        enrolled: true,
+        barred: true,
+        unpinned: true,
+        client_floors: Some((2, 3)),
+        min_participants: 3,
+        roster: vec![peer(2)],
+        declined: Some(Declined {
+            reason: Refused::PinMissing,
+            servers: 2,
+            floor: 3,
+            missing: vec![peer(3)],
+        }),
+        uncountersigned: Some((Round(18), vec![peer(4)])),
+        records: records.clone(),
+        ..outbound.clone()
+    };
+    let reader =
+        View { reads: true, log: Some(log), behind_start: Some((Round(900), log, Round(17))), ..outbound };
+    for (flat, variant, first_cause) in [
+        (server, "Server", "diverged"),
+        (aggregator, "Aggregator", "strangers-only"),
+        (relay, "Relay", "no-broadcast"),
+        (client, "Client", "barred"),
+        (reader, "Reader", "no-broadcast"),
+    ] {
+        let typed = NodeView::from(&flat);
+        assert!(format!("{typed:?}").starts_with(variant), "{typed:?}");
+        assert_eq!(diagnose(&typed)[0].name(), first_cause);
+        assert_eq!(format!("{:#?}", View::from(typed)), format!("{flat:#?}"));
+    }
 }
 
 #[test]

@@ -1,71 +1,72 @@
-//! The snapshot of a node's state from which its status is derived.
+//! The flat form in which a node publishes its state. Drivers build a [`NodeView`](super::NodeView), which is converted
+//! to it.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::signatures::attestation::{Clearance, Rejection};
-use zipnet_core::types::id::{Digest, GroupId, LogId, PeerId, Role, Round};
+use zipnet_core::types::id::{GroupId, LogId, PeerId, Role, Round};
 use zipnet_core::types::refused::Refused;
-use zipnet_core::wire::broadcast;
 use zipnet_core::wire::message::{Record, Turnout};
 
-use crate::committee::founding::{Step, is_majority_lost};
+use super::client::Declined;
+use super::round::{Finalized, OpenRound, Progress, RecordView, announced_repeat};
+use crate::committee::founding::Step;
 use crate::committee::members::{Removal, ServerState};
-use crate::status::own_rounds::series_status;
 
-/// What a node knows of itself and the others.
+/// The state of a node of any role. Fields that its role does not have keep the values of [`View::lonely`].
 #[derive(Clone, Debug)]
 pub struct View {
     /// The instance's name.
     pub instance: String,
-    /// Its round parameters.
+    /// The instance's round parameters.
     pub params: RoundParams,
-    /// This node.
+    /// This node's peer id.
     pub me: PeerId,
-    /// Its role.
+    /// The role on the wire, where a relay is an aggregator and a reader is a client.
     pub role: Role,
-    /// How long it has been up.
+    /// How long this node has been running.
     pub uptime: Duration,
     /// The committee that a server belongs to.
     pub group: Option<GroupId>,
-    /// The log of a server's committee.
+    /// The log that this node follows. A client reports none.
     pub log: Option<LogId>,
-    /// Whether no change of the voters is under way. True on clients and the aggregator.
+    /// Whether no membership change is in progress.
     pub members_settled: bool,
     /// The leader, as far as this node knows.
     pub leader: Option<PeerId>,
-    /// Whether a follower has not heard from it for several heartbeats.
+    /// Whether a follower has missed several of the leader's heartbeats.
     pub leader_is_silent: bool,
-    /// Servers whose vote counts. Empty on clients and the aggregator.
+    /// The servers whose vote counts.
     pub voters: BTreeSet<PeerId>,
-    /// Servers that receive the log without a vote.
+    /// The servers that receive the log without a vote.
     pub learners: BTreeSet<PeerId>,
-    /// Voters whose vote belongs to a disk that they no longer have. It cannot be cast until it moves to the new disk.
+    /// The voters that run on another disk than the one that holds their vote, and so cannot cast it.
     pub old_disks: BTreeSet<PeerId>,
-    /// Whether the disk of this server has a vote, agreed upon, and no other disk of it has one.
+    /// Whether the committed membership gives a vote to this server's disk, and to no other disk of this server.
     pub votes: bool,
-    /// What the committee says about each server it has heard of.
+    /// The state of every server that a server's log knows.
     pub servers: BTreeMap<PeerId, ServerState>,
-    /// Servers and aggregator that this node is linked with.
+    /// The linked peers other than clients. An aggregator lists only servers, and a relay lists none.
     pub linked: BTreeSet<PeerId>,
     /// How many voters the first round waits for.
     pub first_voters: u32,
-    /// What a server that has had no log for some time waits for.
+    /// What a server waits for, once it has been without a log for some time.
     pub astray: Option<Step>,
-    /// The aggregator of the log, or the one that a client uses.
+    /// The aggregator in use, as far as this node knows.
     pub aggregator: Option<PeerId>,
-    /// Whether the link with it is too new for it to have delivered anything late.
+    /// Whether the link with the aggregator is too recent for any of its messages to be late.
     pub aggregator_just_linked: bool,
     /// The first entry of a server's `ZIPNET_AGGREGATOR`.
     pub configured: Option<PeerId>,
-    /// All entries, if there are several.
+    /// All entries of that variable, if there are several.
     pub listed: Vec<PeerId>,
-    /// Those that may take over from the log's aggregator. None while the operator has approved one outside the list.
+    /// The entries that may take over. Empty while the operator has approved an aggregator outside the list.
     pub standbys: Vec<PeerId>,
     /// An aggregator's relays, each with its number of clients if it is linked and accepted.
     pub relays: Vec<(PeerId, Option<usize>)>,
-    /// Set on a relay.
+    /// Set if this node is a relay.
     pub relaying: Option<Relaying>,
     /// Whether a client has `ZIPNET_RELAYS`.
     pub has_relays: bool,
@@ -77,17 +78,17 @@ pub struct View {
     pub has_tried_aggregator: bool,
     /// The aggregator that a server's operator has named: by `zipnet approve`, or else by `ZIPNET_AGGREGATOR`.
     pub appointed: Option<PeerId>,
-    /// A server signs no header of the log's aggregator.
+    /// Whether a server signs no header that names the log's aggregator.
     pub declines_aggregator: bool,
-    /// A server was started with `ZIPNET_NEW_LOG`.
+    /// Whether a server was started with `ZIPNET_NEW_LOG`.
     pub new_log: bool,
-    /// A client pins no server.
+    /// Whether a client pins no server.
     pub unpinned: bool,
     /// How often this node announces itself.
     pub announce_interval: Duration,
     /// How many clients have declined the newest round at an aggregator, by their reason.
     pub declines: Vec<(Refused, u32)>,
-    /// How many registered clients a server has missed in each of the last two records, at least.
+    /// The number of registered clients that missed a round: the lower count of a server's last two records.
     pub missed_clients: u32,
     /// The participant floor of a client, and that of the last round in which it took part.
     pub client_floors: Option<(u32, u32)>,
@@ -95,19 +96,19 @@ pub struct View {
     pub uncountersigned: Option<(Round, Vec<PeerId>)>,
     /// A reader's first round, and the log with its newest round if that is far from reaching it.
     pub behind_start: Option<(Round, LogId, Round)>,
-    /// The open round.
+    /// What the current round waits for, if one is open.
     pub open: Option<OpenRound>,
-    /// The last round, if it was given up, and how long ago that was. Empty on clients and the aggregator.
+    /// The last round, if a server saw it abandoned.
     pub abandoned: Option<OpenRound>,
     /// How long rounds have stalled with no cause known to this server.
     pub unexplained: Duration,
     /// The roster of the open round, or of the last one.
     pub roster: Vec<PeerId>,
-    /// Clients in the registry.
+    /// The number of registered clients.
     pub clients: u32,
     /// The clients that each server refuses; servers that refuse none are left out.
     pub refusals: BTreeMap<PeerId, BTreeSet<PeerId>>,
-    /// The clients that the operator of this server refuses and that are registered all the same.
+    /// The clients that this server's operator refuses and that are still registered.
     pub unrefused: BTreeSet<PeerId>,
     /// The number of registered clients without valid evidence, if it exceeds what a server may exclude.
     pub unfit_clients: Option<u32>,
@@ -115,35 +116,34 @@ pub struct View {
     pub unlisted_clients: Option<u32>,
     /// The round whose opening first showed that a server's state differs from the leader's.
     pub diverged_at: Option<Round>,
-    /// How many clients one server may keep out.
+    /// How many clients one server may exclude.
     pub refused_max: usize,
-    /// The largest participant floor among the registered servers.
+    /// The participant floor: a server takes the largest among the servers, other roles that of a header.
     pub min_participants: u32,
-    /// The largest roster floor among the registered servers; `None`: all of them.
+    /// The roster floor, if a registered server sets `ZIPNET_MIN_SERVERS`.
     pub min_servers: Option<u32>,
-    /// The fewest servers that a roster may have, as the registered servers ask for.
+    /// The fewest servers that a roster may have.
     pub roster_floor: usize,
-    /// Voters that answer this server too late for one of the two to lead.
+    /// The voters whose latency to this server is too high for either of the two to lead.
     pub far: BTreeSet<PeerId>,
-    /// Links between voters that have been cut for some time, each by the lower and the higher of the two.
+    /// The pairs of voters that have been unable to reach each other for some time, the lower id first.
     pub cut: BTreeSet<(PeerId, PeerId)>,
-    /// How many clients take part in the open round, from the moment on when they were waited for long enough; until then,
-    /// how many took part in the last one if too few did.
+    /// The aggregator's count of the open round's participants, once it has waited for them. Until then, its count for
+    /// the last round if that had too few.
     pub turnout: Option<Turnout>,
     /// The repeat that the newest record announces, and the number of participants, all of which it needs.
     pub repeat: Option<(Round, u32)>,
-    /// Servers that do not approve this aggregator, and why.
+    /// The servers that do not approve this aggregator, with their reasons.
     pub disapproved: Vec<(PeerId, Refused)>,
-    /// The last header that a client was shown, if it takes no part under it.
+    /// A client's last header, if it has declined it.
     pub declined: Option<Declined>,
-    /// The last round that this process saw finalized while it took part, and how long ago that was.
+    /// The last round that this process saw finalized while it took part.
     pub finalized: Option<Finalized>,
-    /// How many there were.
+    /// The number of such rounds.
     pub finalized_count: u64,
-    /// The newest finalized rounds that a server holds, oldest first.
+    /// The newest finalized rounds, oldest first.
     pub records: Vec<RecordView>,
-    /// How long a round may take: a server's period and deadline together; elsewhere their defaults, or longer if rounds
-    /// are seen to be rarer.
+    /// How long a round may take. A server adds its round period and deadline; other roles estimate it.
     pub patience: Duration,
     /// Whether an aggregator is linked with servers, but trusts none of them.
     pub strangers_only: bool,
@@ -155,7 +155,7 @@ pub struct View {
     pub barred: bool,
     /// How long a client has been without an aggregator or unregistered, or a reader without a source.
     pub unbonded: Duration,
-    /// Whether a client only reads.
+    /// Whether this node is a reader.
     pub reads: bool,
     /// This node's attestation results for itself, then for servers.
     pub evidence: Vec<(PeerId, Result<Clearance, Rejection>)>,
@@ -163,115 +163,23 @@ pub struct View {
     pub unfit_for: BTreeSet<PeerId>,
     /// The peers that refuse this node and have the aggregator's role in their hello.
     pub refusing_aggregators: BTreeSet<PeerId>,
-    /// Servers that do not admit this one, because it is not on their lists.
+    /// The servers that refuse this node because it is not on their allow-lists.
     pub unlisted_by: BTreeSet<PeerId>,
     /// The known peers that have a server allow-list, if this server has none.
     pub with_server_list: BTreeSet<PeerId>,
     /// The known peers that have a client allow-list, if this node has none.
     pub with_client_list: BTreeSet<PeerId>,
-    /// Other warnings.
+    /// Warnings that are already worded.
     pub warnings: Vec<String>,
 }
 
-/// The state of a relay.
+/// The fields that only a relay has.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Relaying {
-    /// How many clients it serves.
+    /// The number of clients that the relay serves.
     pub clients: usize,
-    /// The linked aggregators that have not accepted it.
+    /// The linked aggregators that have not accepted the relay.
     pub unaccepted_by: Vec<PeerId>,
-}
-
-/// The open round.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OpenRound {
-    /// Its number.
-    pub round: Round,
-    /// How long it has waited for that.
-    pub age: Duration,
-    /// What it waits for.
-    pub awaits: Awaits,
-}
-
-/// What a round waits for.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Awaits {
-    /// Signatures under the header.
-    HeaderSignatures(Vec<PeerId>),
-    /// The aggregate.
-    Aggregate,
-    /// Partials.
-    Partials(Vec<PeerId>),
-    /// Servers that have not put the aggregate into the log: on a server, the leader.
-    Servers(Vec<PeerId>),
-}
-
-/// A header under which a client takes no part.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Declined {
-    /// Why.
-    pub reason: Refused,
-    /// How many servers its roster has.
-    pub servers: usize,
-    /// How many the client insists on.
-    pub floor: usize,
-    /// Those of them that are not in the roster.
-    pub missing: Vec<PeerId>,
-}
-
-/// The last finalized round.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Finalized {
-    /// Its number.
-    pub round: Round,
-    /// How many took part.
-    pub participants: u32,
-    /// How long ago.
-    pub age: Duration,
-}
-
-/// A finalized round, without its broadcast.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RecordView {
-    /// Of the log.
-    pub log: LogId,
-    /// Its number.
-    pub round: Round,
-    /// Of the record.
-    pub digest: Digest,
-    /// Of the record before it.
-    pub previous: Digest,
-    /// How many took part.
-    pub participants: u32,
-    /// The roster.
-    pub servers: Vec<PeerId>,
-    /// Whether every server of the roster has signed it.
-    pub confirmed: bool,
-    /// The verdict of a coded round, and its place in its series.
-    pub status: Option<broadcast::Status>,
-}
-
-impl RecordView {
-    /// What is shown of a record of either layout.
-    #[must_use]
-    pub fn with_params(params: &RoundParams, record: &Record, digest: Digest, confirmed: bool) -> Self {
-        Self { status: series_status(params, record), ..Self::of(record, digest, confirmed) }
-    }
-
-    /// What is shown of a record of the slot layout.
-    #[must_use]
-    pub fn of(record: &Record, digest: Digest, confirmed: bool) -> Self {
-        Self {
-            log: record.log,
-            round: record.round,
-            digest,
-            previous: record.previous,
-            participants: record.participants.count_ones(),
-            servers: record.servers.clone(),
-            confirmed,
-            status: None,
-        }
-    }
 }
 
 impl View {
@@ -341,7 +249,7 @@ impl View {
             finalized: None,
             finalized_count: 0,
             records: Vec::new(),
-            patience: Duration::from_secs(18),
+            patience: Progress::STALL_AFTER,
             strangers_only: false,
             untrusted_round: None,
             enrolled: false,
@@ -360,7 +268,7 @@ impl View {
 }
 
 impl Default for View {
-    /// A server without a name, for tests and for filling in.
+    /// A server of an unnamed instance, as a base for struct update syntax.
     fn default() -> Self {
         Self::lonely("", PeerId::default(), Role::Server)
     }
@@ -371,25 +279,14 @@ impl View {
         *peer == self.me || self.linked.contains(peer)
     }
 
-    /// Whether a client reaches this aggregator, directly or through a relay.
-    pub(super) fn reaches(&self, aggregator: &PeerId) -> bool {
-        self.linked.contains(aggregator) || self.relay.is_some()
-    }
-
-    /// The servers that are not retired, some of them twice: of the log, or on other nodes of the last roster.
+    /// The servers that are not retired, possibly with duplicates. A server takes them from its log, other roles from
+    /// the last roster, and an aggregator also from its links.
     pub fn known_servers(&self) -> impl Iterator<Item = PeerId> {
         let listed = self.servers.iter().filter(|(_, state)| **state != ServerState::Retired);
         let rostered = self.roster.iter().filter(|_| self.role != Role::Server);
         let linked = self.linked.iter().filter(|_| self.role == Role::Aggregator);
         let members = self.voters.iter().chain(&self.learners);
         members.chain(listed.map(|(peer, _)| peer)).chain(rostered).chain(linked).copied()
-    }
-
-    /// Whether the voters that still have their disks can never be a majority again.
-    pub(super) fn is_majority_lost(&self) -> bool {
-        // A server without a vote has no election timeout, so it keeps naming a leader that has stepped down.
-        (self.leader.is_none() || self.is_stalled())
-            && is_majority_lost(self.voters.len(), self.old_disks.len())
     }
 
     /// Whether this voter's vote can be cast, as far as this node knows.
@@ -410,14 +307,7 @@ impl View {
 
     /// Notes the repeat that the newest record announces, if any.
     pub fn expect_repeat(&mut self, params: &RoundParams, newest: Option<&Record>) {
-        let continued = newest.filter(|record| series_status(params, record).is_some_and(|it| it.continues));
-        self.repeat = continued
-            .map(|record| (Round(record.round.0.saturating_add(1)), record.participants.count_ones()));
-    }
-
-    /// The number of envelopes that a round needs.
-    pub(super) fn envelopes_needed(&self, round: Round) -> u32 {
-        self.repeat.filter(|(repeat, _)| *repeat == round).map_or(self.min_participants, |(_, all)| all)
+        self.repeat = newest.and_then(|record| announced_repeat(params, record));
     }
 
     /// The aggregator in use, if this node is a standby.
@@ -430,7 +320,11 @@ impl View {
     /// Whether no round was finalized for longer than a round may take.
     #[must_use]
     pub fn is_stalled(&self) -> bool {
-        let since = self.finalized.map_or(self.uptime, |finalized| finalized.age);
-        since > self.patience
+        self.progress().is_stalled()
+    }
+
+    pub(crate) const fn progress(&self) -> Progress {
+        let Self { uptime, finalized, finalized_count, patience, .. } = *self;
+        Progress { uptime, finalized, finalized_count, stall_after: patience }
     }
 }

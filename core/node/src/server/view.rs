@@ -1,9 +1,10 @@
-//! A server's part of the status page.
+//! Builds a server's status from its state machine, its consensus and its links.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::committee;
+use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::Abandonment;
 use zipnet_core::server::Server;
 use zipnet_core::types::id::{PeerId, RaftId, StoreId};
@@ -17,156 +18,185 @@ use super::ServerDriver;
 use crate::event::Observer;
 use crate::host::{Node, NodeHost};
 use crate::server::members::ServerState;
-use crate::status::{Awaits, Finalized, OpenRound, RecordView, View};
+use crate::status::{
+    AggregatorChoice, Awaits, ConsensusView, Exclusions, Finalized, NodeView, OpenRound, Progress,
+    RecordView, RoundView, ServerView, announced_repeat,
+};
 
 impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for ServerDriver<W, C> {
-    fn progress(&self, now: Time, view: &mut View) {
+    fn is_stalled(&self, node: &Node<W, C>, now: Time) -> bool {
         let server = &lock(&self.member).server;
-        view.finalized = server.newest().map(|(round, participants, at)| Finalized {
-            round,
-            participants,
-            age: now.since(at),
-        });
-        view.finalized_count = server.rounds();
-        view.diverged_at = server.diverged_at();
-        // Until this process has registered, its client registry may be long outdated.
-        view.unlisted_clients = server.unlisted_clients().filter(|_| server.is_registered());
-        view.patience = self.part.round_period.saturating_add(self.part.round_deadline);
+        // Progress also counts the rounds that other servers finish without this one.
+        self.round_progress(node, server, now).is_stalled()
+            || unlisted_clients(server).is_some()
+            || server.diverged_at().is_some()
     }
 
-    fn describe(&self, node: &Node<W, C>, now: Time, view: &mut View) {
-        view.warnings.extend(self.unlisted.iter().map(unlisted_voter));
-        if let Some((peer, log, _)) = self.other_log {
-            view.warnings.push(format!(
+    fn node_view(&self, node: &Node<W, C>, now: Time) -> Option<NodeView> {
+        let server = &lock(&self.member).server;
+        let (committee, params) = (server.committee(), &node.own.params);
+        let aggregator = committee.aggregator().map(|bundle| bundle.peer);
+        let mut common = node.common_view(self.round_progress(node, server, now), aggregator);
+        common.warnings.splice(..0, self.warnings());
+        let (consensus, round) =
+            (self.consensus_view(server.leader(), now), self.round_view(node, server, now));
+        let is_member = |peer: &PeerId| consensus.voters.contains(peer) || round.roster.contains(peer);
+        let mut servers = server_states(committee);
+        // Until this process has registered, the registry's entry for this server is that of an earlier process.
+        if !server.is_registered() && servers.get(&node.own.peer) == Some(&ServerState::Registered) {
+            servers.remove(&node.own.peer);
+        }
+        let mut floors = committee.servers().values().filter_map(|entry| entry.bundle.floors);
+        let is_floor_set = floors.any(|floors| floors.servers.is_some());
+        let records = committee.records().iter();
+        let records =
+            records.map(|kept| RecordView::with_params(params, &kept.record, kept.digest, kept.confirmed()));
+        Some(NodeView::Server(Box::new(ServerView {
+            common,
+            linked: node.linked_listeners(),
+            group: node.config.group(),
+            log: committee.log(),
+            unjoined: self.founding.awaits(now),
+            new_log: self.part.new_log,
+            diverged_at: server.diverged_at(),
+            servers,
+            roster_floor: committee.roster_floor(),
+            min_servers: u32::try_from(committee.roster_floor()).ok().filter(|_| is_floor_set),
+            aggregators: AggregatorChoice {
+                configured: self.part.aggregator,
+                listed: self.part.aggregators().filter(|_| !self.part.standbys.is_empty()).collect(),
+                standbys: server.listed_aggregators().filter(|peer| aggregator != Some(*peer)).collect(),
+                appointed: server.appointed(),
+                rejects_current: aggregator.is_some_and(|it| !server.accepts_aggregator(it)),
+            },
+            exclusions: exclusions(server),
+            abandoned: server.abandoned().map(|abandoned| OpenRound {
+                round: abandoned.round,
+                age: now.since(abandoned.at),
+                awaits: awaits(abandoned.reason, abandoned.missing.clone()),
+            }),
+            unexplained_for: now.since(node.stalls.explained_at),
+            missed_clients: missed_clients(committee, params),
+            records: records.collect(),
+            with_server_list: node.peers_with_list(|lists| lists.servers, is_member),
+            with_client_list: node.peers_with_list(|lists| lists.clients, is_member),
+            consensus,
+            round,
+        })))
+    }
+}
+
+impl<W: Observer, C: Checks> ServerDriver<W, C> {
+    fn round_progress(&self, node: &Node<W, C>, server: &Server<C>, now: Time) -> Progress {
+        let finalized = |(round, participants, at)| Finalized { round, participants, age: now.since(at) };
+        Progress {
+            uptime: now.since(node.started),
+            finalized: server.newest().map(finalized),
+            finalized_count: server.rounds(),
+            stall_after: self.part.round_period.saturating_add(self.part.round_deadline),
+        }
+    }
+
+    fn warnings(&self) -> impl Iterator<Item = String> {
+        let other_log = self.other_log.map(|(peer, log, _)| {
+            format!(
                 "server {} has a different log={} for this committee, with records: two servers were each \
                  started as the first server; choose the log to keep, and restart the other servers with \
                  ZIPNET_BOOTSTRAP",
                 peer.short(),
                 log.short()
-            ));
-        }
-        let server = &lock(&self.member).server;
-        view.leader = server.leader();
-        self.describe_voters(node, view);
-        describe_registry(node, server, view);
-        view.leader_is_silent =
-            view.leader.is_some_and(|leader| leader != view.me) && self.leader_contact.is_lost(now);
-        describe_rounds(node, server, now, node.stalls.unagreed_at.max(self.leader_contact.since), view);
-        describe_clients(server, view);
-        self.describe_floors(server.committee(), view);
-        view.cut = self.reach.cut(now);
-        view.unexplained = now.since(node.stalls.explained_at);
-        view.configured = self.part.aggregator;
-        view.listed = self.part.aggregators().filter(|_| !self.part.standbys.is_empty()).collect();
-        view.new_log = self.part.new_log;
-        view.first_voters = u32::try_from(self.first_voters).unwrap_or(u32::MAX).min(self.part.first_voters);
-        view.astray = self.founding.awaits(now);
+            )
+        });
+        self.unlisted.iter().map(unlisted_voter).chain(other_log)
     }
-}
 
-impl<W: Observer, C: Checks> ServerDriver<W, C> {
-    fn describe_voters(&self, node: &Node<W, C>, view: &mut View) {
+    fn consensus_view(&self, leader: Option<PeerId>, now: Time) -> ConsensusView {
         let state = self.raft.state();
         let is_agreed = state.members_committed && !state.members.joint;
-        view.members_settled = is_agreed && !self.changing;
-        view.voters = state.members.voters.iter().map(|voter| voter.peer).collect();
-        view.learners = state.members.learners.iter().map(|learner| learner.peer).collect();
         let linked = self.servers.values().map(|it| it.id);
-        view.far = state.far.iter().map(|voter| voter.peer).collect();
-        view.old_disks = old_disks(&state.members.voters, linked.chain([self.me]));
-        view.votes =
-            is_agreed && state.members.voters.contains(&self.me) && !view.old_disks.contains(&node.own.peer);
-    }
-
-    fn describe_floors(&self, committee: &committee::Committee<C>, view: &mut View) {
-        view.roster_floor = committee.roster_floor();
-        view.min_participants = committee.participant_floor(committee.servers().keys());
-        let floors = committee.servers().values().filter_map(|entry| entry.bundle.floors);
-        let set = floors.into_iter().any(|floors| floors.servers.is_some());
-        view.min_servers = u32::try_from(committee.roster_floor()).ok().filter(|_| set);
-        view.min_participants = view.min_participants.max(self.part.floors.participants);
-    }
-}
-
-/// The log with its records, and the registered servers and aggregator.
-fn describe_registry<W: Observer, C: Checks>(node: &Node<W, C>, server: &Server<C>, view: &mut View) {
-    let committee = server.committee();
-    view.group = node.config.group();
-    view.log = committee.log();
-    let records = committee.records().iter();
-    let records = records
-        .map(|kept| RecordView::with_params(&view.params, &kept.record, kept.digest, kept.confirmed()));
-    view.records = records.collect();
-    view.servers = server_states(committee);
-    // Until this process has registered, the registry's entry for this server is that of an earlier process.
-    if !server.is_registered() && view.servers.get(&node.own.peer) == Some(&ServerState::Registered) {
-        view.servers.remove(&node.own.peer);
-    }
-    view.aggregator = committee.aggregator().map(|bundle| bundle.peer);
-    view.appointed = server.appointed();
-    view.standbys = server.listed_aggregators().filter(|peer| view.aggregator != Some(*peer)).collect();
-    view.declines_aggregator = view.aggregator.is_some_and(|it| !server.accepts_aggregator(it));
-}
-
-/// The open round and the last ones. `view.leader` must be set. A round has not waited for any peer before `agreed_since`.
-fn describe_rounds<W: Observer, C: Checks>(
-    node: &Node<W, C>,
-    server: &Server<C>,
-    now: Time,
-    agreed_since: Time,
-    view: &mut View,
-) {
-    let committee = server.committee();
-    let params = &node.own.params;
-    let records = || committee.records().iter().rev().map(|kept| &*kept.record);
-    view.expect_repeat(params, records().next());
-    // A repeat has the participants of its first round.
-    let mut missed = records()
-        .filter(|record| series_status(params, record).is_none_or(|status| !status.is_repeat))
-        .map(|record| record.participants.len().saturating_sub(record.participants.count_ones()));
-    view.missed_clients = missed.next().min(missed.next()).unwrap_or(0);
-    view.roster = match (committee.open(), committee.records().back()) {
-        (Some(open), _) => open.header.servers.iter().map(|server| server.peer).collect(),
-        (None, Some(kept)) => kept.record.servers.clone(),
-        (None, None) => Vec::new(),
-    };
-    view.open = committee.open().map(|open| {
-        let (lacks, mut missing) = open.awaited();
-        if lacks == Abandonment::NoAggregate && server.holds_aggregate() {
-            missing.extend(view.leader);
+        let old_disks = old_disks(&state.members.voters, linked.chain([self.me]));
+        ConsensusView {
+            leader,
+            leader_is_silent: leader.is_some_and(|leader| leader != self.me.peer)
+                && self.leader_contact.is_lost(now),
+            voters: state.members.voters.iter().map(|voter| voter.peer).collect(),
+            learners: state.members.learners.iter().map(|learner| learner.peer).collect(),
+            is_settled: is_agreed && !self.changing,
+            has_vote: is_agreed
+                && state.members.voters.contains(&self.me)
+                && !old_disks.contains(&self.me.peer),
+            old_disks,
+            first_voters: u32::try_from(self.first_voters).unwrap_or(u32::MAX).min(self.part.first_voters),
+            slow_voters: state.far.iter().map(|voter| voter.peer).collect(),
+            cut_links: self.reach.cut(now),
         }
-        OpenRound {
-            round: open.header.round,
-            age: now.since(server.waits_since().max(agreed_since)),
-            awaits: awaits(lacks, missing),
+    }
+
+    fn round_view(&self, node: &Node<W, C>, server: &Server<C>, now: Time) -> RoundView {
+        let committee = server.committee();
+        let newest = committee.records().back();
+        // No peer is blamed for the time during which consensus was unavailable.
+        let agreed_since = node.stalls.unagreed_at.max(self.leader_contact.since);
+        let open = committee.open().map(|open| {
+            let (lacks, mut missing) = open.awaited();
+            if lacks == Abandonment::NoAggregate && server.holds_aggregate() {
+                missing.extend(server.leader());
+            }
+            let age = now.since(server.waits_since().max(agreed_since));
+            OpenRound { round: open.header.round, age, awaits: awaits(lacks, missing) }
+        });
+        // An aggregate for the round shows that the turnout was sufficient after all.
+        let folded = open.as_ref().filter(|_| server.holds_aggregate()).map(|open| open.round);
+        let is_shown = |turnout: &&Turnout| {
+            Some(turnout.round) != folded && node.host.checks.enforce(Check::TurnoutTold)
+        };
+        RoundView {
+            open,
+            roster: match (committee.open(), newest) {
+                (Some(open), _) => open.header.servers.iter().map(|server| server.peer).collect(),
+                (None, Some(kept)) => kept.record.servers.clone(),
+                (None, None) => Vec::new(),
+            },
+            clients: committee.clients().len(),
+            min_participants: committee
+                .participant_floor(committee.servers().keys())
+                .max(self.part.floors.participants),
+            turnout: server.turnout().filter(is_shown).cloned(),
+            repeat: newest.and_then(|kept| announced_repeat(&node.own.params, &kept.record)),
         }
-    });
-    view.abandoned = server.abandoned().map(|abandoned| OpenRound {
-        round: abandoned.round,
-        age: now.since(abandoned.at),
-        awaits: awaits(abandoned.reason, abandoned.missing.clone()),
-    });
-    // An aggregate for the round shows that the turnout was sufficient after all.
-    let folded = view.open.as_ref().filter(|_| server.holds_aggregate()).map(|open| open.round);
-    let is_shown =
-        |turnout: &&Turnout| Some(turnout.round) != folded && node.host.checks.enforce(Check::TurnoutTold);
-    view.turnout = server.turnout().filter(is_shown).cloned();
+    }
 }
 
-fn describe_clients<C: Checks>(server: &Server<C>, view: &mut View) {
+fn exclusions<C: Checks>(server: &Server<C>) -> Exclusions {
     let committee = server.committee();
-    view.clients = committee.clients().len();
     let mut refusals: BTreeMap<PeerId, BTreeSet<PeerId>> = BTreeMap::new();
     for (client, servers) in committee.refusals() {
         for server in servers {
             refusals.entry(*server).or_default().insert(*client);
         }
     }
-    view.refusals = refusals;
     let registered = |client: &&PeerId| committee.clients().get(client).is_some();
-    view.unrefused = server.unwanted().iter().filter(registered).copied().collect();
-    view.unfit_clients = server.unfit_clients();
-    view.refused_max = committee::refused_max(committee.clients().len());
+    Exclusions {
+        quota: committee::refused_max(committee.clients().len()),
+        refusals,
+        pending: server.unwanted().iter().filter(registered).copied().collect(),
+        unattested: server.unfit_clients(),
+        unlisted: unlisted_clients(server),
+    }
+}
+
+fn unlisted_clients<C: Checks>(server: &Server<C>) -> Option<u32> {
+    // Until this process has registered, its client registry may be long outdated.
+    server.unlisted_clients().filter(|_| server.is_registered())
+}
+
+/// See [`ServerView::missed_clients`]. Repeats are skipped, because they have the participants of their first round.
+fn missed_clients<C: Checks>(committee: &committee::Committee<C>, params: &RoundParams) -> u32 {
+    let records = committee.records().iter().rev().map(|kept| &*kept.record);
+    let mut missed = records
+        .filter(|record| series_status(params, record).is_none_or(|status| !status.is_repeat))
+        .map(|record| record.participants.len().saturating_sub(record.participants.count_ones()));
+    missed.next().min(missed.next()).unwrap_or(0)
 }
 
 /// The warning about a voter that is not on the operator's list.

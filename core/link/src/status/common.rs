@@ -1,0 +1,39 @@
+//! The part of a node's status that all roles have. The endpoint supplies most of it.
+
+use core::time::Duration;
+use std::collections::BTreeSet;
+
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::signatures::attestation::{Clearance, Rejection};
+use zipnet_core::types::id::PeerId;
+
+use super::round::Progress;
+
+/// What a node of any role knows about itself and its links.
+#[derive(Clone, Debug)]
+pub struct CommonView {
+    /// The instance's name.
+    pub instance: String,
+    /// The instance's round parameters.
+    pub params: RoundParams,
+    /// This node's peer id.
+    pub me: PeerId,
+    /// How often this node announces itself.
+    pub announce_interval: Duration,
+    /// Whether rounds finish in time.
+    pub progress: Progress,
+    /// The aggregator in use, as far as this node knows.
+    pub aggregator: Option<PeerId>,
+    /// Whether the link with the aggregator is too recent for any of its messages to be late.
+    pub aggregator_just_linked: bool,
+    /// This node's attestation results for itself, then for servers.
+    pub evidence: Vec<(PeerId, Result<Clearance, Rejection>)>,
+    /// The peers that reject this node's attestation evidence.
+    pub evidence_rejected_by: BTreeSet<PeerId>,
+    /// The peers that refuse this node and claim the aggregator's role in their hello.
+    pub refusing_aggregators: BTreeSet<PeerId>,
+    /// The servers that refuse this node because it is not on their allow-lists.
+    pub unlisted_by: BTreeSet<PeerId>,
+    /// Warnings that are already worded.
+    pub warnings: Vec<String>,
+}
