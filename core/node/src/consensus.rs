@@ -1,19 +1,20 @@
-//! Consensus: replicates opaque commands to all members and drives a deterministic machine with them.
+//! Raft consensus among the servers: replicates opaque commands and applies them to a deterministic state machine.
 //!
-//! This is the only module that names openraft's types. Start with [`Consensus::open`]; what it needs is a [`World`],
-//! a [`Machine`] and a [`Transport`], what it tells comes as [`Event`]s and as [`State`].
+//! This module wraps openraft, whose types the rest of the node does not use. Start with [`Consensus::open`]: it takes
+//! a [`World`], a [`Machine`] and a [`Transport`], and reports through [`Event`]s and [`State`].
 //!
-//! - `types`: openraft bound to our types
-//! - `codec`: the encodings on disk and wire
-//! - `database`: a redb file, opened with care
-//! - `storage`: the log, durable before it is acknowledged
-//! - `machine`: the machine in memory, its snapshots on disk
-//! - `compaction`: when entries behind a snapshot are purged
-//! - `guard`: what is taken from peers, and from whom
-//! - `network`, `pace`: requests and replies between nodes, and how much one carries
-//! - `timing`: when a leader reports, and when a voter stands for election
-//! - [`recording`]: what a stopped node has on its disk
-//! - `stored`: what a migration reads from the files, and the first snapshot that it writes
+//! - `types`: openraft's type configuration
+//! - `codec`: the disk and wire formats
+//! - `database`: access to a redb file, with format and owner checks
+//! - `storage`: the Raft log, which is durable before it is acknowledged
+//! - `machine`: the state machine in memory and its snapshots on disk
+//! - `compaction`: when to purge the entries that a snapshot covers
+//! - `guard`: validation of peers' messages before openraft sees them
+//! - `network`: Raft RPCs over an unreliable transport
+//! - `pace`: the size and timeout of replication requests
+//! - `timing`: the heartbeat and election timers
+//! - [`recording`]: reading the files of a stopped node
+//! - `stored`: reading the files for a migration, and writing its first snapshot
 
 pub mod codec;
 mod compaction;
@@ -56,7 +57,7 @@ pub use self::machine::{
     CorruptSnapshot, FILE as MACHINE_FILE, Machine, MachineStore, SnapshotBuilder, Source,
 };
 pub use self::network::Transport;
-use self::network::{Calls, Network, Raft, Taker};
+use self::network::{Handler, Network, Raft, Rpc};
 pub use self::storage::{FILE as LOG_FILE, LogStore};
 pub use self::types::{Command, Members, NodeId, Types};
 use crate::integrity;
@@ -66,80 +67,81 @@ use crate::world::World;
 /// How long sending and installing a snapshot may take.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Called with every event, in the order in which they happened. Must not block, and must not call back.
+/// The callback that receives every event, in order. It must not block or call back into consensus.
 pub type OnEvent = Arc<dyn Fn(Event) + Send + Sync>;
 
-/// What a node can be.
+/// A node's Raft role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// Receives the log, has no vote. Also a node that no group knows yet.
+    /// Receives the log but does not vote. A node that has not joined a group is also a learner.
     Learner,
-    /// Votes and follows.
+    /// Votes, and replicates the leader's log.
     Follower,
     /// Stands for election.
     Candidate,
-    /// Leads.
+    /// Appends entries and replicates them to the other members.
     Leader,
-    /// Takes part in nothing any more.
+    /// Has shut down or failed.
     Stopped,
 }
 
-/// How consensus stands at this node.
+/// This node's view of consensus at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct State {
     /// The highest term this node knows.
     pub term: u64,
-    /// What this node is.
+    /// This node's role.
     pub role: Role,
-    /// Who leads, as far as this node knows.
+    /// The current leader, if this node knows one.
     pub leader: Option<RaftId>,
-    /// The last entry that the machine has.
+    /// The index of the last entry applied to the state machine.
     pub applied: Option<u64>,
-    /// The last entry that this node knows to be committed.
+    /// The highest index that this node knows to be committed.
     pub committed: Option<u64>,
-    /// The last entry of this node's log.
+    /// The index of the last entry in this node's log.
     pub last_log: Option<u64>,
-    /// The last entry of the newest snapshot.
+    /// The last index that the newest snapshot covers.
     pub snapshot: Option<u64>,
-    /// Who takes part, by the last membership in the log, committed or not.
+    /// The last membership in the log, committed or not.
     pub members: Members,
     /// Whether that membership is committed. While it is not, further changes are refused.
     pub members_committed: bool,
-    /// On a leader: how long ago a majority was last heard of.
+    /// On a leader: the time since a quorum last acknowledged it.
     pub quorum_acked: Option<Duration>,
-    /// On a leader: how far the others are.
+    /// On a leader: the replication progress of each member.
     pub followers: BTreeMap<RaftId, Follower>,
-    /// Voters that answer too late for a leader.
+    /// The voters whose last round trip reached the longest reply timeout of a heartbeat.
     pub far: BTreeSet<RaftId>,
-    /// Why this node cannot go on, if so.
+    /// The error that stopped consensus, if any.
     pub failure: Option<String>,
 }
 
-/// How far a follower or learner is, as its leader knows.
+/// The replication progress of a follower or learner, as its leader sees it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Follower {
-    /// The last entry that it is known to have.
+    /// The highest index known to be replicated to it.
     pub matched: Option<u64>,
-    /// How long ago it answered.
+    /// The time since its last acknowledgement.
     pub acked: Option<Duration>,
 }
 
 impl Follower {
-    /// Whether it has answered within the lease of a leader that reports this often. A link outlives its peer by seconds, and a
-    /// leader that has asked a dead one to take over writes nothing any more.
+    /// Whether it has replied within the leader lease. Check this before a leadership transfer: a link outlives its
+    /// peer by seconds, and a leader that transfers to a dead peer stops accepting writes.
     #[must_use]
     pub fn answers(&self, tuning: &Tuning) -> bool {
         self.acked.is_some_and(|ago| ago <= Duration::from_millis(tuning.heartbeat_ms) * timing::LEASE)
     }
 }
 
-/// Consensus of one node. Clones are the same node; it goes on until [`Consensus::shutdown`], also without any of them.
+/// A handle to one node's Raft instance. Clones share the instance, which runs until [`Consensus::shutdown`] even if
+/// every handle is dropped.
 pub struct Consensus<W: World, M: Machine, T>(Arc<Inner<W, M, T>>);
 
 struct Inner<W: World, M: Machine, T> {
     raft: Raft<W, M>,
-    taker: Taker<W, M>,
-    calls: Calls<T>,
+    handler: Handler<W, M>,
+    rpc: Rpc<T>,
     log: LogStore<W>,
     snapshots: Database<W>,
     proposals: Mutex<mpsc::Sender<Command>>,
@@ -149,13 +151,13 @@ struct Inner<W: World, M: Machine, T> {
 }
 
 impl<W: World, M: Machine, T: Transport> Consensus<W, M, T> {
-    /// Opens what is stored in the world's disk, restores the machine from it and starts to take part.
+    /// Opens the log and the snapshot on the world's disk, restores the state machine, and starts Raft.
     ///
-    /// A node whose log is empty takes no initiative: [`Consensus::start_group`] makes it a group of one, or a leader
-    /// elsewhere adds it as a learner.
+    /// A node with an empty log stays passive until [`Consensus::start_group`] makes it a group of one, or a leader
+    /// adds it as a learner.
     ///
     /// # Errors
-    /// The disk's; that the files are not this node's or damaged; or that values of the tuning contradict each other.
+    /// If the disk fails, the files are damaged or belong to another node, or the tuning is inconsistent.
     pub async fn open<C: Checks>(
         world: W,
         checks: C,
@@ -182,74 +184,77 @@ impl<W: World, M: Machine, T: Transport> Consensus<W, M, T> {
         let fresh = log.is_pristine();
         let entropy = world.entropy();
         let first = u64::from_le_bytes(*entropy.first_chunk().expect("32 bytes contain 8"));
-        let calls = Calls::new(me, transport, first, tuning, log.committed(), &checks);
-        let raft = Raft::<W, M>::new(NodeId(me), config, Network(calls.clone()), log.clone(), store)
+        let rpc = Rpc::new(me, transport, first, tuning, log.committed(), &checks);
+        let raft = Raft::<W, M>::new(NodeId(me), config, Network(rpc.clone()), log.clone(), store)
             .await
             .map_err(|error| OpenError::Inconsistent(error.to_string()))?;
-        // The first answer means that the state that was read is also the state that is shown.
+        // Once openraft has answered a request, its metrics reflect the state that it loaded.
         raft.with_raft_state(|_| ()).await.map_err(|error| OpenError::Inconsistent(error.to_string()))?;
 
-        let taker = Taker { raft: raft.clone(), machine, log: log.clone(), on_event: Arc::clone(&on_event) };
+        let handler =
+            Handler { raft: raft.clone(), machine, log: log.clone(), on_event: Arc::clone(&on_event) };
         let stopping = Arc::new(AtomicBool::new(false));
         let watch = watch(raft.clone(), Arc::clone(&stopping), Arc::clone(&failure), on_event);
         drop(W::Runtime::spawn(watch));
         let random = Random::new(world.entropy());
         let heartbeat = Duration::from_millis(tuning.heartbeat_ms);
-        drop(W::Runtime::spawn(timing::keep(raft.clone(), calls.clone(), heartbeat, random)));
+        drop(W::Runtime::spawn(timing::run(raft.clone(), rpc.clone(), heartbeat, random)));
         drop(W::Runtime::spawn(compaction::run(raft.clone(), *tuning)));
         let (proposals, waiting) = mpsc::channel(count(tuning.proposals_max));
         drop(W::Runtime::spawn(forward(raft.clone(), waiting)));
         let proposals = Mutex::new(proposals);
-        Ok(Self(Arc::new(Inner { raft, taker, calls, log, snapshots, proposals, failure, stopping, fresh })))
+        Ok(Self(Arc::new(Inner { raft, handler, rpc, log, snapshots, proposals, failure, stopping, fresh })))
     }
 
-    /// Whether the disk held no log when it was opened: this node has never been part of a group.
+    /// Whether the disk held neither a log nor a vote when it was opened.
     #[must_use]
     pub fn was_fresh(&self) -> bool {
         self.0.fresh
     }
 
-    /// Whether this node thinks that it leads.
+    /// Whether this node considers itself the leader.
     #[must_use]
     pub fn is_leader(&self) -> bool {
         self.0.raft.is_leader()
     }
 
-    /// Has the command appended to the log if this node leads. Says whether it tried; whether the command is ever
-    /// applied, only the machine sees.
+    /// Proposes a command. Returns `false` if this node is not the leader, the command is too long, or the queue is
+    /// full. A queued command may still be lost; only the state machine learns whether it was committed.
     pub fn propose(&self, command: Vec<u8>) -> bool {
         command.len() <= codec::COMMAND_BYTES_MAX
             && self.is_leader()
             && lock(&self.0.proposals).try_send(Command(command.into())).is_ok()
     }
 
-    /// Takes a message that came from the peer over [`Transport`] on either of its channels.
+    /// Handles a message that a peer sent through its [`Transport`], on either channel.
     ///
     /// # Errors
-    /// Why the message was refused; nothing has changed then. What is refused later, because it does not fit what this
-    /// node has, is told as [`Event::Refused`]. To honest peers only [`Refusal::Busy`] happens, and
-    /// [`Refusal::NotMember`] until their membership has come around.
+    /// If the message is refused, in which case nothing has changed. Validation against the log happens later, and
+    /// reports its refusals as [`Event::Refused`]. An honest peer causes only [`Refusal::Busy`], and
+    /// [`Refusal::NotMember`] until this node learns of its membership.
     pub fn receive(&self, from: RaftId, message: Bytes) -> Result<(), Refusal> {
-        self.0.calls.receive(&self.0.taker, from, &message)
+        self.0.rpc.receive(&self.0.handler, from, &message)
     }
 
-    /// How many messages this node has received that only a leader sends. A deposed leader still sends others.
+    /// The number of `Append` and `Snapshot` requests admitted so far. Only these are evidence of a leader, because a
+    /// deposed leader still sends other messages.
     pub(crate) fn replications(&self) -> u64 {
-        self.0.calls.replications()
+        self.0.rpc.replications()
     }
 
-    /// The link with a peer is gone: nothing that it was asked over it is waited for any more.
+    /// Reports that the link to a peer has closed, which fails all pending requests to it.
     pub fn parted(&self, peer: RaftId) {
-        self.0.calls.parted(peer);
+        self.0.rpc.disconnected(peer);
     }
 
-    /// Says whom to believe from here on, beside the voters of the last and of the last committed membership in the log.
-    /// A node that has no log believes nobody before.
+    /// Sets the senders whose requests are accepted in addition to the voters of the effective and the committed
+    /// membership. Until this is called, a node without a log accepts no sender.
     pub fn believe(&self, believed: AcceptedSenders) {
-        self.0.calls.believe(believed);
+        self.0.rpc.set_accepted_senders(believed);
     }
 
-    /// The voters of the last membership in the log and of the last committed one, and at which entry they became so.
+    /// The log index of the effective membership, and the voters of the effective and the committed membership
+    /// together.
     #[must_use]
     pub fn voters(&self) -> (Option<u64>, BTreeSet<RaftId>) {
         let metrics = self.0.raft.metrics();
@@ -259,18 +264,18 @@ impl<W: World, M: Machine, T: Transport> Consensus<W, M, T> {
         (effective.log_id().map(|id| id.index), voters.map(|id| id.0).collect())
     }
 
-    /// Waits until what this node has applied is also what it applies again after a crash.
+    /// Waits until the commit index is durable, so that every applied entry is applied again after a crash.
     ///
-    /// The committed position is written with whatever is written next. An entry that was applied and is not known as
-    /// committed on the disk could be replaced after a crash, by a leader that lies about what is committed.
+    /// The commit index is otherwise written lazily, with the next transaction. After a crash, a Byzantine leader could
+    /// replace an applied entry that the disk does not record as committed.
     ///
     /// # Errors
-    /// The disk's.
+    /// If the disk fails.
     pub async fn sync_committed(&self) -> io::Result<()> {
         self.0.log.sync_committed().await
     }
 
-    /// How consensus stands at this node.
+    /// Returns this node's current view of consensus.
     #[must_use]
     pub fn state(&self) -> State {
         let metrics = self.0.raft.metrics();
@@ -286,10 +291,10 @@ impl<W: World, M: Machine, T: Transport> Consensus<W, M, T> {
             followers.entry(id.0).or_default().acked = acked.map(|acked| acked.elapsed());
         }
         let members = Members::from(metrics.membership_config.membership());
-        // openraft counts what others answer, and whoever votes alone needs nobody's answer.
+        // openraft derives this from replies, and a sole voter needs none.
         let alone = metrics.state == ServerState::Leader && members.voters == [metrics.id.0].into();
         let quorum_acked = metrics.last_quorum_acked.map(|acked| acked.elapsed());
-        let far = members.voters.iter().filter(|voter| self.0.calls.is_far(voter)).copied().collect();
+        let far = members.voters.iter().filter(|voter| self.0.rpc.is_far(voter)).copied().collect();
         State {
             term: metrics.current_term,
             role: if stopped { Role::Stopped } else { metrics.state.into() },
@@ -308,20 +313,20 @@ impl<W: World, M: Machine, T: Transport> Consensus<W, M, T> {
         }
     }
 
-    /// Makes a node that has never been part of a group the only member of one.
+    /// Initializes a group whose only member is this node.
     ///
     /// # Errors
-    /// If it is part of a group, or stopped.
+    /// If this node has already been part of a group, or has stopped.
     pub async fn start_group(&self) -> Result<(), ChangeError> {
         self.found_group(BTreeSet::from([self.0.raft.node_id().0])).await
     }
 
-    /// Makes a node that has never been part of a group a member of one with these voters, of which it is one itself, and
-    /// has it stand for election. Any number of them may do so, as long as all name the same voters: the first entry is the
-    /// same at each, and a majority of these voters decides about the others.
+    /// Initializes a group with these voters, which must include this node, and starts an election. Any number of the
+    /// voters may do so, provided that all pass the same set: their first entries are then identical, and every later
+    /// entry needs a majority of that set.
     ///
     /// # Errors
-    /// If it is part of a group, has given a vote, or is stopped.
+    /// If this node has already been part of a group, has voted, or has stopped.
     pub async fn found_group(&self, voters: BTreeSet<RaftId>) -> Result<(), ChangeError> {
         let voters: BTreeSet<NodeId> = voters.into_iter().map(NodeId).collect();
         let is_alone = voters.len() == 1;
@@ -338,32 +343,35 @@ impl<W: World, M: Machine, T: Transport> Consensus<W, M, T> {
         Ok(())
     }
 
-    /// Has the log sent to a node that has no vote yet. Returns once the membership is committed, without waiting for
-    /// the learner; repeating it does no harm. Waits as long as there is no majority.
+    /// Adds a learner, and returns the index of the membership entry once it is committed. Does not wait for the
+    /// learner to catch up, but does wait while there is no quorum. Repeating the call is harmless.
     ///
     /// # Errors
-    /// Why not. [`ChangeError::InProgress`] passes by itself; it also occurs right after an election.
+    /// If the change is refused or interrupted. [`ChangeError::InProgress`] is transient, and also occurs right after
+    /// an election.
     pub async fn add_learner(&self, id: RaftId) -> Result<u64, ChangeError> {
         let response = self.0.raft.add_learner(NodeId(id), (), false).await.map_err(ChangeError::from)?;
         Ok(response.log_id.index)
     }
 
-    /// Ends the replication to nodes that have no vote.
+    /// Removes learners, which ends replication to them.
     ///
     /// # Errors
-    /// Why not; voters are not removed like this.
+    /// If the change is refused or interrupted. Voters cannot be removed this way.
     pub async fn remove_learners(&self, ids: BTreeSet<RaftId>) -> Result<u64, ChangeError> {
         self.change(ChangeMembers::RemoveNodes(ids.into_iter().map(NodeId).collect()), true).await
     }
 
-    /// Replaces the voters; each of them has to be a voter or a learner. Former voters become learners or leave.
+    /// Replaces the set of voters. Each must already be a voter or a learner. Removed voters become learners or leave
+    /// the group.
     ///
-    /// Returns the index at which the change is complete, after a joint configuration if one was necessary. Waits as
-    /// long as there is no majority. If it is interrupted half-way the group stays in the joint configuration,
-    /// which [`Members::joint`] shows; [`complete_change`](Self::complete_change), on whoever leads then, completes it.
+    /// Returns the index at which the change is complete, after a joint configuration if one was necessary. Waits while
+    /// there is no quorum. An interrupted change leaves the group in the joint configuration (see [`Members::joint`])
+    /// until the current leader calls [`complete_change`](Self::complete_change).
     ///
     /// # Errors
-    /// Why not. [`ChangeError::InProgress`] passes by itself; it also occurs right after an election.
+    /// If the change is refused or interrupted. [`ChangeError::InProgress`] is transient, and also occurs right after
+    /// an election.
     pub async fn change_voters(
         &self,
         voters: BTreeSet<RaftId>,
@@ -373,12 +381,12 @@ impl<W: World, M: Machine, T: Transport> Consensus<W, M, T> {
         self.change(ChangeMembers::ReplaceAllVoters(voters), retain_removed_as_learners).await
     }
 
-    /// Completes a change of voters that was left half done: the new half has the votes from then on, and nobody else.
+    /// Completes an interrupted change of voters, by replacing the joint configuration with its target set.
     ///
     /// # Errors
     /// As for [`change_voters`](Self::change_voters).
     pub async fn complete_change(&self) -> Result<u64, ChangeError> {
-        // Changes are made to the new half: with nobody added it is what was wanted.
+        // openraft applies a change to the target set, so an empty change yields exactly that set.
         self.change(ChangeMembers::AddVoterIds(BTreeSet::new()), false).await
     }
 
@@ -387,7 +395,7 @@ impl<W: World, M: Machine, T: Transport> Consensus<W, M, T> {
         Ok(response.log_id.index)
     }
 
-    /// Asks another voter to take over at once. Does nothing on a node that does not lead; success shows in
+    /// Asks another voter to take over immediately. Does nothing unless this node is the leader. Success shows in
     /// [`State::leader`].
     ///
     /// # Errors
@@ -396,25 +404,25 @@ impl<W: World, M: Machine, T: Transport> Consensus<W, M, T> {
         self.0.raft.trigger().transfer_leader(NodeId(to)).await.map_err(|_| ChangeError::Stopped)
     }
 
-    /// Stops taking part and closes the files. A leader hands over first, if it wants to.
+    /// Stops Raft and closes the files. It does not transfer leadership; the caller may do that first.
     pub async fn shutdown(&self) {
         self.0.stopping.store(true, Ordering::Relaxed);
-        // The core task's own end, good or bad, has been reported already.
+        // Any failure of openraft's core task has already been reported.
         drop(self.0.raft.shutdown().await);
         self.0.log.close().await;
         self.0.snapshots.close().await;
     }
 }
 
-/// What openraft is told.
+/// Derives openraft's configuration from the tuning.
 fn config(tuning: &Tuning) -> Result<Arc<Config>, OpenError> {
     let milliseconds = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let heartbeat = Duration::from_millis(tuning.heartbeat_ms);
     let lease = milliseconds(heartbeat * timing::LEASE);
     let config = Config {
         cluster_name: "zipnet".to_owned(),
-        // How long a reply may take to a report, and to a request for a vote. When either is due, `timing` decides.
-        heartbeat_interval: milliseconds(heartbeat * timing::REPORT),
+        // These only set the lease and the RPC timeouts. `timing` triggers heartbeats and elections.
+        heartbeat_interval: milliseconds(heartbeat * network::HEARTBEAT_TIMEOUT),
         election_timeout_min: lease.saturating_sub(1),
         election_timeout_max: lease,
         enable_heartbeat: false,
@@ -429,22 +437,22 @@ fn config(tuning: &Tuning) -> Result<Arc<Config>, OpenError> {
         api_channel_size: Some(1024),
         notification_channel_size: Some(1024),
         enable_pre_vote: Some(true),
-        // A leader that crashed and came back must be elected again: what it acknowledged right before the crash may be
-        // missing from its machine until it hears what is committed.
+        // A restarted leader must win another election: until it learns the commit index, its state machine may lack
+        // entries that it acknowledged just before the crash.
         enable_leader_restore: Some(false),
         ..Config::default()
     };
     config.validate().map(Arc::new).map_err(|error| OpenError::Tuning(error.to_string()))
 }
 
-/// Tells who leads, and when openraft ends without having been asked to.
+/// Reports leader changes, and reports a failure if openraft stops without a shutdown request.
 async fn watch<W: World, M: Machine>(
     raft: Raft<W, M>,
     stopping: Arc<AtomicBool>,
     failure: Arc<Mutex<Option<String>>>,
     on_event: OnEvent,
 ) {
-    // Not the metrics of the server: the vote in them is the one on disk, and the leader that of the newest.
+    // `server_metrics` would be inconsistent: it pairs the vote on disk with the leader of the newest vote.
     let mut metrics = raft.metrics();
     let mut told = None;
     loop {
@@ -477,7 +485,7 @@ async fn watch<W: World, M: Machine>(
     on_event(Event::Failed { fault: Fault::Core, reason });
 }
 
-/// Hands proposals to openraft in the order in which they were made.
+/// Forwards proposals to openraft in order.
 async fn forward<W: World, M: Machine>(raft: Raft<W, M>, mut proposals: mpsc::Receiver<Command>) {
     while let Some(command) = proposals.next().await {
         if raft.client_write_ff(command, None).await.is_err() {
@@ -494,14 +502,14 @@ pub enum OpenError {
     #[error("open {file}: {error}")]
     Disk {
         file: &'static str,
-        /// What it said.
+        /// The underlying I/O error.
         error: io::Error,
     },
-    /// The file is none that this node wrote.
+    /// The file belongs to another node, or is of another kind or format.
     #[error("open {file}: expected this node's own, found {found}")]
     Foreign {
         file: &'static str,
-        /// What it is instead.
+        /// A description of what the file contains.
         found: String,
     },
     /// The file is damaged.
@@ -511,16 +519,16 @@ pub enum OpenError {
         /// What is wrong with it.
         reason: String,
     },
-    /// The files do not fit each other.
+    /// The log and the snapshot contradict each other.
     #[error("resume from {LOG_FILE} and {MACHINE_FILE}: {0}")]
     Inconsistent(String),
-    /// Values of the tuning contradict each other.
+    /// The tuning yields an invalid openraft configuration.
     #[error("accept the consensus settings: {0}")]
     Tuning(String),
 }
 
 impl OpenError {
-    /// Whether the stored data is at fault: trying again does not help, and only a person may discard it.
+    /// Whether the stored data is at fault. Retrying does not help then, and only the operator may discard the data.
     #[must_use]
     pub fn is_data(&self) -> bool {
         match self {
@@ -529,7 +537,7 @@ impl OpenError {
         }
     }
 
-    /// The error of a database in this file.
+    /// Classifies a redb error in `file` as a disk failure or as corruption.
     #[must_use]
     pub fn from_redb(file: &'static str, error: redb::Error) -> Self {
         match (integrity::fault_of(&error), error) {
@@ -546,31 +554,31 @@ impl From<OpenError> for Exit {
     }
 }
 
-/// Why the group was not changed.
+/// Why a membership change failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeError {
-    /// This node does not lead; perhaps that one does.
+    /// This node is not the leader. Contains the leader, if it is known.
     #[error("change the group: {}", .0.map_or("this node is not the leader".into(), |id| format!("{id} leads")))]
     NotLeader(Option<RaftId>),
     /// An earlier change, or the first entry of the leader's term, is not committed yet.
     #[error("change the group: an earlier change is not committed yet")]
     InProgress,
-    /// A voter has to be a learner first.
+    /// A node must be a learner before it becomes a voter.
     #[error("change the group: {0} is not a learner")]
     UnknownLearner(RaftId),
     /// No voters would remain.
     #[error("change the group: no voters would remain")]
     NoVoters,
-    /// This node has been part of a group.
+    /// This node has already been part of a group.
     #[error("change the group: this node has already been part of a group")]
     AlreadyStarted,
-    /// This node lost the lead meanwhile; whether the change happens is decided by the log.
+    /// This node lost leadership during the change, which may or may not be committed later.
     #[error("change the group: this node lost leadership before the change was committed")]
     Unknown,
     /// Consensus is stopped.
     #[error("change the group: consensus is stopped")]
     Stopped,
-    /// openraft refuses for a reason of its own.
+    /// openraft refused the change for another reason.
     #[error("change the group: {0}")]
     Refused(String),
 }

@@ -1,8 +1,9 @@
-//! What consensus puts on disks and wires: postcard of mirror structs, behind a version.
+//! The disk and wire formats of consensus: a version byte, then the postcard encoding of structs that mirror openraft's
+//! types.
 //!
-//! openraft's own serde encodings are no format, so none is used. Whatever comes from a peer is checked here for
-//! everything that openraft takes for granted, because openraft asserts it: consecutive indexes, terms that do not
-//! fall, memberships with voters, counters that cannot overflow.
+//! openraft's own serde encodings are not a stable format, so none is used. Decoding also checks the structure that
+//! openraft would otherwise assert: consecutive indexes, non-decreasing terms, memberships with voters, and counters
+//! that cannot overflow.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -19,7 +20,7 @@ use super::types::{
     Command, Entry, LogId, Membership, NodeId, Payload, SnapshotMeta, StoredMembership, Vote, term,
 };
 
-/// The longest command: room for a vector of 64 MiB, the largest that the protocol allows, and what surrounds it.
+/// The longest command. It fits the largest vector that the protocol allows (64 MiB) and its metadata.
 pub const COMMAND_BYTES_MAX: usize = 80 << 20;
 /// The most entries in one request.
 pub const ENTRIES_MAX: usize = 1024;
@@ -33,14 +34,14 @@ const _: () = assert!(zipnet_facts::formats::CONSENSUS.version == FORMAT as u32)
 /// A message between two nodes.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Frame {
-    /// Asks for something. The answer carries the same number.
+    /// A request and its number, which the reply repeats.
     Request(u64, Request),
-    /// Answers the request of that number.
+    /// The reply to the request with this number.
     Reply(u64, Reply),
 }
 
 impl Frame {
-    /// What it is, in one word.
+    /// The name of the request or reply variant, in kebab case.
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
@@ -67,154 +68,154 @@ impl Frame {
     }
 }
 
-/// What one node asks of another.
+/// A Raft RPC.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
-    /// Take these entries; without entries, know that I lead.
+    /// Raft's `AppendEntries`. Without entries, it is a heartbeat.
     Append {
         /// The leader's vote.
         vote: Vote,
-        /// The entry before the first.
+        /// The log id that precedes the first entry.
         prev: Option<LogId>,
         /// Consecutive entries.
         entries: Vec<Entry>,
-        /// What is committed as far as the leader knows.
+        /// The last entry that the leader knows to be committed.
         commit: Option<LogId>,
     },
-    /// Vote for me.
+    /// Raft's `RequestVote`.
     Vote(Ballot),
-    /// Would you vote for me?
+    /// Asks whether the vote would be granted, without changing the receiver's term.
     PreVote(Ballot),
-    /// Replace your machine by what these bytes say.
+    /// Raft's `InstallSnapshot`, with the whole snapshot in one message.
     Snapshot(Vote, SnapshotMeta, Bytes),
-    /// Stand for election, I step down for you.
+    /// A leadership transfer: asks the receiver to start an election at once.
     Transfer {
-        /// The leader that steps down.
+        /// The vote of the leader that steps down.
         from: Vote,
-        /// Who is to follow.
+        /// The intended successor.
         to: RaftId,
-        /// What the successor needs to have.
+        /// The last entry that the successor must have.
         last: Option<LogId>,
     },
 }
 
-/// A candidate's claim.
+/// The arguments of a vote or pre-vote request.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Ballot {
     /// The candidate and its term.
     pub vote: Vote,
-    /// The end of its log.
+    /// The last entry of the candidate's log.
     pub last: Option<LogId>,
-    /// The leader asked for this election, so its lease does not count.
+    /// Whether the leader requested this election, in which case its lease is ignored.
     pub transfer: bool,
 }
 
-/// The answers. [`Reply::Failed`] answers anything.
+/// The reply to a [`Request`]. [`Reply::Failed`] is valid for every request.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Reply {
     /// All entries are on disk.
     Appended,
-    /// The entries up to this one are.
+    /// The entries up to this one are on disk.
     AppendedUpTo(Option<LogId>),
-    /// The entry before the first is not in the log.
+    /// The log does not contain the request's `prev` entry.
     Conflict,
-    /// A higher vote is known.
+    /// The receiver has this higher vote, and rejects the leader.
     HigherVote(Vote),
-    /// To [`Request::Vote`] and [`Request::PreVote`].
+    /// The reply to [`Request::Vote`] and [`Request::PreVote`].
     Voted {
-        /// The vote that counts at the answering node.
+        /// The receiver's current vote.
         vote: Vote,
-        /// Whether the candidate gets it.
+        /// Whether the vote is granted.
         granted: bool,
-        /// The end of the answering node's log.
+        /// The last entry of the receiver's log.
         last: Option<LogId>,
     },
-    /// To [`Request::Snapshot`], with the vote that counts at the answering node.
+    /// The reply to [`Request::Snapshot`], with the receiver's current vote.
     SnapshotInstalled(Vote),
-    /// To [`Request::Transfer`].
+    /// Accepts a [`Request::Transfer`].
     Transferring,
-    /// To [`Request::Transfer`]: expected and actual vote.
+    /// Rejects a [`Request::Transfer`], with the expected and the actual vote.
     VoteChanged(Vote, Vote),
-    /// To [`Request::Transfer`]: expected and actual end of the log.
+    /// Rejects a [`Request::Transfer`], with the expected and the actual last log id.
     LogBehind(Option<LogId>, Option<LogId>),
     /// The node cannot answer, for example because it is shutting down.
     Failed,
 }
 
-/// The bytes of a frame.
+/// Encodes a frame for the wire.
 pub fn encode_frame(frame: &Frame) -> Vec<u8> {
     encode(&WireFrame::from(frame))
 }
 
-/// Reads a frame.
+/// Decodes and validates a frame from a peer.
 ///
 /// # Errors
-/// Says what is wrong with the bytes.
+/// If the bytes are not the canonical encoding of a valid frame.
 pub fn decode_frame(bytes: &[u8]) -> Result<Frame, Malformed> {
     decode::<WireFrame<'_>>(bytes)?.try_into()
 }
 
-/// The bytes of an entry on disk.
+/// Encodes an entry for storage.
 pub fn encode_entry(entry: &Entry) -> Vec<u8> {
     encode(&WireEntry::from(entry))
 }
 
-/// Reads an entry from disk.
+/// Decodes a stored entry.
 ///
 /// # Errors
-/// Says what is wrong with the bytes.
+/// If the bytes are not the canonical encoding of a valid entry.
 pub fn decode_entry(bytes: &[u8]) -> Result<Entry, Malformed> {
     decode::<WireEntry<'_>>(bytes)?.try_into()
 }
 
-/// The bytes of a vote on disk.
+/// Encodes a vote for storage.
 pub fn encode_vote(vote: &Vote) -> Vec<u8> {
     encode(&WireVote::from(vote))
 }
 
-/// Reads a vote from disk.
+/// Decodes a stored vote.
 ///
 /// # Errors
-/// Says what is wrong with the bytes.
+/// If the bytes are not the canonical encoding of a valid vote.
 pub fn decode_vote(bytes: &[u8]) -> Result<Vote, Malformed> {
     decode::<WireVote>(bytes)?.try_into()
 }
 
-/// The bytes of a log id on disk.
+/// Encodes a log id for storage.
 pub fn encode_log_id(id: &LogId) -> Vec<u8> {
     encode(&WireLogId::from(id))
 }
 
-/// Reads a log id from disk.
+/// Decodes a stored log id.
 ///
 /// # Errors
-/// Says what is wrong with the bytes.
+/// If the bytes are not the canonical encoding of a valid log id.
 pub fn decode_log_id(bytes: &[u8]) -> Result<LogId, Malformed> {
     decode::<WireLogId>(bytes)?.try_into()
 }
 
-/// The bytes of what a snapshot covers, on disk.
+/// Encodes snapshot metadata for storage.
 pub fn encode_snapshot_meta(meta: &SnapshotMeta) -> Vec<u8> {
     encode(&WireMeta::from(meta))
 }
 
-/// Reads what a snapshot covers, from disk.
+/// Decodes stored snapshot metadata.
 ///
 /// # Errors
-/// Says what is wrong with the bytes.
+/// If the bytes are not the canonical encoding of valid metadata.
 pub fn decode_snapshot_meta(bytes: &[u8]) -> Result<SnapshotMeta, Malformed> {
     decode::<WireMeta>(bytes)?.try_into()
 }
 
-/// The bytes of a node's identity on disk.
+/// Encodes a Raft id for storage.
 pub fn encode_node(id: &RaftId) -> Vec<u8> {
     encode(id)
 }
 
-/// Reads a node's identity from disk.
+/// Decodes a stored Raft id.
 ///
 /// # Errors
-/// Says what is wrong with the bytes.
+/// If the bytes are not the canonical encoding of a Raft id.
 pub fn decode_node(bytes: &[u8]) -> Result<RaftId, Malformed> {
     decode(bytes)
 }
@@ -250,7 +251,7 @@ enum WireRequest<'a> {
         vote: WireVote,
         prev: Option<WireLogId>,
         #[serde(borrow)]
-        entries: Few<WireEntry<'a>, ENTRIES_MAX>,
+        entries: BoundedVec<WireEntry<'a>, ENTRIES_MAX>,
         commit: Option<WireLogId>,
     },
     Vote(WireBallot),
@@ -314,7 +315,7 @@ enum WirePayload<'a> {
 
 #[derive(Serialize, Deserialize)]
 struct WireMembership {
-    configs: Few<BTreeSet<RaftId>, 2>,
+    configs: BoundedVec<BTreeSet<RaftId>, 2>,
     nodes: BTreeSet<RaftId>,
 }
 
@@ -325,19 +326,19 @@ struct WireMeta {
     membership: WireMembership,
 }
 
-/// A list that is read only as far as one element more than it may have: elements of three bytes take twenty times as
-/// much in memory, so a long list must be refused before all of it is there.
+/// A list whose decoding fails as soon as it exceeds `MAX` elements. An element of three bytes can take twenty times as
+/// much memory, so an oversized list must be refused before it is fully allocated.
 #[derive(Serialize)]
 #[serde(transparent)]
-struct Few<T, const MAX: usize>(Vec<T>);
+struct BoundedVec<T, const MAX: usize>(Vec<T>);
 
-impl<'de, T: Deserialize<'de>, const MAX: usize> Deserialize<'de> for Few<T, MAX> {
+impl<'de, T: Deserialize<'de>, const MAX: usize> Deserialize<'de> for BoundedVec<T, MAX> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_seq(Self(Vec::new()))
     }
 }
 
-impl<'de, T: Deserialize<'de>, const MAX: usize> Visitor<'de> for Few<T, MAX> {
+impl<'de, T: Deserialize<'de>, const MAX: usize> Visitor<'de> for BoundedVec<T, MAX> {
     type Value = Self;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -355,7 +356,7 @@ impl<'de, T: Deserialize<'de>, const MAX: usize> Visitor<'de> for Few<T, MAX> {
     }
 }
 
-/// Bytes that serde handles at once and not one by one.
+/// A byte string that serde handles as a whole instead of byte by byte.
 struct Blob<'a>(&'a [u8]);
 
 impl Serialize for Blob<'_> {
@@ -396,7 +397,7 @@ impl<'a> From<&'a Request> for WireRequest<'a> {
             Request::Append { vote, prev, entries, commit } => Self::Append {
                 vote: vote.into(),
                 prev: wire_id(prev),
-                entries: Few(entries.iter().map(WireEntry::from).collect()),
+                entries: BoundedVec(entries.iter().map(WireEntry::from).collect()),
                 commit: wire_id(commit),
             },
             Request::Vote(ballot) => Self::Vote(ballot.into()),
@@ -414,7 +415,7 @@ impl TryFrom<WireRequest<'_>> for Request {
 
     fn try_from(wire: WireRequest<'_>) -> Result<Self, Malformed> {
         Ok(match wire {
-            WireRequest::Append { vote, prev, entries: Few(entries), commit } => {
+            WireRequest::Append { vote, prev, entries: BoundedVec(entries), commit } => {
                 let vote = Vote::try_from(vote)?;
                 let prev = log_id(prev)?;
                 let entries: Vec<Entry> =
@@ -438,7 +439,8 @@ impl TryFrom<WireRequest<'_>> for Request {
     }
 }
 
-/// What openraft assumes of the entries in a request.
+/// Checks that the entries continue from `prev` with consecutive indexes, and with terms that neither decrease nor
+/// exceed the leader's.
 fn check_consecutive(vote: &Vote, prev: Option<LogId>, entries: &[Entry]) -> Result<(), Malformed> {
     let mut before = prev;
     for entry in entries {
@@ -569,11 +571,13 @@ impl TryFrom<WireEntry<'_>> for Entry {
 impl From<&Membership> for WireMembership {
     fn from(membership: &Membership) -> Self {
         Self {
-            configs: Few(membership
-                .get_joint_config()
-                .iter()
-                .map(|config| config.iter().map(|id| id.0).collect())
-                .collect()),
+            configs: BoundedVec(
+                membership
+                    .get_joint_config()
+                    .iter()
+                    .map(|config| config.iter().map(|id| id.0).collect())
+                    .collect(),
+            ),
             nodes: membership.nodes().map(|(id, ())| id.0).collect(),
         }
     }
@@ -586,7 +590,7 @@ impl TryFrom<WireMembership> for Membership {
         if wire.nodes.len() > MEMBERS_MAX {
             return Err(Malformed::Bound);
         }
-        let Few(configs) = wire.configs;
+        let BoundedVec(configs) = wire.configs;
         if configs.is_empty() {
             return Err(Malformed::Membership);
         }
@@ -615,7 +619,7 @@ impl TryFrom<WireMeta> for SnapshotMeta {
         if membership_at > last_log_id {
             return Err(Malformed::Membership);
         }
-        // Before the first entry there is no membership, which is not the same as a wrong one.
+        // An empty membership is valid before the first entry.
         let empty = membership_at.is_none()
             && wire.membership.configs.0.is_empty()
             && wire.membership.nodes.is_empty();

@@ -1,8 +1,8 @@
-//! When the entries that a snapshot covers are purged.
+//! Log compaction: decides when to purge the entries that a snapshot covers.
 //!
-//! A follower that needs a purged entry gets the snapshot instead. That costs its round key, and the last records never get
-//! its signature. openraft purges as soon as a snapshot is built, so its policy is off, and a leader waits for the followers
-//! that are only a little behind.
+//! A follower that needs a purged entry has to install the snapshot instead. It then needs another round key, and the
+//! most recent records never get its signature. openraft would purge as soon as a snapshot is built, so its policy is
+//! disabled, and the leader here waits for followers that lag only slightly.
 
 use openraft_rt::{Instant, WatchReceiver};
 
@@ -12,7 +12,7 @@ use super::network::Raft;
 use crate::tuning::Tuning;
 use crate::world::World;
 
-/// Purges the log whenever that is due, until consensus ends.
+/// Purges the log whenever a purge is due, until consensus stops.
 pub(super) async fn run<W: World, M: Machine>(raft: Raft<W, M>, tuning: Tuning) {
     let mut metrics = raft.metrics();
     let mut requested = None;
@@ -38,7 +38,8 @@ pub(super) async fn run<W: World, M: Machine>(raft: Raft<W, M>, tuning: Tuning) 
     }
 }
 
-/// The last entry to purge behind a snapshot. A follower delays that by at most one snapshot interval.
+/// The last index to purge, given the index of the snapshot. A lagging follower delays the purge by at most one
+/// snapshot interval.
 fn last_to_purge(
     snapshot: u64,
     mut followers: impl Iterator<Item = Follower>,

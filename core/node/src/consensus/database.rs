@@ -1,4 +1,5 @@
-//! A redb file of consensus: opened with its format checked, used off the async threads, closed on demand.
+//! Access to the redb files that hold the log and the snapshot. Opening a file checks its kind, format and owner.
+//! Transactions run on blocking threads, and the first failure makes all later ones fail.
 
 use std::fmt;
 use std::future::pending;
@@ -19,32 +20,32 @@ use crate::integrity;
 use crate::world::{Disk, World};
 use zipnet_link::host::lock;
 
-/// Single values by name.
+/// The table of single values, by name.
 pub(super) const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
-/// Under this name stand the format and what kind of file it is.
+/// The key of the format version and the kind of file.
 const KIND: &str = "kind";
-/// Under this name stands whose file it is.
+/// The key of the Raft id that owns the file.
 const OWNER: &str = "owner";
-/// What redb may keep of the file in memory. The newest entries are kept beside it, so that it is rarely needed.
+/// The size of redb's page cache. It can be small, because the log store keeps the newest entries in memory.
 const CACHE_BYTES: usize = 1 << 20;
 
-/// An open file. Clones are the same file.
+/// An open database file. Clones share the file.
 #[derive(Clone)]
 pub(super) struct Database<W> {
     world: W,
     name: &'static str,
-    /// `None` once closed. Taken by the threads of blocking work only, never across an await.
+    /// `None` once closed. The lock is never held across an await.
     file: Arc<Mutex<Option<redb::Database>>>,
-    /// The first failure; later operations are refused with it, since what they build on may be missing.
+    /// The first failure. Later operations are refused, because they may depend on a write that was lost.
     failure: Arc<Mutex<Option<String>>>,
-    /// What redb said first. Afterwards it only says that something went wrong before, and that may be reported sooner.
+    /// redb's first error. Its later errors only refer to an earlier failure, and may be reported before it.
     cause: Arc<OnceLock<(Fault, String)>>,
     on_event: OnEvent,
 }
 
 impl<W: World> Database<W> {
-    /// Opens or creates the file, checks that this node wrote it, and reads what `load` wants of it. `failure` is
-    /// shared by all files of a node.
+    /// Opens or creates the file, checks that it belongs to `owner`, and runs `load` on it. All files of a node share
+    /// `failure`.
     pub(super) async fn open<T: Send + 'static>(
         world: &W,
         name: &'static str,
@@ -72,7 +73,7 @@ impl<W: World> Database<W> {
         Ok((Self { world: world.clone(), name, file, failure, cause: Arc::default(), on_event }, loaded))
     }
 
-    /// Runs one transaction. It is durable when this returns, or nobody asked for that.
+    /// Runs one write transaction. If `durable`, it is synced to disk before this returns.
     pub(super) async fn write<T: Send + 'static>(
         &self,
         durable: bool,
@@ -93,7 +94,7 @@ impl<W: World> Database<W> {
         .await
     }
 
-    /// Reads.
+    /// Runs one read transaction.
     pub(super) async fn read<T: Send + 'static>(
         &self,
         work: impl FnOnce(&ReadTransaction) -> Result<T, redb::Error> + Send + 'static,
@@ -104,7 +105,7 @@ impl<W: World> Database<W> {
     /// Closes the file; every later operation fails.
     pub(super) async fn close(&self) {
         let file = Arc::clone(&self.file);
-        // Closing ignores errors by design: whatever had to be durable was committed as such.
+        // Errors can be ignored, because everything that must be durable has already been synced.
         drop(unfrozen(&self.world, move || drop(lock(&file).take())).await);
     }
 
@@ -137,7 +138,7 @@ impl<W: World> Database<W> {
         })
     }
 
-    /// Remembers the failure and reports it, unless there was one, or the file was closed on purpose.
+    /// Records and reports a failure, unless one is already recorded or the file has been closed.
     pub(super) fn fail(&self, fault: Fault, error: &io::Error) {
         if lock(&self.file).is_none() {
             return;
@@ -153,8 +154,8 @@ impl<W: World> Database<W> {
     }
 }
 
-/// Carries the name of a file into a closure. A closure that captures the reference itself does not pass for `'static`
-/// once the compiler has erased the lifetimes of the future around it (rust-lang/rust#110338).
+/// Carries a file name into a closure. A closure that captures the reference directly is not accepted as `'static` once
+/// the compiler has erased the lifetimes of the enclosing future (rust-lang/rust#110338).
 #[derive(Clone, Copy)]
 struct Name(&'static str);
 
@@ -174,7 +175,7 @@ pub(super) fn open_file(
     integrity::open(backend, cache_bytes).map_err(|error| OpenError::from_redb(name, error))
 }
 
-/// Refuses a file of another kind, format or node; marks a fresh one.
+/// Rejects a file of another kind, format or owner. Writes these three into an empty file.
 pub(super) fn check(file: &redb::Database, name: &'static str, owner: RaftId) -> Result<(), OpenError> {
     let failed = |error| OpenError::from_redb(name, error);
     if !is_kind(file, name)? {
@@ -202,7 +203,8 @@ pub(super) fn check(file: &redb::Database, name: &'static str, owner: RaftId) ->
     }
 }
 
-/// Whether this is such a file, whoever made it. Without anything in it, it is none yet; another one is refused.
+/// Whether the file has the expected kind and format, regardless of its owner. An empty file yields `false`, and any
+/// other mismatch is an error.
 pub(super) fn is_kind(file: &redb::Database, name: &'static str) -> Result<bool, OpenError> {
     let failed = |error| OpenError::from_redb(name, error);
     let foreign = |found: String| OpenError::Foreign { file: name, found };
@@ -226,19 +228,19 @@ pub(super) fn is_kind(file: &redb::Database, name: &'static str) -> Result<bool,
     }
 }
 
-/// What stands under [`KIND`].
+/// The value stored under [`KIND`].
 fn kind(name: &str) -> Vec<u8> {
     [&[FORMAT], name.as_bytes()].concat()
 }
 
-/// What stands under a name of [`META`].
+/// Reads the raw bytes of a value in [`META`].
 fn value(file: &redb::Database, key: &str) -> Result<Option<Vec<u8>>, redb::Error> {
     let transaction = file.begin_read()?;
     let meta = transaction.open_table(META)?;
     Ok(meta.get(key)?.map(|value| value.value().to_vec()))
 }
 
-/// Reads a named value of [`META`].
+/// Reads and decodes a value in [`META`].
 pub(super) fn meta<T>(
     meta: &impl ReadableTable<&'static str, &'static [u8]>,
     key: &str,
@@ -252,13 +254,13 @@ pub(super) fn stored_entry(index: u64, bytes: &[u8]) -> Result<Entry, redb::Erro
     codec::decode_entry(bytes).map_err(|reason| corrupted(format_args!("entry {index}"), reason))
 }
 
-/// A stored value that cannot be read.
+/// The error for a stored value that cannot be decoded.
 fn corrupted(what: impl fmt::Display, reason: Malformed) -> redb::Error {
     redb::Error::Corrupted(format!("{what}: failed to {reason}"))
 }
 
-/// Runs disk work off the async threads. A node whose disk was switched off stops here for ever: neither a success nor
-/// an error of such a disk may become visible.
+/// Runs disk work on a blocking thread. Never returns if the disk is frozen, because a node that has lost power must
+/// observe neither a success nor an error.
 async fn unfrozen<W: World, T: Send + 'static>(
     world: &W,
     work: impl FnOnce() -> T + Send + 'static,

@@ -1,33 +1,50 @@
-//! What is taken from peers, and from whom, before openraft sees it.
+//! Validates Raft messages from peers before openraft sees them.
 //!
-//! openraft trusts its peers: it asserts what an honest leader never breaks, and stops. A member of the group may be
-//! dishonest, so everything that a message can break is refused here. Three questions are asked, each by a pure function:
-//! who may send this (`may_send`), are its numbers possible (`check_numbers`, `check_reply`), and does it fit what
-//! this node has committed (`judge_append`, `judge_snapshot`). The answer to the last one holds only as long as nothing
-//! else changes the log, which is why `network` lets one such request in at a time.
+//! openraft trusts its peers: it asserts invariants that an honest leader never breaks, and stops if one fails. A
+//! member of the committee may be Byzantine, so every message that could break an invariant is refused here. Pure
+//! functions check three things:
 //!
-//! What a peer could reach in openraft 0.10.0-alpha.37, and which rule is in the way. "Debug" means that only a build with
-//! debug assertions stops; what would happen otherwise is worse in all of these.
+//! - The sender is authorized (`check_sender`, `may_send`).
+//! - The terms and indexes are plausible (`check_numbers`, `check_reply`).
+//! - The request is consistent with the local log (`validate_append`, `validate_snapshot`). This result holds only
+//!   while the log is unchanged, so `network` handles such requests one at a time.
 //!
-//! | place | what it takes for granted | rule |
-//! |---|---|---|
-//! | `FollowingHandler::install_full_snapshot`, assert | a snapshot ends at or below the term of its leader's vote | `check_numbers` |
-//! | the same, assert | it ends above the index of what is committed | `judge_snapshot` |
-//! | `MembershipState::append`, `install_membership_snapshot`, debug | the membership of a snapshot is not newer than its end, and not older than the committed one; one entry has one membership | `check_numbers`, `judge_snapshot` |
-//! | `LogIdList::purge`, debug | a snapshot that ends above the log ends there in a later term | `judge_snapshot`: the end of the log is cut before |
-//! | `LogStateReader::has_log_id`, debug | whatever stands at or below what is committed is what is committed | `judge_append` |
-//! | `FollowingHandler::append_entries`, `do_append_entries`, `LogIdList::append`, debug | entries follow each other and what is before them, in terms that do not fall | `codec` |
-//! | `MembershipState::truncate`, debug | all memberships of a log but the last one are committed | `judge_append` |
-//! | `RaftCore::apply_to_state_machine`, `sm::Worker::apply`, unwrap and assert | what a leader calls committed is in the log | `judge_append` replaces it by an entry that is |
-//! | `RaftState::accept_log_io`, debug | a term has one leader, also across a restart of this node | `one_leader` |
-//! | `IOProgress::submit`, debug | a leader's log does not go back, and a snapshot ends above what was taken from its leader | `judge_append`, `judge_snapshot`: what it has sent before is remembered |
-//! | `Leader::new`, debug | no entry is of a later term than the vote of who sent it | `codec`, `check_numbers` |
-//! | `VoteHandler::become_leader`, `Engine::establish_leader`, debug | nobody answers with a vote for this node that it never asked for | `check_reply` |
-//! | `Updater::update_conflicting`, debug | a follower does not lose what it has acknowledged | `network` remembers what each acknowledged |
-//! | `AppendEntriesResponse`, unwrap; `Inflight::ack`, debug | answers are about what was asked | `network` |
-//! | `Engine::do_elect`, `become_following`, debug | who is asked to take over has a vote | `check_transfer` |
-//! | `RaftTerm::next`, index arithmetic, overflow | counters do not come near their end | `check_numbers` |
-//! | `RaftStateMachine::install_snapshot`, an error ends openraft | the machine takes what is installed | `network` asks [`Machine::examine`](super::Machine::examine) when everything before it is applied |
+//! The list below names each assumption of openraft 0.10.0-alpha.37 that a peer could violate, and the check that
+//! protects it. "Debug" marks a debug assertion; in each of these cases, a build without it would do something worse
+//! than stop.
+//!
+//! - `FollowingHandler::install_full_snapshot` (assert): a snapshot's last term is at most that of its leader's vote.
+//!   Checked by `check_numbers`.
+//! - The same function (assert): a snapshot ends above the commit index. Checked by `validate_snapshot`.
+//! - `MembershipState::append`, `install_membership_snapshot` (debug): a snapshot's membership is neither newer than
+//!   its last entry nor older than the committed membership, and one entry has one membership. Checked by
+//!   `check_numbers` and `validate_snapshot`.
+//! - `LogIdList::purge` (debug): a snapshot that ends beyond the log does not end in an earlier term.
+//!   `validate_snapshot` has the log truncated first.
+//! - `LogStateReader::has_log_id` (debug): a log id at or below the commit index matches the committed entry. Checked
+//!   by `validate_append`.
+//! - `FollowingHandler::append_entries`, `do_append_entries`, `LogIdList::append` (debug): entries continue from the
+//!   previous log id, with consecutive indexes and non-decreasing terms. Checked by `codec`.
+//! - `MembershipState::truncate` (debug): every membership in the log but the last is committed. Checked by
+//!   `validate_append`.
+//! - `RaftCore::apply_to_state_machine`, `sm::Worker::apply` (unwrap, assert): the leader's commit id is in the log.
+//!   `validate_append` replaces it with an id that is.
+//! - `RaftState::accept_log_io` (debug): a term has one leader, even across a restart of this node. Checked by
+//!   `check_one_leader`.
+//! - `IOProgress::submit` (debug): a leader never rewrites its log, and its snapshot ends above the entries accepted
+//!   from it. `validate_append` and `validate_snapshot` compare with the last accepted entry.
+//! - `Leader::new` (debug): no entry has a later term than its sender's vote. Checked by `codec` and `check_numbers`.
+//! - `VoteHandler::become_leader`, `Engine::establish_leader` (debug): no reply carries a vote for this node that it
+//!   never requested. Checked by `check_reply`.
+//! - `Updater::update_conflicting` (debug): a follower keeps the entries that it has acknowledged. `network` tracks
+//!   each follower's acknowledgements.
+//! - `AppendEntriesResponse` (unwrap), `Inflight::ack` (debug): a reply matches its request. Checked by `network`.
+//! - `Engine::do_elect`, `become_following` (debug): the target of a leadership transfer is a voter. Checked by
+//!   `check_transfer`.
+//! - `RaftTerm::next` and index arithmetic (overflow): counters stay far below their maximum. Checked by
+//!   `check_numbers`.
+//! - `RaftStateMachine::install_snapshot` (an error stops openraft): the state machine accepts the snapshot. `network`
+//!   first calls [`Machine::examine`](super::Machine::examine), once all committed entries are applied.
 
 use std::collections::BTreeSet;
 
@@ -37,39 +54,39 @@ pub use zipnet_link::committee::consensus::Refusal;
 use super::codec::{COUNTER_END, Reply, Request};
 use super::types::{Entry, LogId, Membership, NodeId, Payload, SnapshotMeta, StoredMembership, Vote, term};
 
-/// The highest term and index that a peer may name: 2^48 entries would take a million years.
+/// The highest term or index that a peer may send. Appending 2^48 entries would take a million years.
 pub const COUNTER_MAX: u64 = 1 << 48;
-/// A peer's term is above this node's by so much at most: an election a second for twelve days.
+/// How far a peer's term may exceed this node's: one election per second for twelve days.
 pub const TERM_AHEAD_MAX: u64 = 1 << 20;
 
 const _: () = assert!(COUNTER_MAX < COUNTER_END, "what a peer may name can be written");
 const _: () = assert!(TERM_AHEAD_MAX < COUNTER_MAX, "no peer brings a node to the last term at once");
 
-/// Whom this node believes beside the voters in its own log.
+/// Adjusts which senders this node accepts, beyond the voters in its own log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AcceptedSenders {
-    /// Servers that its operator pointed it to.
+    /// Servers that this node's operator has configured it to trust.
     pub pointed: BTreeSet<RaftId>,
-    /// Voters that a linked voter, or a linked server of `pointed`, has named.
+    /// Voters reported by a linked voter or by a linked server in `pointed`.
     pub named: BTreeSet<RaftId>,
-    /// Identities that the committee has barred for good.
+    /// Identities that the committee has permanently barred. Their requests are always refused.
     pub retired: BTreeSet<PeerId>,
-    /// Whether this node, as long as it has neither given a vote nor has an entry, takes nothing but a log: it is about to
-    /// make the first entry itself, and could not do so once it has followed anybody.
+    /// Whether this node, until it has a vote or an entry, accepts only a log from its start or a snapshot. It is about
+    /// to write the first entry itself, which is impossible once it has stored a vote.
     pub holds_vote: bool,
 }
 
-/// What the sender of a request must be.
+/// The role that a request implies for its sender.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SenderRole {
-    /// It leads: entries, snapshots, and the wish to hand over.
+    /// The sender of entries, snapshots and leadership transfers.
     Leader,
-    /// It stands for election.
+    /// The sender of vote and pre-vote requests.
     Candidate,
 }
 
 impl SenderRole {
-    /// What the sender of this request must be.
+    /// The role that the sender of `request` claims.
     pub const fn of(request: &Request) -> Self {
         match request {
             Request::Append { .. } | Request::Snapshot(..) | Request::Transfer { .. } => Self::Leader,
@@ -78,26 +95,26 @@ impl SenderRole {
     }
 }
 
-/// Whose word counts at this node.
+/// What this node knows about the group when it authorizes a sender.
 #[derive(Clone, Copy, Debug)]
 pub struct Known<'a> {
     /// This node.
     pub me: RaftId,
     /// The last membership in its log.
     pub effective: &'a Membership,
-    /// The last one that is committed. Differs while a change is under way.
+    /// The last committed membership. It differs from `effective` during a change.
     pub committed: &'a Membership,
-    /// Whom it believes beside these.
+    /// The senders that are accepted or barred regardless of these memberships.
     pub believed: &'a AcceptedSenders,
 }
 
 impl Known<'_> {
-    /// Whether this is a voter of the membership, or was one until the change that is under way.
+    /// Whether `id` is a voter in the effective or the committed membership.
     pub fn is_voter(&self, id: RaftId) -> bool {
         [self.effective, self.committed].iter().any(|members| members.voter_ids().any(|voter| voter.0 == id))
     }
 
-    /// Whether this node takes somebody's word for who leads.
+    /// Whether this node accepts `id` as a leader.
     pub fn believes(&self, id: RaftId) -> bool {
         self.is_voter(id) || self.believed.pointed.contains(&id) || self.believed.named.contains(&id)
     }
@@ -107,12 +124,12 @@ impl Known<'_> {
     }
 }
 
-/// Whether a peer may send such a request at all.
+/// Checks that a peer is authorized to send requests in this role.
 ///
-/// Learners may stand for election because a promotion may be in the log of everybody but this node.
+/// Learners may stand for election, because their promotion may have reached every log but this node's.
 ///
 /// # Errors
-/// Why not.
+/// If the sender has this node's id, is retired, or is not accepted in this role.
 pub fn may_send(role: SenderRole, from: RaftId, known: Known<'_>) -> Result<(), Refusal> {
     if from.peer == known.me.peer && from.store == known.me.store {
         return Err(Refusal::Impersonation);
@@ -128,7 +145,8 @@ pub fn may_send(role: SenderRole, from: RaftId, known: Known<'_>) -> Result<(), 
     if may { Ok(()) } else { Err(Refusal::NotMember) }
 }
 
-/// A request counts only from whom it speaks of, and at whom it is meant for.
+/// Checks that the request's vote names its authenticated sender, and is committed exactly if the request is a
+/// leader's. A leadership transfer must also be addressed to this node.
 pub(super) fn check_sender(me: RaftId, from: RaftId, request: &Request) -> Result<(), Refusal> {
     let (vote, leads) = match request {
         Request::Append { vote, .. } | Request::Snapshot(vote, ..) => (vote, true),
@@ -142,36 +160,35 @@ pub(super) fn check_sender(me: RaftId, from: RaftId, request: &Request) -> Resul
     Ok(())
 }
 
-/// What a node that has nothing, and takes nothing but a log, does with a request. Whatever else it took would only leave a
-/// vote behind.
+/// How a node with empty storage handles a request while [`AcceptedSenders::holds_vote`] is set. A request that brings
+/// no log would only leave a vote behind, and prevent the node from founding the group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Empty {
-    /// It is the log from its beginning, and with it who is in the group.
-    Takes,
-    /// It goes on from an entry: the sender has to begin further in front.
-    Lacks,
-    /// It brings no log.
-    Refuses,
+pub(super) enum FirstRequest {
+    /// The request carries the start of the log or a snapshot, and therefore the membership.
+    Accept,
+    /// The request continues from an entry, so the leader has to go further back.
+    Conflict,
+    /// The request carries no log.
+    Refuse,
 }
 
-impl Empty {
-    /// What becomes of this request.
+impl FirstRequest {
     pub(super) fn of(request: &Request) -> Self {
         match request {
-            Request::Append { prev: Some(_), .. } => Self::Lacks,
+            Request::Append { prev: Some(_), .. } => Self::Conflict,
             Request::Append { prev: None, entries, .. } => {
                 match entries.first().map(|entry| &entry.payload) {
-                    Some(Payload::Membership(_)) => Self::Takes,
-                    Some(Payload::Normal(_) | Payload::Blank) | None => Self::Refuses,
+                    Some(Payload::Membership(_)) => Self::Accept,
+                    Some(Payload::Normal(_) | Payload::Blank) | None => Self::Refuse,
                 }
             }
-            Request::Snapshot(..) => Self::Takes,
-            Request::Vote(_) | Request::PreVote(_) | Request::Transfer { .. } => Self::Refuses,
+            Request::Snapshot(..) => Self::Accept,
+            Request::Vote(_) | Request::PreVote(_) | Request::Transfer { .. } => Self::Refuse,
         }
     }
 }
 
-/// Only a voter can be asked to take over.
+/// Checks that this node is a voter if it is asked to take over leadership.
 pub(super) fn check_transfer(request: &Request, known: Known<'_>) -> Result<(), Refusal> {
     match request {
         Request::Transfer { .. } if !known.is_voter(known.me) => Err(Refusal::Misdirected),
@@ -183,14 +200,14 @@ pub(super) fn check_transfer(request: &Request, known: Known<'_>) -> Result<(), 
     }
 }
 
-/// How far a peer's terms may go, by the highest term that this node knows.
+/// The highest term that a peer may send, derived from this node's own term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bounds {
     term_max: u64,
 }
 
 impl Bounds {
-    /// For a node at this term. One that has never heard of any, `None`, has nothing to compare with.
+    /// The bounds for a node at `term`. A node that has seen no term passes `None`, and only [`COUNTER_MAX`] applies.
     #[must_use]
     pub fn at(term: Option<u64>) -> Self {
         Self {
@@ -202,28 +219,28 @@ impl Bounds {
         if vote.leader_id.term <= self.term_max { Ok(()) } else { Err(Refusal::Numbers) }
     }
 
-    /// An entry's place, which is never of a later term than the vote of whoever names it.
-    fn place(self, id: Option<&LogId>, vote: &Vote) -> Result<(), Refusal> {
+    /// Checks that a log id has a bounded index, and no later term than its sender's vote.
+    fn log_id(self, id: Option<&LogId>, vote: &Vote) -> Result<(), Refusal> {
         let possible = id.is_none_or(|id| id.index <= COUNTER_MAX && term(id) <= vote.leader_id.term);
         if possible { Ok(()) } else { Err(Refusal::Numbers) }
     }
 }
 
-/// Whether the numbers of a request are possible, whatever this node has in its log.
+/// Checks that the terms and indexes of a request are plausible, independently of the local log.
 ///
 /// # Errors
-/// That they are not.
+/// [`Refusal::Numbers`] if they are not.
 pub fn check_numbers(request: &Request, bounds: Bounds) -> Result<(), Refusal> {
     match request {
         Request::Append { vote, prev, entries, commit } => {
             bounds.vote(vote)?;
-            bounds.place(prev.as_ref(), vote)?;
-            bounds.place(commit.as_ref(), vote)?;
-            entries.iter().try_for_each(|entry| bounds.place(Some(&entry.log_id), vote))
+            bounds.log_id(prev.as_ref(), vote)?;
+            bounds.log_id(commit.as_ref(), vote)?;
+            entries.iter().try_for_each(|entry| bounds.log_id(Some(&entry.log_id), vote))
         }
         Request::Snapshot(vote, meta, _) => {
             bounds.vote(vote)?;
-            bounds.place(meta.last_log_id.as_ref(), vote)?;
+            bounds.log_id(meta.last_log_id.as_ref(), vote)?;
             let (Some(last), Some(at)) = (&meta.last_log_id, meta.last_membership.log_id()) else {
                 return Err(Refusal::Numbers);
             };
@@ -233,43 +250,43 @@ pub fn check_numbers(request: &Request, bounds: Bounds) -> Result<(), Refusal> {
         }
         Request::Vote(ballot) | Request::PreVote(ballot) => {
             bounds.vote(&ballot.vote)?;
-            bounds.place(ballot.last.as_ref(), &ballot.vote)
+            bounds.log_id(ballot.last.as_ref(), &ballot.vote)
         }
         Request::Transfer { from, last, .. } => {
             bounds.vote(from)?;
-            bounds.place(last.as_ref(), from)
+            bounds.log_id(last.as_ref(), from)
         }
     }
 }
 
-/// Whether a reply is possible at a node that has stood for election in terms up to `stood`.
+/// Checks that a reply is plausible for a node whose last candidacy was in term `stood`.
 ///
-/// A vote for this node in a term that it never asked for would make openraft lead in it.
+/// A forged vote for this node in a later term would make openraft lead a term in which it was never a candidate.
 ///
 /// # Errors
-/// That it is not.
+/// If the reply carries such a vote, or a term or index that is out of bounds.
 pub fn check_reply(me: RaftId, stood: u64, reply: &Reply, bounds: Bounds) -> Result<(), Refusal> {
     let check = |vote: &Vote| {
         bounds.vote(vote)?;
         let mine = vote.leader_id.voted_for.0 == me;
         if mine && vote.leader_id.term > stood { Err(Refusal::Impersonation) } else { Ok(()) }
     };
-    let place = |id: &Option<LogId>| {
+    let check_id = |id: &Option<LogId>| {
         let possible = id.as_ref().is_none_or(|id| id.index <= COUNTER_MAX && term(id) <= bounds.term_max);
         if possible { Ok(()) } else { Err(Refusal::Numbers) }
     };
     match reply {
         Reply::HigherVote(vote) | Reply::SnapshotInstalled(vote) => check(vote),
-        Reply::Voted { vote, last, .. } => check(vote).and_then(|()| place(last)),
+        Reply::Voted { vote, last, .. } => check(vote).and_then(|()| check_id(last)),
         Reply::VoteChanged(expected, actual) => bounds.vote(expected).and_then(|()| bounds.vote(actual)),
-        Reply::LogBehind(expected, actual) => place(expected).and_then(|()| place(actual)),
-        Reply::AppendedUpTo(last) => place(last),
+        Reply::LogBehind(expected, actual) => check_id(expected).and_then(|()| check_id(actual)),
+        Reply::AppendedUpTo(last) => check_id(last),
         Reply::Appended | Reply::Conflict | Reply::Transferring | Reply::Failed => Ok(()),
     }
 }
 
-/// A term has one leader. `stored` is the vote on disk, which remembers a leader across restarts.
-pub(super) fn one_leader(stored: Option<&Vote>, vote: &Vote) -> Result<(), Refusal> {
+/// Refuses a second leader in one term. `stored` is the vote on disk, so the check holds across restarts.
+pub(super) fn check_one_leader(stored: Option<&Vote>, vote: &Vote) -> Result<(), Refusal> {
     let other = stored.is_some_and(|stored| {
         stored.committed
             && stored.leader_id.term == vote.leader_id.term
@@ -278,18 +295,18 @@ pub(super) fn one_leader(stored: Option<&Vote>, vote: &Vote) -> Result<(), Refus
     if other { Err(Refusal::Contradiction) } else { Ok(()) }
 }
 
-/// What this node has, as far as a leader's message can contradict it.
+/// The parts of the local Raft state that a leader's request could contradict.
 pub(super) struct LocalLog<'a> {
     /// The last entry that is known to be committed.
     pub(super) committed: Option<LogId>,
     /// The last entry of the log.
     pub(super) last: Option<LogId>,
-    /// The last entry that was taken from the leader in question, in its present term.
-    pub(super) taken: Option<LogId>,
-    /// The entry at an index, unless it is purged or not there.
+    /// The last entry accepted from this leader in its current term.
+    pub(super) accepted: Option<LogId>,
+    /// Looks up the log id at an index; `None` if the entry is purged or absent.
     pub(super) entry: &'a dyn Fn(u64) -> Option<LogId>,
-    /// The membership before the last one; committed.
-    pub(super) settled: &'a StoredMembership,
+    /// The last committed membership.
+    pub(super) committed_membership: &'a StoredMembership,
     /// The last membership in the log.
     pub(super) effective: &'a StoredMembership,
 }
@@ -299,13 +316,14 @@ impl LocalLog<'_> {
         self.committed.is_some_and(|committed| index <= committed.index)
     }
 
-    /// Whether an entry contradicts what cannot change any more: what is committed, and what this leader has sent.
+    /// Checks a log id against the entries that are final: those that are committed, or that this leader has sent.
     fn check(&self, id: &LogId) -> Result<(), Refusal> {
-        let firm = self.is_committed(id.index) || self.taken.is_some_and(|taken| id.index <= taken.index);
-        let contradicts = firm
+        let is_final =
+            self.is_committed(id.index) || self.accepted.is_some_and(|accepted| id.index <= accepted.index);
+        let contradicts = is_final
             && match (self.entry)(id.index) {
                 Some(known) => known != *id,
-                // Purged: all that remains is that terms do not fall.
+                // The entry is purged, so the only possible check is that terms do not decrease.
                 None => self.committed.is_none_or(|committed| term(id) > term(&committed)),
             };
         if contradicts { Err(Refusal::Contradiction) } else { Ok(()) }
@@ -316,35 +334,35 @@ impl LocalLog<'_> {
     }
 }
 
-/// Whether entries of the leader of this term fit what this node has. Says what of the leader's word about commitment to hand on: an entry that this
-/// node has for sure once the request is through, or nothing.
-pub(super) fn judge_append(
-    standing: &LocalLog<'_>,
-    leads: u64,
+/// Checks an `Append` request against the local log. Returns the commit id to pass to openraft, if any: an entry that
+/// this node is certain to have once the request is processed.
+pub(super) fn validate_append(
+    local: &LocalLog<'_>,
+    leader_term: u64,
     prev: Option<&LogId>,
     entries: &[Entry],
     commit: Option<&LogId>,
 ) -> Result<Option<LogId>, Refusal> {
     if let Some(prev) = prev {
-        standing.check(prev)?;
-        if !standing.has(prev) {
-            // It will be answered with a conflict, and nothing is taken.
+        local.check(prev)?;
+        if !local.has(prev) {
+            // openraft will reply with a conflict and append nothing.
             return Ok(None);
         }
     }
-    entries.iter().try_for_each(|entry| standing.check(&entry.log_id))?;
-    let mut commit = judge_commit(standing, prev, entries, commit)?;
+    entries.iter().try_for_each(|entry| local.check(&entry.log_id))?;
+    let mut commit = validate_commit(local, prev, entries, commit)?;
 
-    // A membership follows only one that is committed. Else the node could not go back to the one before, should
-    // another leader replace both.
-    let committed = commit.max(standing.committed);
-    let since = entries.iter().position(|entry| !standing.has(&entry.log_id)).unwrap_or(entries.len());
+    // A membership entry may only follow a committed one. Otherwise, if another leader overwrote both, this node could
+    // not revert to the membership before them.
+    let committed = commit.max(local.committed);
+    let since = entries.iter().position(|entry| !local.has(&entry.log_id)).unwrap_or(entries.len());
     let (_, added) = entries.split_at(since);
     let Some(first) = added.first() else { return Ok(commit) };
     let is_replaced = |id: Option<LogId>| id.is_some_and(|id| id.index >= first.log_id.index);
-    let mut before = *standing.effective.log_id();
+    let mut before = *local.effective.log_id();
     if is_replaced(before) {
-        before = *standing.settled.log_id();
+        before = *local.committed_membership.log_id();
         if is_replaced(before) {
             return Err(Refusal::Contradiction);
         }
@@ -352,9 +370,10 @@ pub(super) fn judge_append(
     for entry in added {
         if matches!(entry.payload, Payload::Membership(_)) {
             if before > committed.max(commit) {
-                // Who has made both knows that the first is committed, and says so. Who leads after that one may have been
-                // started again meanwhile, and can have nothing of its own committed before both are with a majority.
-                if term(&entry.log_id) >= leads {
+                // The leader that appended this entry knows that the previous membership is committed, and must say so.
+                // A later leader may have restarted and lost that knowledge, and cannot commit an entry of its own
+                // until a majority has both memberships.
+                if term(&entry.log_id) >= leader_term {
                     return Err(Refusal::Contradiction);
                 }
                 commit = before;
@@ -365,76 +384,77 @@ pub(super) fn judge_append(
     Ok(commit)
 }
 
-fn judge_commit(
-    standing: &LocalLog<'_>,
+fn validate_commit(
+    local: &LocalLog<'_>,
     prev: Option<&LogId>,
     entries: &[Entry],
     commit: Option<&LogId>,
 ) -> Result<Option<LogId>, Refusal> {
     let sent = entries.last().map(|entry| &entry.log_id).or(prev);
-    let upto = [sent.copied(), standing.taken].into_iter().flatten().max_by_key(|id| id.index);
+    let upto = [sent.copied(), local.accepted].into_iter().flatten().max_by_key(|id| id.index);
     let (Some(commit), Some(upto)) = (commit, upto) else { return Ok(None) };
     if commit.index > upto.index {
         return if term(commit) < term(&upto) { Err(Refusal::Contradiction) } else { Ok(Some(upto)) };
     }
-    if standing.is_committed(commit.index) {
+    if local.is_committed(commit.index) {
         return Ok(None);
     }
     let at = entries.iter().map(|entry| entry.log_id).find(|id| id.index == commit.index);
-    if at.or_else(|| (standing.entry)(commit.index)) == Some(*commit) {
+    if at.or_else(|| (local.entry)(commit.index)) == Some(*commit) {
         Ok(Some(*commit))
     } else {
         Err(Refusal::Contradiction)
     }
 }
 
-/// What to do with a snapshot that contradicts nothing.
+/// What to do with a valid snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Installation {
-    /// This node has the entry that it ends with, so it has all that it covers.
+    /// Skip it: this node has its last entry, and therefore everything that it covers.
     Known,
     /// Install it.
     Replace,
-    /// Cut off what is not committed, then install it: the end of the log is of a later term, and ends earlier.
-    CutAndReplace,
+    /// Truncate the uncommitted entries, then install it. The local log is shorter, but ends in a later term.
+    TruncateAndReplace,
 }
 
-/// Whether a snapshot fits what this node has.
-pub(super) fn judge_snapshot(
-    standing: &LocalLog<'_>,
+/// Checks a snapshot against the local log, and decides how to install it.
+pub(super) fn validate_snapshot(
+    local: &LocalLog<'_>,
     vote: &Vote,
     meta: &SnapshotMeta,
 ) -> Result<Installation, Refusal> {
     let (Some(last), Some(at)) = (&meta.last_log_id, meta.last_membership.log_id()) else {
         return Err(Refusal::Numbers);
     };
-    standing.check(last)?;
-    if standing.has(last) {
+    local.check(last)?;
+    if local.has(last) {
         return Ok(Installation::Known);
     }
-    if standing.committed.is_some_and(|committed| term(last) < term(&committed)) {
+    if local.committed.is_some_and(|committed| term(last) < term(&committed)) {
         return Err(Refusal::Contradiction);
     }
-    // What this leader has sent comes before the snapshot in its own log.
-    if standing.taken.is_some_and(|taken| term(last) < term(&taken)) {
+    // The entries that this leader has sent precede the snapshot in its own log.
+    if local.accepted.is_some_and(|accepted| term(last) < term(&accepted)) {
         return Err(Refusal::Contradiction);
     }
-    standing.check(at)?;
-    for known in [standing.settled, standing.effective] {
+    local.check(at)?;
+    for known in [local.committed_membership, local.effective] {
         if known.log_id().as_ref() == Some(at) && known.membership() != meta.last_membership.membership() {
             return Err(Refusal::Contradiction);
         }
     }
-    if standing.settled.log_id().as_ref() > Some(at) {
+    if local.committed_membership.log_id().as_ref() > Some(at) {
         return Err(Refusal::Contradiction);
     }
-    if !standing.last.is_some_and(|own| own.index < last.index && own > *last) {
+    if !local.last.is_some_and(|own| own.index < last.index && own > *last) {
         return Ok(Installation::Replace);
     }
-    // The cut is asked for by naming an entry of the leader's own term that this node has not.
-    let next = standing.committed.map_or(0, |committed| committed.index.saturating_add(1));
-    let own = (standing.entry)(next).is_some_and(|id| term(&id) == vote.leader_id.term);
-    if own { Err(Refusal::Contradiction) } else { Ok(Installation::CutAndReplace) }
+    // The truncation is triggered by a conflicting log id in the leader's term, so the entry at that index must be of
+    // another term.
+    let next = local.committed.map_or(0, |committed| committed.index.saturating_add(1));
+    let own = (local.entry)(next).is_some_and(|id| term(&id) == vote.leader_id.term);
+    if own { Err(Refusal::Contradiction) } else { Ok(Installation::TruncateAndReplace) }
 }
 
 #[cfg(test)]
@@ -458,7 +478,7 @@ mod tests {
 
     #[test]
     fn who_may_send_what() {
-        // 1 is this node; 2 and 3 have votes; 4 gets one and 3 loses its own in a change under way; 5 and 6 learn.
+        // 1 is this node, and 2 and 3 are voters. A change in progress replaces 3 with 4. 5 and 6 are learners.
         let (committed, effective) = (members(&[&[1, 2, 3]], &[5]), members(&[&[1, 2, 3], &[1, 2, 4]], &[6]));
         let believed = AcceptedSenders {
             pointed: [id(7), id(9)].into(),
@@ -563,21 +583,22 @@ mod tests {
         }
     }
 
-    /// Entries 10 to 29: to 19 of term 3, then of term 4; 24 is committed, and the membership of 22 is the last but one.
-    fn judge<T>(taken: Option<LogId>, of: impl Fn(&LocalLog<'_>) -> T) -> T {
+    /// Runs `of` on a log with entries 10 to 19 in term 3 and 20 to 29 in term 4. The commit index is 24, and entries
+    /// 22 and 27 are memberships.
+    fn with_log<T>(accepted: Option<LogId>, of: impl Fn(&LocalLog<'_>) -> T) -> T {
         let entry = |index| match index {
             10..=19 => Some(place(3, index)),
             20..=29 => Some(place(4, index)),
             _ => None,
         };
-        let settled = StoredMembership::new(Some(place(4, 22)), members(&[&[1, 2]], &[]));
+        let committed_membership = StoredMembership::new(Some(place(4, 22)), members(&[&[1, 2]], &[]));
         let effective = StoredMembership::new(Some(place(4, 27)), members(&[&[1, 2, 3]], &[]));
         of(&LocalLog {
             committed: Some(place(4, 24)),
             last: Some(place(4, 29)),
-            taken,
+            accepted,
             entry: &entry,
-            settled: &settled,
+            committed_membership: &committed_membership,
             effective: &effective,
         })
     }
@@ -597,11 +618,11 @@ mod tests {
     #[test]
     fn entries_do_not_contradict_what_is_firm() {
         let no = Err(Refusal::Contradiction);
-        // Before the entries, the entries, what the leader calls committed, what of that is handed on.
+        // The previous log id, the entries, the leader's commit id, and the commit id that is passed to openraft.
         type Row = (Option<LogId>, Vec<Entry>, Option<LogId>, Result<Option<LogId>, Refusal>);
         let table: [Row; 22] = [
             (Some(place(4, 29)), vec![blank(5, 30)], Some(place(5, 30)), Ok(Some(place(5, 30)))),
-            // More is committed than this node has: as far as it has.
+            // A commit id beyond the request's last entry is clamped to that entry.
             (Some(place(4, 29)), vec![blank(5, 30)], Some(place(5, 99)), Ok(Some(place(5, 30)))),
             (Some(place(4, 29)), vec![blank(5, 30)], Some(place(4, 99)), no),
             (Some(place(4, 29)), vec![], Some(place(4, 29)), Ok(Some(place(4, 29)))),
@@ -611,15 +632,15 @@ mod tests {
             (Some(place(4, 28)), vec![], Some(place(3, 26)), no),
             (Some(place(4, 28)), vec![], Some(place(4, 24)), Ok(None)),
             (None, vec![], Some(place(4, 99)), Ok(None)),
-            // What is committed.
+            // Committed entries cannot be contradicted.
             (Some(place(4, 24)), vec![], None, Ok(None)),
             (Some(place(3, 24)), vec![], None, no),
             (Some(place(5, 24)), vec![], None, no),
             (Some(place(4, 22)), vec![blank(4, 23), blank(5, 24)], None, no),
-            // Purged: as far as can be told.
+            // Purged entries can only be checked by their term.
             (Some(place(2, 5)), vec![], None, Ok(None)),
             (Some(place(5, 5)), vec![], None, no),
-            // Not committed: answered with a conflict, and nothing of it is believed.
+            // A mismatch above the commit index is an ordinary conflict, and the commit id is ignored.
             (Some(place(5, 27)), vec![blank(5, 28)], Some(place(5, 28)), Ok(None)),
             (Some(place(4, 26)), vec![blank(5, 27)], Some(place(5, 27)), Ok(Some(place(5, 27)))),
             // Memberships.
@@ -630,7 +651,7 @@ mod tests {
         ];
         for (prev, entries, commit, expected) in table {
             let found =
-                judge(None, |standing| judge_append(standing, 5, prev.as_ref(), &entries, commit.as_ref()));
+                with_log(None, |local| validate_append(local, 5, prev.as_ref(), &entries, commit.as_ref()));
             assert_eq!(found, expected, "{prev:?} {entries:?} {commit:?}");
         }
     }
@@ -638,28 +659,28 @@ mod tests {
     #[test]
     fn a_later_leader_need_not_know_that_the_membership_before_the_last_is_committed() {
         let end = Some(place(4, 29));
-        // The last two, or one that follows the last that this node has.
+        // The request carries two memberships, or one that follows this node's uncommitted one.
         let table = [
             (Some(place(4, 26)), vec![votes(5, 27), votes(5, 28), blank(6, 29)], Some(place(5, 27))),
             (end, vec![votes(5, 30), blank(6, 31)], Some(place(4, 27))),
-            // It knows, and says so.
+            // The leader sends a commit id.
             (end, vec![votes(5, 30), blank(6, 31)], Some(place(5, 30))),
         ];
         for (place, (prev, entries, expected)) in table.into_iter().enumerate() {
             let commit = expected.filter(|_| place == 2);
             let found =
-                judge(None, |standing| judge_append(standing, 6, prev.as_ref(), &entries, commit.as_ref()));
+                with_log(None, |local| validate_append(local, 6, prev.as_ref(), &entries, commit.as_ref()));
             assert_eq!(found, Ok(expected), "{prev:?} {entries:?}");
         }
-        // Of its own it does know.
+        // A leader must know this for a membership of its own term.
         let entries = [votes(6, 30)];
-        let found = judge(None, |standing| judge_append(standing, 6, end.as_ref(), &entries, None));
+        let found = with_log(None, |local| validate_append(local, 6, end.as_ref(), &entries, None));
         assert_eq!(found, Err(Refusal::Contradiction));
     }
 
     #[test]
     fn a_leader_does_not_contradict_itself() {
-        let taken = Some(place(4, 28));
+        let accepted = Some(place(4, 28));
         let table = [
             (Some(place(4, 26)), vec![blank(5, 27)], Err(Refusal::Contradiction)),
             (Some(place(5, 27)), vec![], Err(Refusal::Contradiction)),
@@ -669,14 +690,14 @@ mod tests {
         for (prev, entries, expected) in table {
             let commit = place(4, 27);
             let found =
-                judge(taken, |standing| judge_append(standing, 5, prev.as_ref(), &entries, Some(&commit)));
+                with_log(accepted, |local| validate_append(local, 5, prev.as_ref(), &entries, Some(&commit)));
             assert_eq!(found, expected, "{prev:?} {entries:?}");
         }
-        // What it has said before counts for how far its word about commitment goes.
+        // Entries accepted earlier from this leader raise the limit on its commit id.
         let commit = place(4, 99);
         let found =
-            judge(taken, |standing| judge_append(standing, 5, Some(&place(4, 25)), &[], Some(&commit)));
-        assert_eq!(found, Ok(taken));
+            with_log(accepted, |local| validate_append(local, 5, Some(&place(4, 25)), &[], Some(&commit)));
+        assert_eq!(found, Ok(accepted));
     }
 
     #[test]
@@ -694,7 +715,7 @@ mod tests {
             (place(3, 12), place(3, 12), &two, Ok(Installation::Known)),
             (place(5, 24), place(4, 22), &two, no),
             (place(3, 40), place(3, 22), &two, no),
-            // Its membership is not the one of that entry, or goes back.
+            // The snapshot's membership differs from the entry that it cites, or precedes the committed one.
             (place(4, 40), place(4, 27), &two, no),
             (place(4, 40), place(4, 22), &three, no),
             (place(4, 40), place(3, 21), &two, no),
@@ -706,7 +727,7 @@ mod tests {
                 last_log_id: Some(last),
                 last_membership: StoredMembership::new(Some(at), membership.clone()),
             };
-            let found = judge(None, |standing| judge_snapshot(standing, &vote, &meta));
+            let found = with_log(None, |local| validate_snapshot(local, &vote, &meta));
             assert_eq!(found, expected, "{meta:?}");
         }
     }
@@ -718,21 +739,21 @@ mod tests {
             last_log_id: Some(last),
             last_membership: StoredMembership::new(Some(place(4, 22)), members(&[&[1, 2]], &[])),
         };
-        let found = |taken, last| judge(taken, |standing| judge_snapshot(standing, &vote, &meta(last)));
-        let taken = Some(place(5, 30));
-        assert_eq!(found(taken, place(4, 40)), Err(Refusal::Contradiction));
-        assert_eq!(found(taken, place(5, 40)), Ok(Installation::Replace));
+        let found = |accepted, last| with_log(accepted, |local| validate_snapshot(local, &vote, &meta(last)));
+        let accepted = Some(place(5, 30));
+        assert_eq!(found(accepted, place(4, 40)), Err(Refusal::Contradiction));
+        assert_eq!(found(accepted, place(5, 40)), Ok(Installation::Replace));
         assert_eq!(found(Some(place(4, 28)), place(5, 28)), Err(Refusal::Contradiction));
     }
 
     #[test]
     fn a_term_has_one_leader_also_after_a_restart() {
         let vote = |term, number| Vote::new_committed(term, NodeId(id(number)));
-        assert_eq!(one_leader(None, &vote(5, 2)), Ok(()));
-        assert_eq!(one_leader(Some(&vote(5, 2)), &vote(5, 2)), Ok(()));
-        assert_eq!(one_leader(Some(&vote(5, 1)), &vote(5, 2)), Err(Refusal::Contradiction));
-        assert_eq!(one_leader(Some(&vote(5, 1)), &vote(6, 2)), Ok(()));
-        assert_eq!(one_leader(Some(&Vote::new(5, NodeId(id(1)))), &vote(5, 2)), Ok(()));
+        assert_eq!(check_one_leader(None, &vote(5, 2)), Ok(()));
+        assert_eq!(check_one_leader(Some(&vote(5, 2)), &vote(5, 2)), Ok(()));
+        assert_eq!(check_one_leader(Some(&vote(5, 1)), &vote(5, 2)), Err(Refusal::Contradiction));
+        assert_eq!(check_one_leader(Some(&vote(5, 1)), &vote(6, 2)), Ok(()));
+        assert_eq!(check_one_leader(Some(&Vote::new(5, NodeId(id(1)))), &vote(5, 2)), Ok(()));
     }
 
     #[test]

@@ -1,7 +1,7 @@
-//! The replicated machine in memory, and its snapshots on disk.
+//! The replicated state machine in memory, and its snapshots on disk.
 //!
-//! The machine itself is never written: after a start it is what the last snapshot says, and openraft applies the
-//! entries after that again, which is why a purge waits until the snapshot is durable.
+//! Only snapshots of the state are stored. At startup the newest one is restored and openraft replays the entries after
+//! it, so entries are purged only once their snapshot is durable.
 
 use std::fmt;
 use std::io;
@@ -23,82 +23,83 @@ use crate::integrity::existing_table;
 use crate::world::World;
 use zipnet_link::host::lock;
 
-/// The file.
+/// The name of the snapshot file in the state folder.
 pub const FILE: &str = "machine.redb";
-/// The bytes of the newest snapshot, under [`NEWEST`]. What it covers stands in the table of single values.
+/// Holds the newest snapshot under [`NEWEST`]. Its metadata is in [`META`], under [`COVERS`].
 const SNAPSHOT: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("snapshot");
 const NEWEST: &str = "newest";
 const COVERS: &str = "covers";
-/// Under this name stands what [`Machine::followed`] said last.
+/// The key of the last value of [`Machine::followed`].
 pub(super) const FOLLOWED: &str = "followed";
 
-/// The pause after a slow command. A plain yield would not do: the machine's lock is not fair, so a thread that waits for it
-/// could lose it to the next command every time.
+/// The pause after a slow command. A plain yield would not do: the machine's lock is not fair, so a thread that waits
+/// for it could lose it to the next command every time.
 const PAUSE: Duration = Duration::from_millis(1);
 
 /// Where a snapshot comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
-    /// This store's own disk: what it says, this node has applied itself or taken from a peer before.
+    /// This node's own disk. The node applied that state itself, or installed it earlier.
     Own,
-    /// A peer. It is followed, and that is all.
+    /// A peer. This node adopts the state without having applied the entries behind it.
     Peer,
 }
 
 /// The replicated state machine, as consensus sees it. It lives in memory; snapshots and the log make it durable.
 ///
-/// Equal calls in equal order must lead to equal states on every node: no clock, no randomness, nothing local.
+/// The same calls in the same order must produce the same state on every node, so the state must not depend on a clock,
+/// on randomness or on local data.
 pub trait Machine: Send + 'static {
-    /// Applies the next command. Called in the order of the log, once per entry after a start or a restore; indexes of
-    /// entries that carry no command are left out.
+    /// Applies the next command. Called in log order, once per entry after a start or a restore. Entries without a
+    /// command are skipped, so indexes may have gaps.
     fn apply(&mut self, index: u64, term: u64, command: &[u8]);
 
-    /// Whether the last command may have taken tens of milliseconds. Other tasks then run before the next entry is applied,
-    /// so that replaying many such commands does not block heartbeats.
+    /// Whether the last command may have taken tens of milliseconds. Other tasks then run before the next entry is
+    /// applied, so that replaying many such commands does not block heartbeats.
     fn was_slow(&self) -> bool {
         false
     }
 
-    /// A change of membership was applied.
+    /// Applies a membership entry.
     fn members(&mut self, index: u64, members: &Members);
 
-    /// The whole state.
+    /// Serializes the whole state.
     fn snapshot(&self) -> Vec<u8>;
 
     /// Replaces the whole state.
     ///
     /// # Errors
-    /// If these are not the bytes of a snapshot. The state is then unchanged, and the node stops.
+    /// If the bytes are not a valid snapshot. The state is then unchanged, and the node stops.
     fn restore(&mut self, snapshot: &[u8], source: Source) -> Result<(), CorruptSnapshot>;
 
-    /// Whether [`Machine::restore`] would take these bytes from a peer. It is asked when everything committed is applied,
-    /// and nothing is applied before the snapshot is installed; so a peer that sends rubbish is refused, while a node that
-    /// accepted rubbish has to stop.
+    /// Checks whether [`Machine::restore`] would accept these bytes from a peer. This lets the node refuse an invalid
+    /// snapshot, whereas a failed restore stops it. It is called once all committed entries are applied, and no entry
+    /// is applied between this call and the installation.
     ///
     /// # Errors
-    /// If these are not the bytes of a snapshot, or of one that contradicts the state.
+    /// If the bytes are not a valid snapshot, or contradict the current state.
     fn examine(&self, snapshot: &[u8]) -> Result<(), CorruptSnapshot>;
 
-    /// The highest round for which this store had to rely on others, `None` until that is known. Never falls. It is kept
-    /// on disk: asked after every command and every snapshot of a peer.
+    /// The highest round for which this store had to rely on other servers; `None` until that is known. It must never
+    /// decrease. It is read after every command and every snapshot from a peer, and stored durably.
     fn followed(&self) -> Option<u64>;
 
-    /// What [`Machine::followed`] said last, as the disk has kept it. Called once, before anything else.
+    /// Restores the stored value of [`Machine::followed`]. Called once, before any other method.
     fn follow(&mut self, followed: Option<u64>);
 }
 
-/// The bytes of a snapshot cannot be read.
+/// The reason why a state machine rejects a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("read the snapshot: {0}")]
 pub struct CorruptSnapshot(pub String);
 
-/// The machine and its snapshots, as openraft wants them.
+/// Adapts a [`Machine`] and its stored snapshots to openraft's `RaftStateMachine`.
 pub struct MachineStore<W, M> {
     database: Database<W>,
     machine: Arc<Mutex<M>>,
     applied: Option<LogId>,
     membership: StoredMembership,
-    /// As it is on disk.
+    /// The stored value of [`Machine::followed`].
     followed: Option<u64>,
     on_event: OnEvent,
 }
@@ -111,10 +112,10 @@ pub struct SnapshotBuilder<W> {
 }
 
 impl<W: World, M: Machine> MachineStore<W, M> {
-    /// Opens or creates the snapshots of the node `owner` on the disk of its world, and restores the newest.
+    /// Opens or creates the snapshot file of the node `owner`, and restores `machine` from the newest snapshot.
     ///
     /// # Errors
-    /// The disk's, or that the file is not of this kind, or damaged.
+    /// If the disk fails, or the file is damaged or not this node's snapshot file.
     pub async fn open(
         world: &W,
         owner: RaftId,
@@ -124,7 +125,7 @@ impl<W: World, M: Machine> MachineStore<W, M> {
         Self::open_with(world, owner, machine, Arc::default(), on_event).await
     }
 
-    /// As [`MachineStore::open`], with a note of the first failure that all files of the node share.
+    /// Like [`MachineStore::open`], but shares `failure` with the node's other files.
     pub(super) async fn open_with(
         world: &W,
         owner: RaftId,
@@ -150,19 +151,19 @@ impl<W: World, M: Machine> MachineStore<W, M> {
         Ok(store)
     }
 
-    /// Tells who the members are according to a snapshot: the entry that made them is not applied here.
+    /// Reports the membership of a snapshot, because the entry that set it is not applied here.
     fn tell_members(&self) {
         if let Some(LogId { index, .. }) = *self.membership.log_id() {
             (self.on_event)(Event::MembersChanged { index, members: self.membership.membership().into() });
         }
     }
 
-    /// A handle to close the file by.
+    /// The underlying file, so that the caller can close it.
     pub(super) fn database(&self) -> &Database<W> {
         &self.database
     }
 
-    /// Keeps what the machine has to remember beside its state, if that has risen.
+    /// Stores [`Machine::followed`] durably if it has increased.
     async fn keep_followed(&mut self) -> io::Result<()> {
         let followed = lock(&self.machine).followed();
         assert!(followed >= self.followed, "the machine has forgotten whom it relied on");
@@ -231,7 +232,8 @@ impl<W: World, M: Machine> RaftStateMachine<Types<W::Runtime>> for MachineStore<
             machine.restore(&snapshot, Source::Peer).map(|()| machine.followed())
         };
         let followed = followed.map_err(|refused| {
-            // It was examined, so this does not happen. If it does, openraft ends; after a restart the node is as before.
+            // `examine` has accepted the snapshot, so this is unexpected. openraft stops, and a restart returns to the
+            // previous state.
             let error = io::Error::other(refused);
             self.database.fail(Fault::Disk, &error);
             error
@@ -259,7 +261,7 @@ impl<W: World> RaftSnapshotBuilder<Types<W::Runtime>> for SnapshotBuilder<W> {
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         let Snapshot { meta, snapshot } = &self.snapshot;
-        // One that was installed meanwhile may be newer.
+        // `store` skips the write if a newer snapshot was installed meanwhile.
         store(&self.database, meta, snapshot.clone(), Origin::Own).await?;
         if let Some(last) = meta.last_log_id {
             (self.on_event)(Event::SnapshotTaken { index: last.index });
@@ -268,16 +270,16 @@ impl<W: World> RaftSnapshotBuilder<Types<W::Runtime>> for SnapshotBuilder<W> {
     }
 }
 
-/// What stands beside a snapshot that is stored.
+/// Where a snapshot to be stored comes from.
 #[derive(Clone, Copy)]
 enum Origin {
-    /// It was taken here. A newer one stays.
+    /// This node built it. It does not overwrite a newer snapshot.
     Own,
-    /// It was installed, and the machine has to remember that it relied on it.
+    /// A peer sent it. `followed` is stored in the same transaction.
     Peer { followed: Option<u64> },
 }
 
-/// Makes a snapshot the newest one, durably.
+/// Durably stores a snapshot as the newest one.
 async fn store<W: World>(
     database: &Database<W>,
     covers: &SnapshotMeta,
@@ -320,7 +322,7 @@ fn write_followed(transaction: &WriteTransaction, followed: Option<u64>) -> Resu
     Ok(())
 }
 
-/// What the disk says.
+/// Reads the newest snapshot and the stored value of [`Machine::followed`].
 fn load(transaction: &ReadTransaction) -> Result<(Option<Snapshot>, Option<u64>), redb::Error> {
     let number = |bytes: &[u8]| bytes.try_into().map(u64::from_le_bytes).map_err(|_| Malformed::Syntax);
     let followed = meta(&transaction.open_table(META)?, FOLLOWED, number)?;
@@ -335,7 +337,7 @@ pub(super) fn newest(transaction: &ReadTransaction) -> Result<Option<Snapshot>, 
     Ok(Some(Snapshot { meta, snapshot: bytes.ok_or_else(missing)? }))
 }
 
-/// What the newest snapshot covers.
+/// Reads the metadata of the newest snapshot.
 pub(super) fn covered(transaction: &ReadTransaction) -> Result<Option<SnapshotMeta>, redb::Error> {
     meta(&transaction.open_table(META)?, COVERS, codec::decode_snapshot_meta)
 }

@@ -1,27 +1,28 @@
-//! How much of the log one request carries, and how long its reply may take.
+//! Congestion control for log replication: the size and the timeout of `Append` requests to one peer.
 //!
-//! Entries hold vectors, so a request of a few of them takes a narrow or distant path longer than a heartbeat does. One
-//! that is given up before it can have arrived is sent again for nothing, and holds up the next. So a request carries as
-//! many bytes as the path has shown that it carries in good time, and a reply is waited for the longer the later the last
-//! ones came: both double and halve, as senders on shared paths do (RFC 5681, RFC 6298).
+//! Entries contain round vectors, so on a slow or distant path a request with a few of them takes much longer than a
+//! heartbeat. A request that times out too early is resent needlessly, and delays the next. The size limit therefore
+//! doubles after fast replies and halves after a timeout, and the timeout follows the latency with exponential backoff,
+//! much as in TCP (RFC 5681, RFC 6298).
 
 use std::time::Duration;
 
-/// Bytes of the first request to a peer.
+/// The initial size limit of a request.
 const BYTES_START: usize = 64 << 10;
-/// A request is not cut into less, and one entry is never cut.
+/// The lowest size limit. A single entry is never split.
 const BYTES_MIN: usize = 16 << 10;
-/// A request does not carry more, unless it is one entry.
+/// The highest size limit. Only a request with a single entry may exceed it.
 const BYTES_MAX: usize = 4 << 20;
-/// How often the patience doubles.
+/// How many times the timeout may double.
 const DOUBLINGS_MAX: u32 = 6;
 
-/// Whether entries of these lengths are worth a question of their own: does the peer have what they go on from?
+/// Whether entries of these lengths are large enough to justify an empty request first, which checks that the peer has
+/// the preceding entry.
 pub(super) fn is_heavy(lengths: impl Iterator<Item = usize>) -> bool {
     lengths.fold(0, usize::saturating_add) > BYTES_MIN
 }
 
-/// What the path to a peer has shown.
+/// The current size limit and timeout backoff for one peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Pace {
     bytes: usize,
@@ -35,7 +36,7 @@ impl Default for Pace {
 }
 
 impl Pace {
-    /// How many entries of these lengths go into one request: at least one, if there is one.
+    /// How many entries of these lengths fit in one request: at least one, unless there is none.
     pub(super) fn fits(self, lengths: impl Iterator<Item = usize>) -> usize {
         let mut total = 0_usize;
         lengths
@@ -47,12 +48,12 @@ impl Pace {
             .count()
     }
 
-    /// How long a reply may take, where one without entries may take `usual`.
-    pub(super) fn patience(self, usual: Duration) -> Duration {
+    /// The timeout of a request with entries, given the timeout `usual` of one without.
+    pub(super) fn timeout(self, usual: Duration) -> Duration {
         usual * (1 << self.doublings)
     }
 
-    /// A reply to a request with so many bytes of entries came after this time.
+    /// Records that a request with `bytes` of entries was answered after `took`.
     pub(super) fn arrived(&mut self, bytes: usize, took: Duration, usual: Duration) {
         let lasting = (0..DOUBLINGS_MAX).find(|doublings| usual * (1 << doublings) >= took * 2);
         self.doublings = lasting.unwrap_or(DOUBLINGS_MAX);
@@ -62,12 +63,12 @@ impl Pace {
         }
     }
 
-    /// The link is gone, and no reply was late: the first one on the next link may take as long as any first one.
-    pub(super) fn parted(&mut self) {
+    /// Resets the backoff when the link closes. The size limit is kept.
+    pub(super) fn disconnected(&mut self) {
         self.doublings = 0;
     }
 
-    /// No reply came in time.
+    /// Records a timeout: halves the size limit and doubles the timeout.
     pub(super) fn late(&mut self) {
         self.bytes = (self.bytes / 2).max(BYTES_MIN);
         self.doublings = (self.doublings + 1).min(DOUBLINGS_MAX);
@@ -99,11 +100,11 @@ mod tests {
         for _ in 0..20 {
             pace.arrived(pace.bytes, USUAL / 2, USUAL);
         }
-        assert_eq!((pace.bytes, pace.patience(USUAL)), (BYTES_MAX, USUAL));
+        assert_eq!((pace.bytes, pace.timeout(USUAL)), (BYTES_MAX, USUAL));
         for _ in 0..20 {
             pace.late();
         }
-        assert_eq!((pace.bytes, pace.patience(USUAL)), (BYTES_MIN, USUAL * 64));
+        assert_eq!((pace.bytes, pace.timeout(USUAL)), (BYTES_MIN, USUAL * 64));
     }
 
     #[test]
@@ -112,8 +113,8 @@ mod tests {
         for _ in 0..20 {
             pace.late();
         }
-        pace.parted();
-        assert_eq!((pace.bytes, pace.patience(USUAL)), (BYTES_MIN, USUAL));
+        pace.disconnected();
+        assert_eq!((pace.bytes, pace.timeout(USUAL)), (BYTES_MIN, USUAL));
     }
 
     #[test]
@@ -123,10 +124,10 @@ mod tests {
             pace.late();
         }
         pace.arrived(BYTES_MIN, Duration::from_millis(600), USUAL);
-        assert_eq!((pace.bytes, pace.patience(USUAL)), (BYTES_MIN, USUAL * 4), "it would be late at less");
+        assert_eq!((pace.bytes, pace.timeout(USUAL)), (BYTES_MIN, USUAL * 4), "it would be late at less");
         pace.arrived(BYTES_MIN, Duration::from_millis(100), USUAL);
-        assert_eq!((pace.bytes, pace.patience(USUAL)), (BYTES_MIN * 2, USUAL));
+        assert_eq!((pace.bytes, pace.timeout(USUAL)), (BYTES_MIN * 2, USUAL));
         pace.arrived(BYTES_MIN, Duration::MAX / 4, USUAL);
-        assert_eq!(pace.patience(USUAL), USUAL * 64);
+        assert_eq!(pace.timeout(USUAL), USUAL * 64);
     }
 }

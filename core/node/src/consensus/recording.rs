@@ -1,5 +1,5 @@
-//! What a stopped node has on its disk: the newest snapshot and the entries after it, for whoever wants to apply them once
-//! more elsewhere; and whose votes counted, for whoever begins another log in the place of this one.
+//! Reads the consensus files of a stopped node. Offline tools use the newest snapshot and the committed entries to
+//! replay the log. A server that replaces its log uses the last set of voters to found the next one.
 
 use std::collections::BTreeSet;
 
@@ -19,27 +19,27 @@ use crate::world::Disk;
 /// A committed entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Recorded {
-    /// A command of the replicated machine.
+    /// A command for the state machine.
     Command {
-        /// Its position in the log.
+        /// Its log index.
         index: u64,
-        /// As it was proposed.
+        /// The bytes that were proposed.
         command: Bytes,
     },
     /// A change of the membership.
     Members(Members),
 }
 
-/// The state of one node.
+/// The committed state of one node.
 #[derive(Clone, Debug, Default)]
 pub struct Recording {
-    /// The machine, where the entries begin in the middle of the log.
+    /// The newest snapshot, if there is one.
     pub snapshot: Option<Bytes>,
-    /// Everything committed after that, in order.
+    /// The committed entries after the snapshot, in order.
     pub entries: Vec<Recorded>,
 }
 
-/// Reads both files. Nothing is changed; the node must have stopped in order.
+/// Reads the log and the snapshot without changing them. The node must have shut down cleanly.
 ///
 /// # Errors
 /// If the files are in use, damaged, or of another format.
@@ -79,18 +79,18 @@ fn entries(log: &ReadOnlyDatabase, covered: Option<u64>) -> Result<Vec<Recorded>
     Ok(entries)
 }
 
-/// Whose votes counted at the end of a log.
+/// The voters at the end of a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Voters {
-    /// Nothing was ever written, neither an entry nor a vote.
+    /// Neither an entry nor a vote was ever written.
     Pristine,
-    /// There are entries or a vote, and no membership.
+    /// There are entries or a vote, but no membership.
     Unknown,
-    /// The voters of the last membership, committed or not; of one in transition, those that it leads to.
+    /// The voters of the last membership, committed or not. For a joint configuration, this is the target set.
     Known(BTreeSet<RaftId>),
 }
 
-/// Reads the voters from the files of a state folder, whoever they belonged to.
+/// Reads the voters from the files of a state folder, regardless of which node owns them.
 ///
 /// # Errors
 /// If a file is in use, damaged, or of another format.
@@ -113,7 +113,7 @@ pub fn was_never_joined(disk: &impl Disk) -> Result<bool, OpenError> {
 /// The voters, and the index of the entry that names them.
 fn last_voters(disk: &impl Disk) -> Result<(Voters, u64), OpenError> {
     let snapshot = open(disk, MACHINE_FILE, covered)?.flatten();
-    // What a snapshot covers may still stand in the log, also if it was replaced.
+    // The log may still contain entries that the snapshot covers, including ones that it superseded.
     let last = snapshot.as_ref().and_then(|meta| meta.last_log_id);
     let first = last.map_or(0, |last| last.index.saturating_add(1));
     let log = open(disk, LOG_FILE, |transaction| {
@@ -144,7 +144,7 @@ fn last_voters(disk: &impl Disk) -> Result<(Voters, u64), OpenError> {
     Ok((voters, index.unwrap_or(0)))
 }
 
-/// Opens a file, if it exists and something was written to it, and reads.
+/// Runs `read` on a file; `None` if the file is missing or empty.
 fn open<T>(
     disk: &impl Disk,
     name: &'static str,

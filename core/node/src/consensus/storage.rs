@@ -1,9 +1,8 @@
-//! The log on disk: entries, vote, and what was purged and committed.
+//! The durable Raft log: the entries, the vote, and the purged and committed positions.
 //!
-//! All writes go through one task in the order in which they were asked for, and whatever waits is written in one
-//! transaction. Appending therefore does not hold up openraft: it goes on, and is told when the entries are on disk.
-//! What may be lost in a crash (the purge of entries that a snapshot covers, the committed position) waits for the
-//! next transaction that something else needs.
+//! One writer task performs all writes in order, and batches the queued ones into one transaction. An append therefore
+//! does not block openraft, which is notified once the entries are on disk. Updates that may safely be lost in a crash
+//! (a purge, the committed position) are deferred to the next transaction.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -28,17 +27,17 @@ use crate::tuning::{Tuning, count};
 use crate::world::World;
 use zipnet_link::host::lock;
 
-/// The file.
+/// The name of the log file in the state folder.
 pub const FILE: &str = "log.redb";
 pub(super) const LOG: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("log");
 pub(super) const VOTE: &str = "vote";
 const PURGED: &str = "purged";
 pub(super) const COMMITTED: &str = "committed";
 
-/// What an entry costs beside its command, about.
+/// The approximate size of an entry without its command.
 const ENTRY_BYTES: usize = 128;
 
-/// The log of one node, as openraft wants it. Clones are the same log.
+/// One node's Raft log, as openraft's `RaftLogStorage`. Clones share the log.
 #[derive(Clone)]
 pub struct LogStore<W: World> {
     inner: Arc<Inner<W>>,
@@ -51,27 +50,27 @@ struct Inner<W> {
     on_event: OnEvent,
     vote_synced: bool,
     append_synced: bool,
-    /// About how much of the log a request to a follower carries.
+    /// The approximate limit on the bytes that are read for one replication request.
     request_bytes: usize,
 }
 
-/// What is known without reading the disk. Runs ahead of it by what waits in the writer.
+/// The log's state in memory. It is ahead of the disk by the writes that are still queued.
 #[derive(Default)]
 struct Memory {
     vote: Option<Vote>,
     committed: Option<LogId>,
     purged: Option<LogId>,
     last: Option<LogId>,
-    /// The end of the log, without gaps. Holds at least what is not on disk yet.
+    /// The newest entries, without gaps. Includes every entry that is not on disk yet.
     tail: VecDeque<Entry>,
     tail_bytes: usize,
-    /// So many bytes of the end of the log stay here although they are on disk.
+    /// Entries that are on disk are evicted from `tail` while it exceeds this size.
     tail_bytes_max: usize,
-    /// Entries up to this one are on disk.
+    /// The highest index that is on disk.
     flushed: Option<u64>,
     /// The next transaction writes [`Self::committed`].
     committed_waits: bool,
-    /// The committed position in the file, which a crash may take back.
+    /// The committed position that was last written. It may not be synced yet.
     committed_written: Option<LogId>,
     /// The committed position that survives a crash.
     committed_synced: Option<LogId>,
@@ -79,16 +78,16 @@ struct Memory {
     purge_waits: bool,
 }
 
-/// What the writer is asked for.
+/// A request to the writer task.
 enum Operation<W: World> {
     Vote(Vote, oneshot::Sender<io::Result<()>>),
     Append(Vec<Entry>, IOFlushed<Types<W::Runtime>>),
     TruncateFrom(u64, oneshot::Sender<io::Result<()>>),
-    /// Write what waits for a transaction.
+    /// Writes the deferred updates and syncs the file.
     Flush(oneshot::Sender<io::Result<()>>),
 }
 
-/// What of an operation goes to the disk.
+/// The part of an [`Operation`] that is written to disk.
 enum Change {
     Vote(Vote),
     Append(Vec<Entry>),
@@ -96,10 +95,10 @@ enum Change {
 }
 
 impl<W: World> LogStore<W> {
-    /// Opens or creates the log of the node `owner` on the disk of its world.
+    /// Opens or creates the log of the node `owner` on the world's disk.
     ///
     /// # Errors
-    /// The disk's, or that the file is not such a log, or damaged.
+    /// If the disk fails, or the file is damaged or not this node's log.
     pub async fn open<C: Checks>(
         world: &W,
         checks: &C,
@@ -109,7 +108,7 @@ impl<W: World> LogStore<W> {
         Self::open_with(world, checks, owner, &Tuning::default(), Arc::default(), on_event).await
     }
 
-    /// As [`LogStore::open`], with a note of the first failure that all files of the node share.
+    /// Like [`LogStore::open`], but takes a tuning and shares `failure` with the node's other files.
     ///
     /// # Errors
     /// The same as for [`LogStore::open`].
@@ -138,14 +137,14 @@ impl<W: World> LogStore<W> {
         Ok(Self { inner, writer })
     }
 
-    /// Whether nothing was ever stored.
+    /// Whether the log has neither a vote nor an entry.
     #[must_use]
     pub fn is_pristine(&self) -> bool {
         let memory = lock(&self.inner.memory);
         memory.vote.is_none() && memory.last.is_none()
     }
 
-    /// What is known to be committed.
+    /// The last entry that is known to be committed.
     pub(super) fn committed(&self) -> Option<LogId> {
         lock(&self.inner.memory).committed
     }
@@ -164,7 +163,7 @@ impl<W: World> LogStore<W> {
         if is_synced { Ok(()) } else { self.ask(Operation::Flush).await }
     }
 
-    /// Writes what waits and closes the file; every later operation fails.
+    /// Flushes pending writes and closes the file. Every later operation fails.
     pub async fn close(&self) {
         // A failure was reported where it happened, and the file is closed either way.
         drop(self.ask(Operation::Flush).await);
@@ -186,7 +185,7 @@ impl<W: World> LogStore<W> {
             .map_err(|_| io::Error::other("write to the log: its writer is gone"))
     }
 
-    /// The entries from `start` up to `end` exclusively, as many as there are, about `bytes` of them at most.
+    /// Reads the available entries in `start..end`, up to about `bytes`.
     async fn entries(&self, start: u64, end: u64, bytes: usize) -> io::Result<Vec<Entry>> {
         let (disk, mut found) = lock(&self.inner.memory).tail(start, end, bytes);
         if let Some((start, end)) = disk {
@@ -199,7 +198,7 @@ impl<W: World> LogStore<W> {
                     let mut left = bytes;
                     for row in log.range(start..end)? {
                         let (index, value) = row?;
-                        // The first ones may have been purged since they were asked for.
+                        // The first entries may have been purged since the request was made.
                         let wanted = entries.last().map_or(index.value(), |last| last.log_id.index + 1);
                         if index.value() != wanted {
                             return Err(redb::Error::Corrupted(format!("entry {wanted} is missing")));
@@ -215,7 +214,7 @@ impl<W: World> LogStore<W> {
                     Ok(entries)
                 })
                 .await?;
-            // A limit that was not reached on the disk may be reached in the tail, but a request need not be full.
+            // A limited read may return fewer entries than fit, so only an unlimited one continues into the tail.
             if bytes == usize::MAX {
                 entries.append(&mut found);
             }
@@ -300,7 +299,8 @@ impl<W: World> RaftLogStorage<Types<W::Runtime>> for LogStore<W> {
         let from = last.map_or(0, |last| last.index + 1);
         lock(&self.inner.memory).truncate_after(last);
         self.ask(|done| Operation::TruncateFrom(from, done)).await?;
-        // Only now: appends that were asked for before this have raised it meanwhile, and none comes in between.
+        // `flushed` is lowered only after the truncation, because appends queued before it may have raised it. No other
+        // append can come in between.
         {
             let mut memory = lock(&self.inner.memory);
             memory.flushed = memory.flushed.min(from.checked_sub(1));
@@ -327,7 +327,7 @@ impl Memory {
         self.check();
     }
 
-    /// What holds after every change.
+    /// Asserts the invariants that hold after every change.
     fn check(&self) {
         let (first, last) = (self.tail.front(), self.tail.back());
         let reaches = last.is_none_or(|entry| Some(entry.log_id) == self.last);
@@ -361,7 +361,7 @@ impl Memory {
         self.check();
     }
 
-    /// The entries up to `last` are on disk.
+    /// Records that the entries up to `last` are on disk, and evicts those that exceed the tail's size.
     fn flush(&mut self, last: u64) {
         self.flushed = self.flushed.max(Some(last));
         let flushed = self.flushed;
@@ -374,7 +374,7 @@ impl Memory {
         self.check();
     }
 
-    /// Splits a range into what has to be read from disk and what is at hand.
+    /// Splits a range into the indexes to read from disk and the entries that are in memory.
     fn tail(&self, start: u64, end: u64, bytes: usize) -> (Option<(u64, u64)>, Vec<Entry>) {
         let start = self.purged.map_or(start, |purged| start.max(purged.index + 1));
         let end = end.min(self.last.map_or(0, |last| last.index + 1));
@@ -399,7 +399,7 @@ impl Memory {
     }
 }
 
-/// Carries out what is asked for, as much as waits at once, until nobody can ask any more.
+/// The writer task: commits the queued operations in batches, until the last sender is dropped.
 async fn write<W: World>(inner: Arc<Inner<W>>, mut operations: mpsc::UnboundedReceiver<Operation<W>>) {
     while let Some(first) = operations.next().await {
         let mut batch = vec![first];
@@ -443,7 +443,7 @@ async fn write<W: World>(inner: Arc<Inner<W>>, mut operations: mpsc::UnboundedRe
 }
 
 impl Memory {
-    /// What waits for a transaction: the committed position and the purged one.
+    /// Takes the deferred updates: the committed and the purged position.
     fn take_waiting(&mut self) -> (Option<LogId>, Option<LogId>) {
         let committed = if std::mem::take(&mut self.committed_waits) { self.committed } else { None };
         let purged = if std::mem::take(&mut self.purge_waits) { self.purged } else { None };
@@ -471,7 +471,7 @@ fn commit(
             Change::TruncateFrom(from) => log.retain_in(*from.., |_, _| false)?,
         }
     }
-    // Last: entries that this transaction appended may be covered by a snapshot that came after them.
+    // Purge last, because a snapshot may cover entries that this same transaction appended.
     if let Some(purged) = purged {
         meta.insert(PURGED, codec::encode_log_id(&purged).as_slice())?;
         log.retain_in(..=purged.index, |_, _| false)?;
@@ -507,11 +507,11 @@ fn acknowledge<W: World>(inner: &Inner<W>, operation: Operation<W>, result: &io:
         }
         Operation::TruncateFrom(_, done) | Operation::Flush(done) => done,
     };
-    // Whoever asked may have stopped waiting.
+    // The caller may have stopped waiting.
     drop(done.send(answer()));
 }
 
-/// What the disk says.
+/// Rebuilds the state in memory from the file.
 fn load(transaction: &redb::ReadTransaction) -> Result<Memory, redb::Error> {
     let table = transaction.open_table(META)?;
     let purged = meta(&table, PURGED, codec::decode_log_id)?;
@@ -521,7 +521,7 @@ fn load(transaction: &redb::ReadTransaction) -> Result<Memory, redb::Error> {
         None => None,
     };
     let committed = meta(&table, COMMITTED, codec::decode_log_id)?;
-    let committed = committed.max(settled(transaction, committed)?);
+    let committed = committed.max(previous_membership(transaction, committed)?);
     Ok(Memory {
         vote: meta(&table, VOTE, codec::decode_vote)?,
         committed,
@@ -534,11 +534,11 @@ fn load(transaction: &redb::ReadTransaction) -> Result<Memory, redb::Error> {
     })
 }
 
-/// The last membership but one, if it is above what was written down as committed.
+/// The second-to-last membership entry, if it is above the stored committed position.
 ///
-/// A membership is taken only on top of a committed one, so this one was committed, whatever a crash has taken back. Whoever
-/// sends both to a node that has neither has to say so.
-fn settled(
+/// A membership is accepted only after the previous one is committed, so this entry was committed even if a crash lost
+/// that fact. A leader that sends both entries to a follower has to report the first as committed.
+fn previous_membership(
     transaction: &redb::ReadTransaction,
     committed: Option<LogId>,
 ) -> Result<Option<LogId>, redb::Error> {

@@ -1,4 +1,4 @@
-//! Access to the files of consensus while it is not running, for [`crate::server::migration`].
+//! Reads and initializes the consensus files while consensus is not running, for [`crate::server::migration`].
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use super::{LOG_FILE, MACHINE_FILE, OpenError};
 use crate::integrity::existing_table;
 use crate::world::Disk;
 
-/// The contents of the machine's file.
+/// The contents of the snapshot file.
 #[derive(Debug, Default)]
 pub(crate) struct StoredMachine {
     pub(crate) snapshot: Option<Bytes>,
@@ -28,7 +28,7 @@ pub(crate) struct StoredMachine {
 #[derive(Debug, Default)]
 pub(crate) struct StoredLog {
     pub(crate) entries: Vec<Recorded>,
-    /// The voters of the last membership; of a joint one, those that it leads to.
+    /// The voters of the last membership. For a joint configuration, this is the target set.
     pub(crate) voters: BTreeSet<RaftId>,
     /// The first entry that is missing between the snapshot and the end of the log.
     pub(crate) missing: Option<u64>,
@@ -85,8 +85,8 @@ pub(crate) fn log(file: &Database, machine: &StoredMachine) -> Result<StoredLog,
     read().map_err(|error| OpenError::from_redb(LOG_FILE, error))
 }
 
-/// Starts a group from a snapshot instead of a first entry, in one transaction. Any number of the founders may do so, with
-/// the same arguments. Does nothing if the files hold a vote, an entry or a snapshot.
+/// Starts a group from a snapshot instead of a first entry, in one transaction. Any number of the founders may do so,
+/// with the same arguments. Does nothing if the files hold a vote, an entry or a snapshot.
 ///
 /// There is no entry to replay, so every server that joins later receives this snapshot or a newer one.
 pub(crate) fn seed(

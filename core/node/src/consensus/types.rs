@@ -1,4 +1,5 @@
-//! openraft's types, bound to ours. None of the types that reach a disk or a wire depends on the runtime.
+//! openraft's type configuration, and aliases for its generic types. No stored or transmitted type depends on the async
+//! runtime.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -35,7 +36,7 @@ impl<R: AsyncRuntime> openraft::RaftTypeConfig for Types<R> {
     type ErrorSource = openraft::impls::BoxedErrorSource;
 }
 
-/// A [`RaftId`] as openraft wants it.
+/// A [`RaftId`] with the traits that openraft requires of a node id.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeId(pub RaftId);
 
@@ -45,7 +46,7 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// Names a node by its store alone: openraft's storage suite makes its nodes from numbers.
+/// Builds an id from a store id alone, because openraft's storage test suite creates node ids from integers.
 impl From<u64> for NodeId {
     fn from(store: u64) -> Self {
         Self(RaftId { peer: PeerId::default(), store: StoreId(store) })
@@ -68,13 +69,13 @@ impl fmt::Debug for Command {
     }
 }
 
-/// A term and who leads it.
+/// A term and the node that was voted for in it.
 pub type LeaderId = openraft::impls::leader_id_std::LeaderId<u64, NodeId>;
-/// The leader of a committed entry: the term says it all.
+/// The leader id in a log id. The term alone identifies an elected leader.
 pub type CommittedLeaderId = <LeaderId as RaftLeaderId>::Committed;
-/// A vote, or the leadership that came of it.
+/// A vote for a candidate. It is marked as committed once a quorum has granted it.
 pub type Vote = openraft::impls::Vote<LeaderId>;
-/// What an entry carries.
+/// The content of an entry: a command, a membership, or nothing.
 pub type Payload = openraft::EntryPayload<Command, NodeId, ()>;
 /// One entry of the log.
 pub type Entry = openraft::Entry<CommittedLeaderId, Payload>;
@@ -84,7 +85,7 @@ pub type LogId = openraft::LogId<CommittedLeaderId>;
 pub type Membership = openraft::Membership<NodeId, ()>;
 /// A membership and the entry that set it.
 pub type StoredMembership = openraft::StoredMembership<CommittedLeaderId, NodeId, ()>;
-/// What a snapshot covers.
+/// The last log id and the membership that a snapshot covers.
 pub type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, NodeId, ()>;
 /// A snapshot with its bytes.
 pub type Snapshot = openraft::Snapshot<CommittedLeaderId, NodeId, (), Bytes>;
@@ -108,7 +109,7 @@ pub(super) fn command_len(entry: &Entry) -> usize {
     }
 }
 
-// By hand, because deriving would ask the runtime for the same traits.
+// These are implemented manually, because deriving them would require the same traits of the runtime.
 impl<R> Clone for Types<R> {
     fn clone(&self) -> Self {
         *self

@@ -1,4 +1,4 @@
-//! Every kind of value: there and back, cut short, and with something behind it; and what peers must not get through.
+//! Tests of the codec: round trips, truncated input and trailing bytes for every type, and invalid requests from peers.
 
 use zipnet_core::types::id::{PeerId, StoreId};
 
