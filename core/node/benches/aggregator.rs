@@ -1,8 +1,8 @@
-//! What a client costs the aggregator in a round, as its node does it: a node at its full length, whose connections end
-//! in memory. The network is left out, and nothing else.
+//! Measures the aggregator's cost per client and round. It runs a complete node over in-memory connections, so only the
+//! network is left out.
 //!
-//! `cargo bench -p zipnet-node --bench aggregator` runs it; numbers behind `--` are other counts of clients. Two things
-//! are shown: an envelope costs little more than reading it, and no more when there are more clients.
+//! Run it with `cargo bench -p zipnet-node --bench aggregator`; numbers after `--` select other client counts. It shows
+//! that an envelope costs little more than reading it, and that this cost does not grow with the number of clients.
 #![expect(clippy::print_stdout, reason = "prints what it measured")]
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "it is the world, and has a clock")]
 
@@ -45,14 +45,14 @@ use zipnet_node::world::{self, Address, Channel, Connection, Link, LinkError, Wo
 
 use self::memory::Folder;
 
-/// How many rounds are timed; the fastest counts, since whatever else runs on the machine can only slow one down.
+/// How many rounds are timed. The fastest counts, because other load on the machine can only slow a round down.
 const ROUNDS: u64 = 12;
 
 fn main() {
     let words: Vec<String> = std::env::args().collect();
     let named: Vec<usize> = words.iter().filter_map(|word| word.parse().ok()).collect();
     if !words.iter().any(|word| word == "--bench") {
-        // `cargo test --benches`: whether it runs at all.
+        // `cargo test --benches` only checks that the benchmark runs.
         measure(3, 1);
         return;
     }
@@ -77,17 +77,17 @@ fn main() {
     }
 }
 
-/// How long it took for all clients together.
+/// The measured times, each for all clients together.
 struct Took {
-    /// Until all were linked.
+    /// Until all clients were linked.
     links: Duration,
     /// From a live header to the last client's copy of it.
     headers: Duration,
     /// From the first envelope to the aggregate.
     envelopes: Duration,
-    /// What cannot be done without if every envelope is digested.
+    /// The lower bound if every envelope is hashed and XORed.
     hash_and_xor: Duration,
-    /// What cannot be done without.
+    /// The lower bound if every envelope is only XORed.
     xor: Duration,
 }
 
@@ -234,7 +234,8 @@ fn digest(what: u8, number: usize) -> [u8; 32] {
     *blake3::hash(&[&[what], number.to_le_bytes().as_slice()].concat()).as_bytes()
 }
 
-/// Nobody looks at the signatures: whoever takes a registry compares it with what the committee has signed.
+/// A registry with dummy signatures. They are not verified, because a node compares the registry with what the
+/// committee has signed.
 fn registry(clients: usize, config: &Config) -> ClientRegistry {
     let bundle = |number| Bundle {
         peer: PeerId(digest(0, number)),
@@ -296,14 +297,14 @@ fn say(wire: &ToNode, message: &Message) {
     wire.unbounded_send((Channel::Protocol, bytes)).expect("the node is there");
 }
 
-/// Lets the node work until something is so.
+/// Yields to the node until a condition holds.
 async fn until(is: impl Fn() -> bool) {
     while !is() {
         tokio::task::yield_now().await;
     }
 }
 
-/// A world whose peers are played.
+/// A world whose peers are scripted by the benchmark.
 #[derive(Clone, Debug)]
 struct Memory(Arc<Inner>);
 
@@ -343,7 +344,7 @@ impl Memory {
         self.0.linked.load(Ordering::Relaxed)
     }
 
-    /// How many messages of the protocol clients were sent.
+    /// How many protocol messages were sent to clients.
     fn shown(&self) -> u64 {
         self.0.shown.load(Ordering::Relaxed)
     }
@@ -405,12 +406,12 @@ impl Link for Memory {
 type ToNode = mpsc::UnboundedSender<(Channel, Bytes)>;
 type Arriving = mpsc::UnboundedReceiver<(Channel, Bytes)>;
 
-/// A connection with a peer that is played.
+/// A connection to a scripted peer.
 #[derive(Clone, Debug)]
 struct Wire {
     peer: PeerId,
     arriving: Arc<tokio::sync::Mutex<Arriving>>,
-    /// Where messages of the protocol go; those for clients are counted.
+    /// Receives the protocol messages for this peer. Messages for clients are only counted.
     said: Option<mpsc::UnboundedSender<Message>>,
     shown: Arc<AtomicU64>,
 }

@@ -1,18 +1,18 @@
-//! What happens in a node, and the interface that observes it.
+//! A node's events, and the [`Observer`] trait through which production and the simulator receive them.
 
 use zipnet_core::step::Step;
 pub use zipnet_link::event::*;
 
 use crate::world::World;
 
-/// Observes what happens in a node, beside the world that it lives in.
+/// A [`World`] that also receives the node's events.
 pub trait Observer: World {
-    /// Something worth telling happened; called in the order in which it happened. Must not block.
+    /// Receives each event, in order. Must not block.
     fn observe(&self, event: Event);
 
-    /// Whether [`Observer::follow`] is shown inputs, which are copied for that.
+    /// Whether [`Observer::follow`] receives the state machine's inputs, which costs a copy of each.
     const FOLLOWS: bool = false;
 
-    /// Something was done with the node's machine.
+    /// Receives each operation on the node's state machine.
     fn follow(&self, _: Step<'_>) {}
 }

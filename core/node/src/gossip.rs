@@ -1,9 +1,9 @@
-//! Who is alive, by rumour: a sans-IO wrapper of foca (SWIM) among servers and the aggregator.
+//! The failure detector of the servers and the aggregator: a sans-IO wrapper around foca, which implements SWIM.
 //!
-//! Gossip alone decides nothing. It hints at whom to dial, and its silence makes nobody lose a vote; membership is
-//! [`crate::server::members`]'s, by what the log says. Addresses travel as signed entries in [`book`].
+//! Gossip only suggests which peers to dial, and never costs a server its vote: [`crate::server::members`] derives
+//! membership from the log. Addresses are distributed separately, as signed entries in [`book`].
 //!
-//! Driven like the role machines: [`Gossip::handle`] for everything that happens, [`Gossip::deadline`] for the next tick.
+//! It is driven like the role state machines: pass every input to [`Gossip::handle`], and tick at [`Gossip::deadline`].
 
 use core::convert::Infallible;
 use core::fmt;
@@ -28,33 +28,34 @@ use self::book::DIGEST_LEN_MAX;
 pub const GOSSIP_VERSION: u8 = 1;
 const _: () = assert!(zipnet_facts::formats::GOSSIP.version == GOSSIP_VERSION as u32);
 
-/// The longest that this node sends. QUIC guarantees packets of 1,200 bytes, and its own headers are part of them.
+/// The longest datagram that this node sends. QUIC guarantees packets of 1,200 bytes, including its own headers.
 pub const SENT_BYTES_MAX: usize = 1100;
 
-/// foca has one size limit for both directions. To keep sent datagrams below it, each begins with this padding, which is
-/// removed before sending.
+/// foca has one size limit for both directions. To keep sent datagrams below it, each begins with this padding, which
+/// is removed before sending.
 const PADDING: [u8; DATAGRAM_BYTES_MAX - SENT_BYTES_MAX] = [0; _];
 
-/// The most peers that are remembered, dead ones included, besides those that matter.
+/// The most peers that are remembered, including dead ones. Priority peers (see [`Gossip::set_precious`]) are admitted
+/// beyond this limit.
 pub const PEERS_MAX: usize = 256;
 
-/// How often an announcement to contacts is repeated while nobody has answered: foca never repeats one.
+/// The interval at which announcements are repeated until a contact answers. foca does not repeat them.
 const ANNOUNCE_AGAIN: Duration = Duration::from_secs(2);
 
 const _: () = assert!(DIGEST_LEN_MAX <= PEERS_MAX, "whoever has an address can be rumoured about");
 
-/// Gossip of one node.
+/// One node's failure detector.
 pub struct Gossip {
     own: PeerId,
     foca: Foca<Rumoured, Codec, Rng, NoCustomBroadcast>,
-    /// Every peer that an accepted datagram named. At most [`PEERS_MAX`], and as many that matter.
+    /// Every peer that an accepted datagram has mentioned. With priority peers, at most twice [`PEERS_MAX`].
     known: BTreeSet<PeerId>,
-    /// Peers for which there is room however many others were named.
+    /// The priority peers, which are exempt from [`PEERS_MAX`].
     precious: BTreeSet<PeerId>,
     /// Ordered by time, then by when they were set.
     timers: BTreeMap<(Time, u64), Timer<Rumoured>>,
     timers_set: u64,
-    /// Linked peers to announce to. At most [`PEERS_MAX`], and those that matter.
+    /// The linked peers to announce this node to: at most [`PEERS_MAX`], plus priority peers.
     contacts: BTreeSet<PeerId>,
     announce_at: Time,
     alive: BTreeSet<PeerId>,
@@ -76,10 +77,10 @@ impl FailureDetector for Gossip {
 }
 
 impl Gossip {
-    /// Starts gossip of the node `own`.
+    /// Creates the failure detector of the node `own`.
     ///
-    /// `incarnation` should rise with every start of the node; seconds of the wall clock will do. If it does not, the
-    /// others say that this incarnation is dead, and the node takes higher ones until they believe it.
+    /// `incarnation` should increase with every start; seconds of the wall clock will do. Otherwise peers report this
+    /// incarnation as dead, and the node raises it until they accept it.
     #[must_use]
     pub fn new(own: PeerId, incarnation: u64, random: Random) -> Self {
         let me = Rumoured { peer: own, incarnation: incarnation.min(INCARNATION_MAX) };
@@ -97,12 +98,12 @@ impl Gossip {
         }
     }
 
-    /// Sets the peers that matter: names of others do not keep them out.
+    /// Sets the priority peers, which a flood of other peer ids cannot crowd out.
     pub fn set_precious(&mut self, peers: BTreeSet<PeerId>) {
         self.precious = peers;
     }
 
-    /// Applies one input. The only function that changes gossip, but for [`Gossip::set_precious`].
+    /// Applies one input. Apart from [`Gossip::set_precious`], this is the only function that changes the state.
     pub fn handle(&mut self, now: Time, input: Input, out: &mut Vec<Effect>) {
         if self.left {
             return;
@@ -134,7 +135,7 @@ impl Gossip {
         self.check();
     }
 
-    /// What holds after every input.
+    /// Asserts the invariants that hold after every input.
     fn check(&self) {
         assert!(self.known.len() <= 2 * PEERS_MAX, "more peers are remembered than may be");
         assert!(!self.contacts.contains(&self.own), "a node announces itself to itself");
@@ -152,7 +153,7 @@ impl Gossip {
         timer.min(self.announce_at)
     }
 
-    /// Peers that are believed to live, without this node.
+    /// The other peers that are considered alive.
     #[must_use]
     pub const fn alive(&self) -> &BTreeSet<PeerId> {
         &self.alive
@@ -169,7 +170,7 @@ impl Gossip {
             [GOSSIP_VERSION, packet @ ..] if bytes.len() <= DATAGRAM_BYTES_MAX => packet,
             _ => return out.push(Effect::Rejected { from }),
         };
-        // The sender stands first. A rumour has to come from who claims to tell it.
+        // The packet starts with its sender's id, which must match the authenticated peer to prevent spoofing.
         if from == self.own || packet.first_chunk::<32>() != Some(from.as_bytes()) {
             return out.push(Effect::Rejected { from });
         }
@@ -180,9 +181,9 @@ impl Gossip {
         }
     }
 
-    /// Reads a packet to its end and says whom it names. foca acts on each part of a packet before it looks at the next
-    /// one, so what it would refuse too late is refused here: bytes behind the end, an indirect probe of this node that
-    /// comes from itself, and more peers than are remembered.
+    /// Parses a whole packet and returns the peers that it mentions. foca acts on each part of a packet before it reads
+    /// the next, so this rejects up front what foca would notice too late: trailing bytes, an indirect probe that names
+    /// this node as the third party, and more peers than may be remembered.
     fn named(&self, mut packet: &[u8]) -> Result<BTreeSet<PeerId>, Malformed> {
         let header = Codec.decode_header(&mut packet)?;
         let mut named = BTreeSet::from([header.src.peer, header.dst.peer]);
@@ -213,7 +214,7 @@ impl Gossip {
         }
         let fresh = named.difference(&self.known).count();
         let strangers = named.difference(&self.known).filter(|peer| !self.precious.contains(*peer)).count();
-        // Who mattered once counts as a stranger later, so the sum is bounded as well.
+        // Former priority peers stay in `known`, so the total needs a bound as well.
         let known = self.known.difference(&self.precious).count();
         let room = strangers == 0 || known.saturating_add(strangers) <= PEERS_MAX;
         let bounded = self.known.len().saturating_add(fresh) <= 2 * PEERS_MAX;
@@ -270,7 +271,7 @@ impl Gossip {
                         out.push(Effect::Dead { peer: member.peer });
                     }
                 }
-                // Alone: keep announcing to whoever is linked.
+                // No other member is alive, so resume announcing to the linked peers.
                 OwnedNotification::Idle => self.announce_at = self.announce_at.min(now.after(ANNOUNCE_AGAIN)),
                 OwnedNotification::MemberUp(_)
                 | OwnedNotification::Rename(..)
@@ -288,12 +289,13 @@ impl fmt::Debug for Gossip {
     }
 }
 
-/// foca's errors are told by value and leave it usable; what they mean for a datagram, [`Effect::Rejected`] says.
+/// Ignores an error from foca, which remains usable. Errors in received datagrams are reported separately, as
+/// [`Effect::Rejected`].
 fn tolerate(result: Result<(), foca::Error>) {
     drop(result);
 }
 
-/// A committee is small and its nodes are hosts in data centres: a dead one is noticed by all within about 8 s.
+/// foca's settings, for a small committee of hosts in data centres. All nodes detect a failure within about 8 s.
 fn config() -> foca::Config {
     const ONE: NonZeroUsize = NonZeroUsize::MIN;
     const THREE: NonZeroUsize = NonZeroUsize::new(3).expect("three is not zero");
@@ -322,19 +324,19 @@ fn config() -> foca::Config {
     config
 }
 
-/// A peer as rumours name it.
+/// A peer's identity in gossip.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Rumoured {
     peer: PeerId,
-    /// Of the peer's process. Not to be mixed up with foca's own, which counts refuted suspicions.
+    /// Identifies the peer's process. It is distinct from foca's own incarnation, which counts refuted suspicions.
     incarnation: u64,
 }
 
-/// Bounds what a rumour can make a node count up to.
+/// The highest incarnation that is accepted, so that a peer cannot drive the counter to overflow.
 const INCARNATION_MAX: u64 = 1 << 62;
 
-/// How far a node that was declared dead jumps ahead: twelve days of seconds, so that a clock that went back is made up
-/// for within a few messages.
+/// How far a node that was declared dead advances its incarnation. Twelve days of seconds make up for a clock that went
+/// back within a few messages.
 const RENEWAL: u64 = 1 << 20;
 
 const _: () = assert!(RENEWAL < INCARNATION_MAX, "a node that was declared dead can come back");
@@ -362,10 +364,10 @@ impl foca::Identity for Rumoured {
     }
 }
 
-/// Fixed-size fields in order; the sender's peer id comes first.
+/// The datagram encoding: fixed-size fields, starting with the sender's peer id.
 struct Codec;
 
-/// A datagram is not what it should be.
+/// A datagram is invalid, or does not fit its buffer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("read a rumour: it is malformed")]
 struct Malformed;
@@ -470,7 +472,7 @@ impl foca::Codec<Rumoured> for Codec {
             7 => Message::Feed,
             8 => Message::Gossip,
             10 => Message::TurnUndead,
-            // 9 carries nothing but broadcasts, which are not used.
+            // Kind 9 carries only custom broadcasts, which are not used.
             _ => return Err(Malformed),
         };
         Ok(Header { src, src_incarnation, dst, message })
@@ -500,7 +502,7 @@ impl foca::Codec<Rumoured> for Codec {
     }
 }
 
-/// The generator of the tree, as foca wants it.
+/// Adapts the seeded [`Random`] to the generator trait that foca requires.
 struct Rng(Random);
 
 impl rand_core::TryRng for Rng {
@@ -538,7 +540,7 @@ mod tests {
         [&[GOSSIP_VERSION], &padded[PADDING.len()..]].concat()
     }
 
-    /// Nodes with links between all of them, and a switch for each.
+    /// Fully connected nodes, each of which can be switched off.
     struct Cluster {
         now: Time,
         nodes: Vec<Gossip>,
@@ -564,7 +566,7 @@ mod tests {
                 to_first: Vec::new(),
                 trace: blake3::Hasher::new(),
             };
-            // Everybody knows the first one only.
+            // Every node starts out knowing only the first.
             for number in 2..=count {
                 cluster.input(number, Input::Announce { peer: peer(1) });
             }
@@ -637,7 +639,7 @@ mod tests {
         cluster.up[2] = false;
         cluster.run(Duration::from_secs(15));
         assert_eq!(cluster.sees(1), [2, 4]);
-        // Back with an incarnation that did not rise: the clock went back.
+        // The node restarts with a lower incarnation, as if its clock had gone back.
         cluster.nodes[2] = Gossip::new(peer(3), 0, Random::new([99; 32]));
         cluster.up[2] = true;
         cluster.input(3, Input::Announce { peer: peer(1) });
@@ -829,7 +831,7 @@ mod tests {
         }
         assert_eq!(gossip.alive().len(), PEERS_MAX - 1);
 
-        // There is room for those that matter all the same, and for nobody else.
+        // Priority peers are still admitted, and no others.
         let announcement = |number| {
             let mut announcement = Vec::new();
             let input = Input::Announce { peer: peer(1) };

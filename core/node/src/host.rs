@@ -9,14 +9,14 @@ use zipnet_link::host::Host;
 use crate::event::{Event, Observer};
 use crate::world::SmallFiles;
 
-/// A world, and the rules that are enforced in it.
+/// A world, together with the protocol checks that are enforced in it.
 #[derive(Clone)]
 pub(crate) struct NodeHost<W, C> {
     pub(crate) world: W,
     pub(crate) checks: C,
 }
 
-/// An endpoint in a world.
+/// The link-layer endpoint of a node that runs in the world `W`.
 pub(crate) type Node<W, C> = Endpoint<NodeHost<W, C>>;
 
 impl<W: Observer, C: Checks> Host for NodeHost<W, C> {

@@ -1,10 +1,10 @@
-//! Databases that hand out what was written to them, or nothing.
+//! Opens redb databases so that corruption on disk is detected instead of returned as data.
 //!
-//! redb keeps a checksum of every page, but compares them only after a crash. A bit that has rotted in an entry of the log
-//! would be applied, and sent on to followers. So every database is verified when it is opened, and from then on each page that
-//! is read is compared with what was read or written there before.
+//! redb keeps a checksum of every page, but verifies them only after a crash. A flipped bit in a log entry would
+//! therefore be applied, and replicated to followers. This module verifies the whole database when it is opened, and
+//! then compares each page that is read with the checksum from its previous read or write.
 //!
-//! One bit has no checksum: the one in the header that says which of the last two commits counts.
+//! One bit is not covered: the header bit that selects which of the last two commits is current.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -35,7 +35,7 @@ pub fn catches_panics() -> bool {
 /// Opens a database and verifies all of it. `cache_bytes` is what redb may keep in memory.
 ///
 /// # Errors
-/// The disk's, or that the file is damaged.
+/// If the disk fails or the file is damaged.
 pub fn open(file: impl StorageBackend, cache_bytes: usize) -> Result<Database, redb::Error> {
     let file = Checked { file, sums: Mutex::default() };
     VERIFYING.set(true);
@@ -59,19 +59,19 @@ pub(crate) fn existing_table<K: redb::Key + 'static, V: redb::Value + 'static>(
     }
 }
 
-/// A file, and the checksums of the pages that this process has seen, by their offsets.
+/// A storage backend that checks reads against the checksums of the pages that this process has seen, by offset.
 #[derive(Debug)]
 struct Checked<B> {
     file: B,
     sums: Mutex<BTreeMap<u64, u32>>,
 }
 
-/// The checksums of the pages in these bytes. The header is less than a page, and gets none.
+/// The offset and checksum of each page in `bytes`. The header is shorter than a page, and gets none.
 fn sums(offset: u64, bytes: &[u8]) -> impl Iterator<Item = (u64, u32)> {
     (offset..).step_by(PAGE).zip(bytes.chunks_exact(PAGE).map(crc32fast::hash))
 }
 
-/// Methods that lock a range of the file.
+/// Forwards the range-locking methods to the inner backend.
 macro_rules! forward {
     ($($name:ident -> $answer:ty),+) => {$(
         fn $name(&self, start: Bound<u64>, end: Bound<u64>) -> Result<$answer, BackendError> {

@@ -1,8 +1,8 @@
 //! A zipnet node of any role, generic over the world it runs in.
 //!
-//! This crate adds the drivers of servers, aggregators and relays to [`zipnet_link`], with what they need: consensus, durable state
-//! and gossip. It has no runtime, socket, file or clock of its own; a [`World`](world::World) supplies them. The link
-//! layer's modules are re-exported.
+//! This crate adds the drivers of servers, aggregators and relays to [`zipnet_link`], with what they need: consensus,
+//! durable state and gossip. It has no runtime, socket, file or clock of its own; a [`World`](world::World) supplies
+//! them. The link layer's modules are re-exported.
 //!
 //! Start at [`node::run`] and [`world`].
 //!

@@ -1,8 +1,7 @@
-//! Numbers for monitoring, folded from events and written as Prometheus text.
+//! A node's metrics, derived from its events and rendered in the Prometheus text format.
 //!
-//! Names and labels are those of the operator contract, and the test below holds the whole text. None singles out a
-//! client, a slot or a payload. Everything is counted in whole numbers; durations are milliseconds inside and written as
-//! seconds.
+//! Operators rely on the names and labels, so the tests pin the whole text. No metric identifies a client, a slot or a
+//! payload. All values are integers; durations are stored in milliseconds and rendered in seconds.
 
 use core::fmt::Write as _;
 use core::time::Duration;
@@ -16,14 +15,14 @@ use zipnet_core::types::time::Time;
 use crate::consensus;
 use crate::event::{Decoding, Event, Holds};
 
-/// What a metric is.
+/// A metric's Prometheus type and unit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Counter,
     Gauge,
-    /// Milliseconds, written as seconds.
+    /// A gauge stored in milliseconds and rendered in seconds.
     GaugeSeconds,
-    /// Of milliseconds, written as seconds.
+    /// A histogram stored in milliseconds and rendered in seconds.
     Histogram,
 }
 
@@ -136,14 +135,14 @@ const _: () = {
 /// Labels in name order, without `instance_name`, which every metric has.
 type Labels = Vec<(&'static str, String)>;
 
-/// The numbers of one node.
+/// The current metrics of one node.
 #[derive(Clone, Debug)]
 pub struct Metrics {
     instance_name: String,
     own: PeerId,
     values: BTreeMap<(&'static str, Labels), u64>,
     durations: Durations,
-    /// Of the last opened round.
+    /// The servers of the last opened round.
     roster: BTreeSet<PeerId>,
     /// Linked servers.
     linked: BTreeSet<PeerId>,
@@ -157,27 +156,27 @@ pub struct Metrics {
 
 #[derive(Clone, Debug, Default)]
 struct Durations {
-    /// Rounds that took at most as long as the bucket says and longer than the one before.
+    /// The number of rounds in each bucket. The counts are not cumulative.
     buckets: [u64; BUCKETS_MS.len()],
     count: u64,
     sum_ms: u64,
 }
 
-/// What the labels of `zipnet_build_info` say.
+/// The labels of `zipnet_build_info`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BuildInfo {
-    /// Of the package.
+    /// The package version.
     pub version: String,
-    /// How messages are encoded.
+    /// The version of the wire format.
     pub wire_version: u8,
-    /// How the committee machine applies commands.
+    /// The version of the committee's state machine.
     pub machine_version: u32,
-    /// What the node is.
+    /// The node's role.
     pub role: Role,
 }
 
 impl Metrics {
-    /// All counters at zero. `min_participants` is a server's floor.
+    /// Creates the metrics with all counters at zero. `min_participants` is a server's minimum for a round.
     #[must_use]
     pub fn new(
         now: Time,
@@ -227,7 +226,7 @@ impl Metrics {
         metrics
     }
 
-    /// Takes in an event.
+    /// Updates the metrics for one event.
     pub fn observe(&mut self, now: Time, event: &Event) {
         match event {
             Event::Core(report) => self.report(now, report),
@@ -287,8 +286,8 @@ impl Metrics {
         }
     }
 
-    /// A value by name and labels, without `instance_name`: `None` if it was never set. Of the histogram there are
-    /// `_count`, `_sum` in milliseconds, and `_bucket` with the label `le` in seconds.
+    /// Looks up a value by name and labels, excluding `instance_name`; `None` if it was never set. The histogram
+    /// provides `_count`, `_sum` in milliseconds, and `_bucket` with the label `le` in seconds.
     #[must_use]
     pub fn value(&self, name: &str, labels: &[(&str, &str)]) -> Option<u64> {
         if let Some(part) = name.strip_prefix(ROUND_DURATION) {
@@ -316,7 +315,7 @@ impl Metrics {
         now.since(self.finalized)
     }
 
-    /// The text that Prometheus reads. Sorted, so that equal numbers give equal texts.
+    /// Renders the Prometheus text. It is sorted, so equal values give identical output.
     #[must_use]
     pub fn render(&self, now: Time) -> String {
         let mut text = String::new();
@@ -406,7 +405,7 @@ impl Metrics {
                 self.add(FINALIZED, Labels::new());
                 self.set(PARTICIPANTS, record.participants.count_ones().into());
                 self.finalized = now;
-                // Rounds that are caught up with take no time worth measuring.
+                // Time only the rounds that this process took part in, not those replayed while catching up.
                 if let Some(opened) = self.opened.take().filter(|_| *rostered) {
                     self.durations.add(now.since(opened));
                 }
@@ -416,7 +415,7 @@ impl Metrics {
                 self.add(ABANDONED, vec![("reason", reason.name().to_owned())]);
                 self.opened = None;
             }
-            // Of an aggregator; a server's stands in its state as well.
+            // This serves the aggregator. A server also reports the count from its replicated state.
             Transition::ClientsChanged { count, .. } => self.set(CLIENTS, (*count).into()),
             Transition::ClientRefused { server, .. } => {
                 self.add(CLIENTS_REFUSED, vec![("server", server.short())]);
@@ -465,7 +464,8 @@ impl Metrics {
         }
     }
 
-    /// Only servers and the aggregator have a line of their own; a client's would single it out.
+    /// Records a link's state. Only servers and the aggregator get their own series, because one would identify a
+    /// client.
     fn bond(&mut self, peer: PeerId, role: Role, linked: bool) {
         match role {
             Role::Client => return,
@@ -509,7 +509,7 @@ impl Metrics {
         self.set(name, self.total(name).saturating_add(by));
     }
 
-    /// Whatever labels a gauge has had, none of them counts any more.
+    /// Sets every series of a gauge to zero.
     fn clear(&mut self, name: &'static str) {
         let known = self.values.iter_mut().filter(|((metric, _), _)| *metric == name);
         known.for_each(|(_, value)| *value = 0);
@@ -685,7 +685,7 @@ mod tests {
         })
     }
 
-    /// A server that has seen a bit of everything.
+    /// The metrics of a server that has seen a wide range of events.
     fn busy() -> Metrics {
         let mut metrics = Metrics::new(Time(0), "acme.mainnet", peer(1), &build(Role::Server), Some(2));
         let leader = RaftId { peer: peer(1), store: StoreId(1) };
@@ -779,7 +779,7 @@ mod tests {
     #[test]
     fn numbers_of_the_state_are_those_of_the_state() {
         let mut metrics = busy();
-        // A snapshot brought it up to date: no entry says what has changed.
+        // The server catches up from a snapshot, so no entry reports the changes.
         metrics.observe(
             Time(20 * SECOND),
             &Event::Holds(Holds { servers: 5, clients: 9, roster: vec![peer(2)] }),

@@ -12,11 +12,11 @@ use crate::host::NodeHost;
 pub use crate::server::identity::other_peer;
 use crate::{aggregator, consensus, relay, server};
 
-/// Every database that a node makes on its [`Disk`](crate::world::Disk).
+/// The names of all databases that a node may create on its [`Disk`](crate::world::Disk).
 pub const DATABASES: [&str; 4] =
     [consensus::LOG_FILE, consensus::MACHINE_FILE, server::identity::FILE, aggregator::trusted::FILE];
 
-/// Runs a node until it is stopped, refused or broken.
+/// Runs a node until it is stopped, is refused by its peers, or fails.
 ///
 /// The caller has validated the configuration, and the world's link is listening. `checks` is
 /// [`zipnet_core::checks::Strict`] everywhere but in the simulator.

@@ -1,4 +1,4 @@
-//! What the unit tests share.
+//! Fixtures that this crate's unit tests share.
 
 #[path = "../../link/src/sample/basics.rs"]
 mod basics;

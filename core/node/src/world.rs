@@ -1,4 +1,5 @@
-//! What the world supplies to a node. `prod` and `sim` each implement it once; nothing else differs between them.
+//! A node's interface to its environment: runtime, network, disk, clocks and randomness. `prod` and `sim` each
+//! implement it once, and run the same node on top of it.
 
 use core::fmt;
 use std::io;
@@ -10,7 +11,7 @@ pub use zipnet_link::connection::transport::{
 };
 use zipnet_link::host::{Files, with_files};
 
-/// Everything a node needs from outside. Cheap to clone; all clones are the same world of the same node.
+/// Everything that a node needs from its environment. Clones are cheap, and refer to the same environment.
 pub trait World: Clone + fmt::Debug + Send + Sync + 'static {
     /// Tasks, sleeping and channels.
     type Runtime: AsyncRuntime;
@@ -19,14 +20,14 @@ pub trait World: Clone + fmt::Debug + Send + Sync + 'static {
     /// Durable files.
     type Disk: Disk;
 
-    /// The network as this node reaches it.
+    /// This node's access to the network.
     fn link(&self) -> &Self::Link;
     /// The state folder of this node.
     fn disk(&self) -> &Self::Disk;
     /// Monotonic time; never goes back while the node runs.
     fn now(&self) -> Time;
-    /// Seconds since the Unix epoch by a clock that may jump or lie. Nothing is decided by it but whether evidence of what
-    /// others run on is of this time.
+    /// Seconds since the Unix epoch, from a clock that may jump or be wrong. It is used to check that attestation
+    /// evidence is current, and to seed counters that should increase across restarts.
     fn wall_clock(&self) -> u64;
     /// Fresh secret randomness.
     fn entropy(&self) -> [u8; 32];
@@ -34,41 +35,41 @@ pub trait World: Clone + fmt::Debug + Send + Sync + 'static {
     fn build_name(&self) -> &str {
         ""
     }
-    /// Over how many threads heavy work is spread. One wherever everything has to happen in the same order each time.
+    /// The number of threads for heavy work. It must be 1 where runs have to be deterministic.
     fn threads(&self) -> usize {
         1
     }
 }
 
-/// A state folder.
+/// A node's state folder, which holds its databases and small text files.
 pub trait Disk: Clone + Send + Sync + 'static {
-    /// What redb writes through.
+    /// The storage backend of a redb database.
     type Backend: redb::StorageBackend;
 
     /// Opens a database file, creating it atomically (temporary file, then rename) if it does not exist.
     ///
     /// # Errors
-    /// What the file system says; a second process that holds the folder is an error as well.
+    /// If the file system fails, or another process holds the folder.
     fn open(&self, name: &str) -> io::Result<Self::Backend>;
 
     /// Whether the file exists.
     ///
     /// # Errors
-    /// What the file system says.
+    /// If the file system fails.
     fn exists(&self, name: &str) -> io::Result<bool>;
 
-    /// Moves these files out of the way, in this order and as far as they exist (an archive in production, so that nothing
-    /// is lost by mistake). A crash leaves what comes later in its place.
+    /// Moves those of these files that exist out of the way, in order. Production archives them, so that a mistake
+    /// loses nothing. After a crash, the files later in the list are still in place.
     ///
     /// # Errors
-    /// What the file system says.
+    /// If the file system fails.
     fn set_aside(&self, names: &[&str]) -> io::Result<()>;
 
-    /// Moves a file durably and at once. Either name may lie in a subfolder (`folder/file`), which is made if needed;
-    /// [`Disk::exists`] takes such names too.
+    /// Moves a file atomically and durably. Either name may be in a subfolder (`folder/file`), which is created if
+    /// needed. [`Disk::exists`] accepts such names too.
     ///
     /// # Errors
-    /// What the file system says.
+    /// If the file system fails. The default implementation always fails as unsupported.
     fn rename(&self, _from: &str, _to: &str) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
@@ -76,23 +77,23 @@ pub trait Disk: Clone + Send + Sync + 'static {
     /// The text of a small file; `None` if it does not exist.
     ///
     /// # Errors
-    /// What the file system says.
+    /// If the file system fails.
     fn read(&self, name: &str) -> io::Result<Option<String>>;
 
-    /// Replaces a small file durably and at once: after a crash it holds the old text or the new one.
+    /// Replaces a small file atomically and durably: after a crash, it holds either the old or the new text.
     ///
     /// # Errors
-    /// What the file system says.
+    /// If the file system fails.
     fn write(&self, name: &str, text: &str) -> io::Result<()>;
 
-    /// Whether the storage below was switched off under the node. A frozen node must never answer: consensus parks
-    /// the task that sees this. Always false in production.
+    /// Whether the disk has lost power while the node's tasks still run. Such a node must never reply, so consensus
+    /// parks any task that observes this. Always false in production.
     fn is_frozen(&self) -> bool {
         false
     }
 }
 
-/// A [`Disk`] as the link layer uses it.
+/// Adapts a [`Disk`] to the link layer's [`Files`].
 #[derive(Clone, Debug)]
 pub(crate) struct SmallFiles<D>(pub(crate) D);
 

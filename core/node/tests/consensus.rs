@@ -1,4 +1,4 @@
-//! Consensus on tokio: openraft's storage suite, disks that crash, and groups in one process.
+//! Tests of consensus on tokio: openraft's storage suite, disk crashes, and Raft groups within one process.
 
 mod hostile;
 mod storage;
@@ -159,7 +159,7 @@ fn the_committed_position_is_durable_once_it_was_waited_for() {
         world.disk.crash();
         let mut log = open_log(&world, 1).await;
         assert_eq!(log.read_committed().await.unwrap(), Some(log_id(20)), "nobody waited for the rest");
-        // Whatever is written next takes it along.
+        // The next write also stores the committed position.
         log.save_committed(Some(log_id(30))).await.unwrap();
         log.blocking_append(entries(40..41)).await.unwrap();
         let before = world.disk.syncs();
@@ -272,7 +272,7 @@ fn any_number_found_one_group_and_each_disk_tells_who_voted() {
             group.open(number).await;
         }
         assert_eq!(recording::voters(&Memory::default().disk).unwrap(), Voters::Pristine);
-        // Three found it, one gets it from them before it would do so itself, and one never comes.
+        // Three servers found the group, one receives the log before it would found it, and one never starts.
         let founder =
             AcceptedSenders { named: voters.clone(), holds_vote: true, ..AcceptedSenders::default() };
         for number in [1, 2, 4] {
@@ -281,7 +281,7 @@ fn any_number_found_one_group_and_each_disk_tells_who_voted() {
         for number in [1, 2, 4] {
             group.node(number).found_group(voters.clone()).await.expect("the node is fresh");
         }
-        // The leader has so many entries by then that it does not begin with the first one.
+        // With this many entries, the leader does not start replication from the first one.
         group.propose(0..40).await;
         group.settle(&[1, 2, 4], 40).await;
         group.node(3).believe(founder);
@@ -304,8 +304,8 @@ fn any_number_found_one_group_and_each_disk_tells_who_voted() {
 fn a_leader_that_was_restarted_says_what_it_knew_to_be_committed() {
     block_on(async {
         let group = Group::default();
-        // The first server has a change of voters that nobody else has; the others lack the word that what is before it is
-        // committed. Two of three have to agree to each half of it, and one of the others is not there.
+        // Only server 1 has the joint configuration, and server 2 does not know that the previous membership is
+        // committed. Server 3 is down, so the change needs both of them.
         for number in 1..=2 {
             let world = Memory::default();
             let mut log = open_log(&world, number).await;
@@ -418,7 +418,7 @@ fn a_voter_is_replaced_in_one_change() {
 
 #[test]
 fn a_change_that_was_left_half_done_ends_as_it_was_meant() {
-    // Somebody gets a vote in the place of another one, in addition, or somebody loses it.
+    // Replace a voter, add one, or remove one.
     for meant in [vec![1, 2, 4], vec![1, 2, 3, 4], vec![1, 2]] {
         block_on(async {
             let group = Group::default();
@@ -503,13 +503,13 @@ fn messages_that_lie_about_their_sender_are_refused() {
         for (from, request, expected) in table {
             assert_eq!(send(&node, from, request.clone()), expected, "{request:?}");
         }
-        // Nobody waits for this reply.
+        // This reply matches no pending request.
         assert_eq!(send_reply(&node, 2, 7, Reply::Appended), Ok(()));
         assert!(matches!(node.receive(id(2), Bytes::from_static(b"x")), Err(Refusal::Malformed(_))));
     });
 }
 
-/// Nodes in one process, joined by function calls.
+/// Nodes in one process, connected by function calls.
 #[derive(Clone, Default)]
 struct Group(Arc<Mutex<BTreeMap<RaftId, Member>>>);
 
@@ -518,12 +518,12 @@ struct Member {
     world: Memory,
     journal: Arc<Mutex<Journal>>,
     events: Arc<Mutex<Vec<Event>>>,
-    /// Rises with every start.
+    /// Incremented on every start.
     life: u64,
-    /// The test plays this node: what it is sent stands in `heard`.
+    /// The test controls this node. Messages to it are collected in `heard`.
     is_puppet: bool,
     heard: Arc<Mutex<Vec<Bytes>>>,
-    /// Why what others sent was refused at once.
+    /// The refusals that `receive` returned immediately.
     refused: Arc<Mutex<Vec<Refusal>>>,
     /// `None` while the node is down.
     consensus: Option<Node>,
@@ -555,7 +555,7 @@ impl Group {
         group
     }
 
-    /// Starts a node on the disk that it has.
+    /// Starts a node on its existing disk.
     async fn open(&self, number: u64) {
         let member = {
             let mut members = lock(&self.0);
@@ -578,7 +578,7 @@ impl Group {
         )
         .await
         .expect("the disk is in order");
-        // As a server is pointed to the one that began.
+        // Trust the first node, as a server trusts its bootstrap peer.
         consensus.believe(AcceptedSenders { pointed: [id(1)].into(), ..AcceptedSenders::default() });
         lock(&self.0).get_mut(&id(number)).expect("the node was opened").consensus = Some(consensus);
     }
@@ -587,7 +587,7 @@ impl Group {
         lock(&self.0)[&id(number)].clone()
     }
 
-    /// Gives a node a world in which something happened before.
+    /// Gives a node a world with prepared state.
     fn place(&self, number: u64, world: Memory) {
         lock(&self.0).entry(id(number)).or_default().world = world;
     }
@@ -631,7 +631,8 @@ impl Group {
         eventually("the node leads", || self.node(number).is_leader()).await;
     }
 
-    /// Has whoever leads propose these numbers, each until it is applied: a proposal may be lost with the lead.
+    /// Proposes each number at the current leader, and retries until it is applied, because a leader change can lose a
+    /// proposal.
     async fn propose(&self, numbers: std::ops::Range<u64>) {
         for number in numbers {
             let command = number.to_be_bytes().to_vec();
@@ -649,7 +650,7 @@ impl Group {
         }
     }
 
-    /// Waits until these nodes have applied so many commands, and compares them.
+    /// Waits until these nodes have applied `count` commands, and checks the commands.
     async fn settle(&self, numbers: &[u64], count: u64) {
         let expected: Vec<Vec<u8>> = (0..count).map(|number| number.to_be_bytes().to_vec()).collect();
         for number in numbers {
@@ -659,7 +660,7 @@ impl Group {
         }
     }
 
-    /// One leader per term, one command per index, nothing told before it is on disk.
+    /// Asserts that each term has one leader, each index has one entry, and no message was refused.
     fn check_events(&self) {
         for (id, member) in lock(&self.0).iter() {
             assert_eq!(*lock(&member.refused), [], "{id} refuses what honest nodes send");
@@ -693,11 +694,11 @@ impl Group {
     }
 }
 
-/// Delivers at once, or not at all.
+/// A transport that delivers immediately or not at all.
 #[derive(Clone)]
 struct Wire {
     from: RaftId,
-    /// What an earlier life of the node still says is not heard.
+    /// The sender's start count. Messages from an earlier start are dropped.
     life: u64,
     group: Group,
 }
@@ -723,12 +724,12 @@ impl Transport for Wire {
     }
 }
 
-/// Remembers all commands, once each.
+/// A state machine that records each distinct command once.
 #[derive(Clone, Debug, Default)]
 struct Journal {
     commands: Vec<Vec<u8>>,
     members: Members,
-    /// How many commands there were in the last snapshot of a peer, and what a command says that starts with [`FOLLOW`].
+    /// Raised by a peer's snapshot to its number of commands, and by a [`FOLLOW`] command to its argument.
     followed: Option<u64>,
 }
 
@@ -764,7 +765,7 @@ impl Machine for Journal {
         Ok(())
     }
 
-    /// Commands never go away.
+    /// Rejects a snapshot that lacks an applied command.
     fn examine(&self, snapshot: &[u8]) -> Result<(), CorruptSnapshot> {
         let commands = read(snapshot)?;
         let all = self.commands.iter().all(|known| commands.contains(known));
@@ -800,7 +801,7 @@ async fn eventually(what: &str, holds: impl Fn() -> bool) {
     panic!("waited in vain: {what}");
 }
 
-/// Repeats a change of membership until earlier ones are through.
+/// Retries a membership change until the earlier ones are committed.
 async fn change(attempt: impl AsyncFn() -> Result<u64, ChangeError>) {
     for _ in 0..1500 {
         match attempt().await {
@@ -816,7 +817,7 @@ fn block_on(test: impl Future<Output = ()>) {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_time().build();
     let runtime = runtime.expect("threads can be started");
     runtime.block_on(test);
-    // Nodes that a test cut off wait for ever.
+    // The tasks of nodes that a test has cut off never finish.
     runtime.shutdown_background();
 }
 

@@ -1,6 +1,6 @@
-//! The published vectors of what nodes say over links: frames, peer entries, consensus and rumours. As those of
-//! `zipnet-core`: computed here, compared with the file, and read again by the reference in Python. `UPDATE=1` writes the
-//! file anew; a change of a value is a change of the protocol.
+//! The published test vectors of the link protocol: frames, peer entries, consensus messages and gossip. Like those of
+//! `zipnet-core`, they are computed here, compared with the file, and checked by the Python reference implementation.
+//! `UPDATE=1` rewrites the file. A changed value is a change of the protocol.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -165,7 +165,7 @@ fn consensus() -> Vec<(&'static str, Message)> {
     ]
 }
 
-/// The first word of a node to one that it has just been linked with.
+/// The first gossip datagram that a node sends to a peer after linking.
 fn rumour() -> Vec<u8> {
     let mut gossip = Gossip::new(identity(1).peer(), 1_700_000_000, Random::new([7; 32]));
     let mut out = Vec::new();
@@ -176,7 +176,7 @@ fn rumour() -> Vec<u8> {
     }
 }
 
-/// Former voters, and with which stores they found a group.
+/// A set of former voters, and the store ids with which they found a group.
 fn founders() -> Value {
     let former = Former {
         group: GroupId([0x67; 32]),

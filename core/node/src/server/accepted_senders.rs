@@ -1,31 +1,31 @@
-//! Whom a server believes beside the voters in its own log: whoever its operator pointed it to, and whom these name.
+//! Decides which servers' Raft messages are accepted in addition to those of the voters in this server's log.
 //!
-//! The committee secret admits a server; it does not make it a member. A server that joins has no log and knows no member,
-//! and the leader that adds it is rarely the server that it was pointed to. So it believes that one, and the voters that
-//! that one names.
+//! Knowing the committee secret lets a server link, but does not make it a member. A joining server has no log and so
+//! knows no members, and the leader that adds it is rarely its bootstrap peer. It therefore trusts the servers that its
+//! operator configured, and the voters that those servers report.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::types::id::{PeerId, RaftId};
 
-/// What points a server to others.
+/// The settings and state that determine which servers the operator trusts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Pointers {
-    /// The peers that its operator named.
+    /// The configured bootstrap peers.
     pub bootstrap: BTreeSet<PeerId>,
-    /// Those of them that are known to be no servers, by their own word.
+    /// The bootstrap peers that have declared a role other than server.
     pub no_servers: BTreeSet<PeerId>,
     /// Whether the server has voters in its log.
     pub has_voters: bool,
-    /// Whom its operator allows to be a server; `None`: whoever knows the committee secret. If that was said, it decides.
+    /// The operator's allow-list of servers. If it is set, the other fields are ignored.
     pub allowed: Option<BTreeSet<PeerId>>,
 }
 
 impl Pointers {
-    /// Whether the operator pointed to this server, which has proven that it knows the committee secret.
+    /// Whether the operator's settings trust this server, which has proven that it knows the committee secret.
     ///
-    /// A server without a log that was pointed to no server, but to the aggregator or to nobody, has nothing else to go by
-    /// than that proof. A peer that was not met yet may be a server.
+    /// Without an allow-list, that proof alone suffices if this server has no log and none of its bootstrap peers can
+    /// be a server. A bootstrap peer whose role is not known yet counts as a server.
     #[must_use]
     pub fn points_to(&self, server: &PeerId) -> bool {
         let has_server = !self.bootstrap.is_subset(&self.no_servers);
@@ -36,14 +36,14 @@ impl Pointers {
         }
     }
 
-    /// Those of the linked servers that the operator pointed to.
+    /// The linked servers that the operator's settings trust.
     #[must_use]
     pub fn pointed(&self, linked: &BTreeSet<RaftId>) -> BTreeSet<RaftId> {
         linked.iter().copied().filter(|id| self.points_to(&id.peer)).collect()
     }
 }
 
-/// The voters that believed servers name: those that are linked, and voters or pointed to.
+/// The voters reported by trusted servers, which are the linked servers in `voters` or `pointed`.
 #[must_use]
 pub fn named(
     linked: &BTreeMap<RaftId, Option<&BTreeSet<RaftId>>>,
@@ -69,15 +69,15 @@ mod tests {
     fn the_operator_points_and_only_a_server_without_voters_believes_whoever_has_the_secret() {
         let linked: BTreeSet<_> = (1..=3).map(raft).collect();
         let all: &[u8] = &[1, 2, 3];
-        // What the operator named, what of it is no server, whether there are voters, who is believed.
+        // The bootstrap peers, those that are not servers, whether the log has voters, and the trusted servers.
         type Row<'a> = (&'a [u8], &'a [u8], bool, &'a [u8]);
         let table: [Row<'_>; 9] = [
             (&[1], &[], false, &[1]),
             (&[1], &[], true, &[1]),
             (&[1, 2, 8], &[], false, &[1, 2]),
-            // It is not here, or nothing is known of it yet.
+            // The bootstrap peer is not linked, and its role is unknown.
             (&[8], &[], false, &[]),
-            // The aggregator.
+            // Peer 9 is the aggregator.
             (&[9], &[9], false, all),
             (&[9], &[9], true, &[]),
             (&[9, 1], &[9], false, &[1]),
@@ -95,7 +95,7 @@ mod tests {
             };
             let expected: BTreeSet<_> = expected.iter().copied().map(raft).collect();
             assert_eq!(pointers.pointed(&linked), expected, "{bootstrap:?} {no_servers:?} {has_voters}");
-            // A list of the operator decides alone.
+            // An allow-list overrides everything else.
             let listed = Pointers { allowed: Some([peer(2), peer(7)].into()), ..pointers };
             assert_eq!(
                 listed.pointed(&linked),

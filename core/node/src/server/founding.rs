@@ -1,24 +1,24 @@
-//! How a committee whose log was set aside begins another one, whatever its servers were told to start from.
+//! How the servers of a committee found a new log after setting the old one aside, regardless of their bootstrap
+//! settings.
 //!
-//! A change of the committee secret, of the parameters or of the machine makes another group: each server sets its log
-//! aside, and none has a log of the new group. What was set aside names the servers whose votes counted there, the *former
-//! voters*. They found the new log together: each that reaches a majority of them, itself or through another one, and nobody
-//! with a log of this group, makes the same first entry of its log that every other one makes, with all former voters as
-//! voters, and stands for election.
+//! A change of the committee secret, the parameters or the state machine creates another group, so every server sets
+//! its log aside and none has a log of the new group. The voters of the old log, the *former voters*, found the new one
+//! together. A former voter proceeds once it reaches a majority of them, directly or through another former voter, and
+//! no linked server has a log of this group. It then writes the same first entry as all the others, a membership of all
+//! former voters, and stands for election.
 //!
-//! Two cannot found two logs, at whatever moment each does so, whoever is cut off and whoever crashes in between: the
-//! first entries are equal, votes are durable, and who leads has the votes of a majority of the former voters. That the
-//! entries are equal follows from the store ids: that of a former voter is drawn from everything that its old log said of
-//! the voters ([`Former::store_of`]). Whoever knew other voters, or comes with another disk, is none of them, and two
-//! majorities cannot have known different ones: the old log changes its voters by one at a time, and with the agreement
-//! of a majority. What others say of themselves only decides whether a server begins; it is never a reason to begin what a
-//! majority has not agreed to.
+//! No timing, partition or crash can produce two logs: the first entries are identical, votes are durable, and a leader
+//! needs a majority of the former voters. The entries are identical because each founder's store id is derived from the
+//! whole voter set of its old log ([`Former::store_of`]). A server that knew another set, or has another disk, is
+//! therefore not among the founders. Two majorities cannot have known different sets, because the old log changes one
+//! voter at a time, with a majority's agreement. Peers' claims only affect whether a server starts; they cannot make it
+//! start a log that no majority agrees to.
 //!
-//! A former voter gives no vote before its own first entry: whoever has given one cannot make that entry any more, and if
-//! those who asked for it are gone for good, nobody could.
+//! A former voter grants no vote before it has written its own first entry. A server that has voted cannot write that
+//! entry, so if the candidates then disappeared for good, no server could found the log.
 //!
-//! A server whose folder names nobody founds nothing, unless its operator says so (`ZIPNET_NEW_LOG`, or no
-//! `ZIPNET_BOOTSTRAP` with an empty folder).
+//! A server whose state folder lists no former voters founds a log only if its operator requests it: with
+//! `ZIPNET_NEW_LOG`, or with an empty folder and no `ZIPNET_BOOTSTRAP`.
 
 use core::fmt::Write as _;
 use core::time::Duration;
@@ -31,10 +31,10 @@ pub use zipnet_link::committee::founding::{MAJORITY_LOST, Step, explain, is_majo
 use crate::config::parse_peer;
 use crate::server::members::majority;
 
-/// The file of the state folder that names the former voters.
+/// The file in the state folder that lists the former voters.
 pub const FILE: &str = "former-voters";
 
-/// The line that says that the place was taken.
+/// The line that records [`Former::taken`].
 const TAKEN: &str = "taken";
 
 /// The line that marks a migration, and the prefixes of the lines that follow it.
@@ -42,17 +42,18 @@ const MIGRATED: &str = "migrated";
 const AGGREGATOR: &str = "aggregator ";
 const RETIRED: &str = "retired ";
 
-/// After so long without a log a server says what it waits for.
+/// How long a server is without a log before it warns about what it is waiting for.
 pub const PATIENCE: Duration = Duration::from_secs(10);
 
-/// The servers whose votes counted in the log that was set aside.
+/// The founding record: the voters of the log that was set aside.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Former {
-    /// The group in which they found another one.
+    /// The group whose log they will found.
     pub group: GroupId,
-    /// With the disks that they had.
+    /// The former voters, with their store ids in the old log.
     pub voters: BTreeSet<RaftId>,
-    /// Whether this server has taken its place among them. Whoever loses what it has promised there does not take it again.
+    /// Whether this server has used its founder's store id. If it then loses its votes and entries, it must not use
+    /// that id again.
     pub taken: bool,
     /// Set if the old log was [migrated](crate::server::migration).
     pub inherited: Option<Inherited>,
@@ -68,10 +69,10 @@ pub struct Inherited {
 }
 
 impl Former {
-    /// The store id with which a former voter takes part in the new group; none if it was no voter.
+    /// The store id that a former voter uses in the new group; `None` if `peer` was not a voter.
     ///
-    /// It is another one for every other set of voters and every other group, so a vote that was given under it was given
-    /// among these.
+    /// The id depends on the group and on the whole voter set, so a vote cast under it cannot count among other
+    /// founders.
     #[must_use]
     pub fn store_of(&self, peer: &PeerId) -> Option<StoreId> {
         self.founders().into_iter().find(|founder| founder.peer == *peer).map(|founder| founder.store)
@@ -102,7 +103,7 @@ impl Former {
         founders
     }
 
-    /// The text of the file: the group, then whether the place was taken, what is inherited, then a voter on each line.
+    /// Formats the record for [`FILE`]: the group, the `taken` flag, the inherited state, then one voter per line.
     #[must_use]
     pub fn text(&self) -> String {
         let mut text = format!("group {}\n", self.group);
@@ -121,7 +122,7 @@ impl Former {
         text
     }
 
-    /// What a file says; none if it is no such text.
+    /// Parses the contents of [`FILE`]; `None` if they are malformed.
     #[must_use]
     pub fn from_text(text: &str) -> Option<Self> {
         let mut lines = text.lines().peekable();
@@ -145,24 +146,24 @@ impl Former {
     }
 }
 
-/// What a server without a log knows.
+/// The input of [`step`]: what a server without a log knows about itself and its peers.
 #[derive(Clone, Debug, Default)]
 pub struct Sight {
     /// This server.
     pub me: RaftId,
-    /// The voters of the log that it would found; none if its folder names none, or not itself.
+    /// The voters of the log that it would found. Empty unless its founding record includes it.
     pub founders: BTreeSet<RaftId>,
-    /// The servers that are linked, and whether each has a log of this group that is not theirs to found.
+    /// The linked servers, and whether each has a log of this group other than the one that the founders would start.
     pub linked: BTreeMap<RaftId, bool>,
-    /// The servers that each linked server reaches, as it says.
+    /// The servers that each linked server claims to reach.
     pub reach: BTreeMap<PeerId, BTreeSet<PeerId>>,
-    /// The voters of the log that each linked server has, as it says.
+    /// The voters that each linked server reports for its own log.
     pub named: BTreeMap<PeerId, BTreeSet<RaftId>>,
-    /// Whether it has given a vote, and cannot make a first entry any more.
+    /// Whether it has already voted, which prevents it from writing a first entry.
     pub voted: bool,
 }
 
-/// What a server without a log does. See the module.
+/// Decides the next step of a server without a log, by the rules in the module documentation.
 #[must_use]
 pub fn step(sight: &Sight) -> Step {
     if let Some((id, _)) = sight.linked.iter().find(|(_, has_log)| **has_log) {
@@ -180,7 +181,7 @@ pub fn step(sight: &Sight) -> Step {
     let is_here = |id: &&RaftId| **id == sight.me || sight.linked.contains_key(*id);
     let (here, away): (Vec<&RaftId>, Vec<&RaftId>) = sight.founders.iter().partition(is_here);
     let needed = majority(sight.founders.len());
-    // Whoever stands between the others can only be elected if they have made the first entry as well.
+    // A founder that connects the others can be elected only if they have written the first entry too.
     let joins = |one: &RaftId| {
         let reached = sight.reach.get(&one.peer);
         let joined = |id: &&RaftId| *id == one || reached.is_some_and(|reached| reached.contains(&id.peer));
@@ -232,7 +233,7 @@ mod tests {
         let founders = former(7, &voters).founders();
         let peers: Vec<_> = founders.iter().map(|id| id.peer).collect();
         assert_eq!(peers, voters.map(|id| id.peer));
-        // Another group, one more, one less, another disk: none of them has a founder in common.
+        // Another group, an added or removed voter, or another disk each yield a disjoint set of founders.
         let others = [
             former(8, &voters),
             former(7, &[raft(1, 10), raft(2, 20), raft(3, 30), raft(4, 40)]),
@@ -282,7 +283,7 @@ mod tests {
             (&[], Step::Wait { needed: 3, missing: missing(&[1, 2, 4, 5]) }),
             (&[first, strange], Step::Wait { needed: 3, missing: missing(&[2, 4, 5]) }),
             (&[first, second], Step::Found),
-            // Another disk is another server.
+            // A server with another disk is not a founder.
             (&[first, (raft(2, 2), false)], Step::Wait { needed: 3, missing: missing(&[2, 4, 5]) }),
             (&[first, (raft(2, 1), true)], Step::Follow(peer(2))),
             (&[first, second, (raft(9, 1), true)], Step::Follow(peer(9))),
@@ -291,7 +292,7 @@ mod tests {
         for (linked, expected) in table {
             assert_eq!(step(&sight(linked)), expected, "{linked:?}");
         }
-        // One founder that reaches enough of them is enough, be it this one or another.
+        // It suffices that one linked founder reaches a majority.
         let reached = |by: u8, numbers: &[u8]| {
             let peers = numbers.iter().copied().map(peer).collect();
             Sight { reach: [(peer(by), peers)].into(), ..sight(&[first, strange]) }

@@ -18,11 +18,11 @@ use zipnet_link::control::Exit;
 
 /// The database that holds the identity.
 pub const FILE: &str = "node.redb";
-/// The version of this file's format.
+/// The format version of [`FILE`].
 const FORMAT: u64 = 1;
-/// Numbers by name.
+/// Holds the format version and the store id.
 const NUMBERS: TableDefinition<'_, &str, u64> = TableDefinition::new("numbers");
-/// Bytes by name.
+/// Holds the peer id and the group id.
 const BYTES: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("bytes");
 
 /// Why a state folder cannot be used.
@@ -77,12 +77,13 @@ pub(super) struct Settled {
     pub(super) is_still_forced: bool,
 }
 
-/// The files of a log and its founding record, in the order in which they are set aside. The store id goes before the log,
-/// so a log without a store id is the remainder of a crash.
+/// The files of a log and its founding record, in the order in which they are set aside. The store id goes before the
+/// log, so a log without a store id is the remainder of a crash.
 const MEMBER_FILES: [&str; 4] = [founding::FILE, FILE, LOG_FILE, MACHINE_FILE];
 
-/// Reads the folder's store id, or creates one from `entropy`. Before that, it sets another group's log aside and restores
-/// a log that was [kept](crate::server::kept) for this group. `new_log` means that [`replace`] was just called.
+/// Reads the folder's store id, or creates one from `entropy`. Before that, it sets another group's log aside and
+/// restores a log that was [kept](crate::server::kept) for this group. `new_log` means that [`replace`] was just
+/// called.
 pub(super) async fn settle<W: World>(
     world: &W,
     me: PeerId,
@@ -117,8 +118,8 @@ pub(super) async fn replace<W: World>(
     run(world, replace).await?
 }
 
-/// Founds the log that follows a migrated one, by storing its first snapshot. Consensus must not be running. Does nothing
-/// if this server has voted or received a log meanwhile.
+/// Founds the log that follows a migrated one, by storing its first snapshot. Consensus must not be running. Does
+/// nothing if this server has voted or received a log meanwhile.
 pub(super) async fn found<W: World>(
     world: &W,
     me: RaftId,
@@ -158,8 +159,8 @@ pub fn owner(database: &Database) -> Result<Option<(PeerId, GroupId)>, OpenError
     read().map_err(|error| OpenError::from_redb(FILE, error))
 }
 
-/// Sets the log aside for `ZIPNET_NEW_LOG`. If `undoable`, a start without that variable restores it, as long as no other
-/// server has joined the new log. The log that the variable has started itself stays.
+/// Sets the log aside for `ZIPNET_NEW_LOG`. If `undoable`, a start without that variable restores it, as long as no
+/// other server has joined the new log. The log that the variable has started itself stays.
 fn replace_on(disk: &impl Disk, me: PeerId, group: GroupId, undoable: bool) -> Result<(), StoreError> {
     let mut kept = Kept::open(disk)?;
     // A folder that is unreadable or belongs to another peer is set aside too.
@@ -195,8 +196,8 @@ fn undo_new_log(disk: &impl Disk, kept: &mut Kept, group: GroupId) -> io::Result
     kept.forget(disk, group, Reason::NewLog).map(|()| false)
 }
 
-/// Sets another group's log aside. Unless a log of `group` can be restored, `former` is set to the voters that will found
-/// one. The inner error says why the voters could not be read.
+/// Sets another group's log aside. Unless a log of `group` can be restored, `former` is set to the voters that will
+/// found one. The inner error says why the voters could not be read.
 fn leave_group(
     disk: &impl Disk,
     kept: &mut Kept,
@@ -218,7 +219,8 @@ fn leave_group(
             }
             Ok(Voters::Unknown) | Err(_) => Some(BTreeSet::new()),
         };
-        // A founder's store id is derived from the voters, so this server may have used it in a log that it no longer has.
+        // A founder's store id is derived from the voters, so this server may already have used it in a log that it has
+        // lost.
         *former = voters.map(|voters| Former { group, voters, taken: kept.was_used(group), inherited });
         if let Some(recorded) = former {
             disk.write(founding::FILE, &recorded.text())?;

@@ -1,14 +1,15 @@
 //! Logs that were set aside because of a setting, and that a server takes back once the setting is corrected.
 //!
-//! A server cannot tell a mistyped committee secret from a rotation, nor a forgotten `ZIPNET_NEW_LOG` from an intended one.
-//! So it moves the old files into a folder and lists that folder in [`FILE`]. Taking them back is as safe for Raft as a
-//! restart: the store id returns together with every vote and entry that was written under it.
+//! A server cannot tell a mistyped committee secret from a rotation, nor a forgotten `ZIPNET_NEW_LOG` from an intended
+//! one. So it moves the old files into a folder and lists that folder in [`FILE`]. Taking them back is as safe for Raft
+//! as a restart: the store id returns together with every vote and entry that was written under it.
 //!
-//! The list also names the log that `ZIPNET_NEW_LOG` started, until a start without that variable. A server that crashes
-//! during a recovery therefore continues this log, instead of leaving the servers that have joined it for another one.
+//! The list also names the log that `ZIPNET_NEW_LOG` started, until a start without that variable. A server that
+//! crashes during a recovery therefore continues this log, instead of leaving the servers that have joined it for
+//! another one.
 //!
-//! The file with the store id is moved out first and back last, so a store id never stands beside an incomplete log. The
-//! list names a move before it begins, and `Kept::open` completes one that a crash has interrupted.
+//! The file with the store id is moved out first and back last, so a store id is never paired with an incomplete log.
+//! Each move is recorded in the list before it begins, and `Kept::open` completes one that a crash has interrupted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -20,7 +21,7 @@ use crate::consensus::{LOG_FILE, MACHINE_FILE};
 use crate::server::identity;
 use crate::world::Disk;
 
-/// The list in the state folder.
+/// The file in the state folder that lists the kept logs.
 pub const FILE: &str = "kept-logs";
 
 /// The files of one log, in the order in which they are set aside.
@@ -91,7 +92,7 @@ impl Kept {
         logs.chain(used).chain(moving).chain(forced).collect()
     }
 
-    /// Whether the list has such a log.
+    /// Whether a log of `group` was kept for this reason.
     #[must_use]
     pub fn lists(&self, group: GroupId, reason: Reason) -> bool {
         self.logs.contains_key(&(group, reason))
@@ -126,7 +127,7 @@ impl Kept {
         Ok(kept)
     }
 
-    /// Sets the present log aside, so that it can be taken back.
+    /// Sets the current log aside and lists it, so that it can be restored.
     pub(crate) fn keep(
         &mut self,
         disk: &impl Disk,
@@ -161,7 +162,7 @@ impl Kept {
         self.finish_move(disk).map(|()| true)
     }
 
-    /// Takes a log off the list for good. Its files stay.
+    /// Removes a log from the list, so that it is never restored. Its files stay on disk.
     pub(crate) fn forget(&mut self, disk: &impl Disk, group: GroupId, reason: Reason) -> io::Result<()> {
         match self.logs.remove(&(group, reason)) {
             Some(_) => disk.write(FILE, &self.text()),

@@ -1,17 +1,17 @@
-//! Notices a silent leader before the election timeout does. Nothing reaches the log meanwhile, so a round that waits then
-//! is not the fault of the other servers.
+//! Detects a silent leader before the election timeout does. Nothing is committed while the leader is silent, so the
+//! other servers are not to blame for a round that stalls then.
 
 use std::time::Duration;
 
 use zipnet_core::server::LATE;
 use zipnet_core::types::time::Time;
 
-/// Four heartbeats.
+/// A leader counts as silent after this long: four default heartbeat intervals.
 const SILENCE: Duration = Duration::from_secs(2);
 
 const _: () = assert!(SILENCE.as_millis() < LATE.as_millis(), "it is noticed before a round is late");
 
-/// When a follower has heard from its leader.
+/// Tracks when a follower last heard from its leader.
 #[derive(Debug)]
 pub(super) struct LeaderContact {
     last: Time,

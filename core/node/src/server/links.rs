@@ -1,4 +1,4 @@
-//! Which peers a server links with and trusts, and what it keeps of each linked server.
+//! A server's link policy: which peers it links with and trusts, and the state that it keeps for each linked server.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -65,7 +65,8 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         lock(&self.member).server.committee().aggregator().map(|bundle| bundle.peer)
     }
 
-    /// The quotes of clients identify machines, so only servers get them. The aggregator gets those of linked servers.
+    /// Answers a request for attestation quotes. Clients' quotes identify machines, so only servers get them. The
+    /// aggregator gets those of linked servers.
     pub(super) fn quotes_wanted(
         &self,
         node: &mut Node<W, C>,
@@ -88,7 +89,7 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         self.part.allowed.as_ref().is_none_or(|allowed| allowed.contains(peer))
     }
 
-    /// Replaces the operator's list, and closes the links that it no longer admits.
+    /// Replaces the operator's allow-list, and closes the links that the list excludes.
     pub(super) fn allow_servers(&mut self, node: &mut Node<W, C>, servers: BTreeSet<PeerId>) {
         if !node.host.checks.enforce(Check::ServersReloaded) {
             return;
@@ -102,7 +103,7 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         self.update_trusted(node);
     }
 
-    /// Counts each voter that is not on the operator's list for as long as that lasts, and warns once.
+    /// Counts a rejection for each voter that is not on the allow-list, on every call, and warns once per voter.
     pub(super) fn report_unlisted_voters(&mut self, node: &Node<W, C>) {
         let mut unlisted = self.raft.state().members.peers();
         unlisted.retain(|peer| *peer != self.me.peer && !self.is_listed(peer));
@@ -194,7 +195,8 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for ServerDriver<W, C> {
         self.update_trusted(node);
     }
 
-    /// Two servers may link before they have logs, and then join different ones. A new handshake makes one of them yield.
+    /// Two servers may link before they have logs, and then join different ones. A new handshake makes one of them
+    /// yield.
     fn stale_links(&self, node: &Node<W, C>) -> Vec<ConnectionId> {
         let Some(own) = self.log() else { return Vec::new() };
         let members = self.raft.state().members;

@@ -1,8 +1,8 @@
-//! A server's state machine, as consensus drives it.
+//! Connects the protocol's server state machine to consensus, by implementing [`Machine`] for it.
 //!
 //! Consensus applies commands on its own task, and the event loop supplies all other inputs. Both take one lock, so the
-//! machine sees a single sequence. Reports are emitted at once, which keeps them in order for observers; other effects are
-//! queued for the event loop.
+//! machine sees a single sequence. Reports are emitted at once, which keeps them in order for observers; other effects
+//! are queued for the event loop.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -77,8 +77,8 @@ impl<H: Host> Member<H> {
         self.report_state();
     }
 
-    /// Reports a summary of the replicated state if it has changed. Gauges follow the state itself, because a process does
-    /// not see every entry.
+    /// Reports a summary of the replicated state if it has changed. Gauges follow the state itself, because a process
+    /// does not see every entry.
     fn report_state(&mut self) {
         let holds = self.holds();
         if self
@@ -168,8 +168,8 @@ impl<H: Host> Member<H> {
     }
 
     /// Sets `barred` if this server was retired while running. A retirement from before this start is left to the other
-    /// servers, which refuse the link. A server that retires on request keeps running even if it could exit, because its
-    /// operator is about to stop it.
+    /// servers, which refuse the link. A server that retires on request keeps running even if it could exit, because
+    /// its operator is about to stop it.
     fn note_retirement(&mut self, report: &Report) {
         if let Report::Applied(Transition::ServerRetired { server, forced }) = report
             && (*forced || !self.server.is_retiring())

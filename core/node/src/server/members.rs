@@ -1,8 +1,8 @@
-//! Who is a member of a group, who should be, and who can go: the decisions, without the doing.
+//! Pure decisions about the committee's membership. The server's driver carries them out.
 //!
-//! - [`plan`]: the next change of the Raft membership, for the leader
-//! - [`reach`]: who of the voters reaches whom
-//! - [`removal`]: whether a server can be taken away, for the operator's tool
+//! - [`plan`]: the leader's next change of the Raft membership
+//! - [`reach`]: connectivity between the voters, and which of them should lead
+//! - [`removal`]: whether a server can be removed, for the operator's tool
 
 pub mod plan;
 pub mod reach;

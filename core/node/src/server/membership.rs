@@ -1,4 +1,5 @@
-//! Raft membership: the leader, the voters, and the servers whose Raft messages are accepted.
+//! The part of a server's driver that manages Raft membership: it tracks the leader, exchanges voter sets with linked
+//! servers, decides whose Raft messages are accepted, and carries out membership changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -24,8 +25,8 @@ use crate::host::Node;
 use crate::server::accepted_senders::{Pointers, named};
 use crate::server::members::{Membership, membership_plan};
 
-/// A leader that has not heard from a majority for this long reports no leader, because the others may have elected a new
-/// one.
+/// A leader that has not heard from a majority for this long reports no leader, because the others may have elected a
+/// new one.
 const CONTACT_TIMEOUT: Duration = Duration::from_secs(6);
 
 const _: () =
@@ -54,8 +55,8 @@ impl Strangers {
 }
 
 impl<W: Observer, C: Checks> ServerDriver<W, C> {
-    /// Transfers leadership to a linked voter and returns it. Without `to`, it prefers a voter that responds, then one that
-    /// has not departed, then the one with the longest log.
+    /// Transfers leadership to a linked voter and returns it. Without `to`, it prefers a voter that responds, then one
+    /// that has not departed, then the one with the longest log.
     pub(super) fn hand_over(&self, node: &Node<W, C>, to: Option<PeerId>) -> Option<PeerId> {
         let present = lock(&self.member).server.committee().roster();
         let state = self.raft.state();
@@ -202,13 +203,14 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
 
     /// Updates the leader that the machine knows, and warns if there is none while unknown servers claim membership.
     fn review_leader(&mut self, node: &mut Node<W, C>, state: &State, now: Time) {
-        // In Raft, a leader and its followers keep the leader until a new one is elected. Without a majority, report none.
+        // In Raft, a leader and its followers keep the leader until a new one is elected. Without a majority, report
+        // none.
         let leads = state.role == consensus::Role::Leader;
         let leader = state.leader.filter(|leader| {
             if leads {
                 state.quorum_acked.is_none_or(|ago| ago <= CONTACT_TIMEOUT)
             } else {
-                // A leader that has returned with another store is no longer the leader.
+                // A leader that has returned with another store is a different Raft node.
                 node.links.hello(&leader.peer).is_some_and(|hello| hello.store == Some(leader.store))
             }
         });

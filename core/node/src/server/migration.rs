@@ -1,13 +1,14 @@
 //! Migration of a server's state from format 1 (release d345382).
 //!
 //! The old log is not continued: its entries mean something else under the current rules, and servers that stopped at
-//! different positions would each convert another prefix of it. Instead, its voters found a new log together, as after a
-//! rotation of the committee secret ([`crate::server::founding`]). The new log starts from a snapshot that lists the retired
-//! servers.
+//! different positions would each convert another prefix of it. Instead, its voters found a new log together, as after
+//! a rotation of the committee secret ([`crate::server::founding`]). The new log starts from a snapshot that lists the
+//! retired servers.
 //!
-//! The store ids of the founders are derived from the voters and the retired servers that each has read, so only servers
-//! that agree on both can found a log, and they need a majority. Any majority includes a server that has every committed
-//! entry of the old log. A server that has read something else joins as a new member and receives the leader's snapshot.
+//! The store ids of the founders are derived from the voters and the retired servers that each has read, so only
+//! servers that agree on both can found a log, and they need a majority. Any majority includes a server that has every
+//! committed entry of the old log. A server that has read something else joins as a new member and receives the
+//! leader's snapshot.
 //!
 //! This module only reads databases. The driver moves the files.
 
@@ -123,8 +124,9 @@ impl Legacy {
         self.replay.retired().contains(server)
     }
 
-    /// The contents of [`crate::server::founding::FILE`] after the migration. `noted` is what that file contains now: a server
-    /// that went back to format 1 may have voted in the new log before, and must not use the same store id again.
+    /// The contents of [`crate::server::founding::FILE`] after the migration. `noted` is that file's current content: a
+    /// server that went back to format 1 may have voted in the new log before, and must not use the same store id
+    /// again.
     #[must_use]
     pub fn former(&self, group: GroupId, noted: Option<&Former>) -> Former {
         let inherited = Inherited { retired: self.replay.retired(), aggregator: self.replay.aggregator() };

@@ -1,6 +1,6 @@
-//! What would follow from stopping, removing or adding a server, or from giving it an empty disk: consequences in words, from what a server knows now.
+//! Predicts, for the operator, the consequences of stopping, removing or adding a server, or of replacing its disk.
 //!
-//! [`Plan::of`] is a function of a [`View`]; it decides nothing and changes nothing.
+//! [`Plan::of`] is a pure function of a server's current [`View`]. It only advises, and enforces nothing.
 
 use core::fmt;
 use std::collections::BTreeSet;
@@ -12,61 +12,62 @@ use zipnet_core::types::id::PeerId;
 use crate::server::members::{majority, may_retire};
 use crate::status::View;
 
-/// What an operator thinks of doing.
+/// An operation that the operator is considering.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     /// Stop a server that will come back.
     Stop(PeerId),
-    /// Give a server an empty disk: what it has on the present one is lost, or will be.
+    /// Replace a server's disk with an empty one, losing its stored state.
     ReplaceDisk(PeerId),
-    /// Take a server away for good.
+    /// Remove a server permanently.
     Remove(PeerId),
     /// Add a server.
     Add,
 }
 
-/// What would become of rounds.
+/// The effect of an operation on rounds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Rounds {
-    /// They go on.
+    /// Rounds continue.
     GoOn,
-    /// They are opened, and each client decides by its own floor and pins; those that were told no floor sit them out.
+    /// Rounds are opened, and each client decides by its own pins and minimum number of servers. Clients with neither
+    /// do not take part.
     ClientsDecide,
-    /// None is finalized for a while: a floor asks for more servers, or there is no aggregator.
+    /// No round is finalized for a while, because too few servers remain or there is no aggregator.
     Pause,
-    /// The committee can agree on nothing.
+    /// The committee has no majority, and cannot commit anything.
     Stop,
-    /// The step is refused, so that nothing changes.
+    /// The operation is refused, so nothing changes.
     Refused,
 }
 
-/// How a server goes, as far as clients are concerned.
+/// How a server's absence appears to clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Going {
-    /// It comes back.
+    /// It stops and is expected back.
     Departs,
-    /// It has told the clients that it does not.
+    /// It has announced its retirement.
     Leaves,
-    /// It has told nobody anything.
+    /// It is gone without notice.
     Dead,
 }
 
-/// What would follow.
+/// The predicted outcome of an operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Plan {
-    /// Whether the committee goes on, or at least comes back by itself.
+    /// Whether the committee keeps running, or at least recovers without intervention.
     pub safe: bool,
-    /// What would become of rounds.
+    /// The effect on rounds.
     pub rounds: Rounds,
-    /// What would follow, each a sentence, the gravest first.
+    /// The consequences, one sentence each, the most serious first.
     pub consequences: Vec<String>,
-    /// How many more servers may then be away before the committee can agree on nothing.
+    /// How many more servers may then fail without costing the majority.
     pub may_leave: usize,
 }
 
 impl Plan {
-    /// Thinks a step through.
+    /// Predicts the outcome of `step`.
     #[must_use]
     pub fn of(view: &View, step: Step) -> Self {
         if view.voters.is_empty() {
@@ -93,12 +94,12 @@ impl Plan {
     }
 }
 
-/// Voters that can cast their vote, without `away`.
+/// The number of voters that can vote, excluding `away`.
 fn alive(view: &View, away: Option<PeerId>) -> usize {
     view.voters.iter().filter(|voter| view.can_vote(voter) && Some(**voter) != away).count()
 }
 
-/// Whether the committee has heard of this server.
+/// Whether `peer` is a known server of this committee.
 fn is_server(view: &View, peer: PeerId) -> bool {
     view.me == peer
         || view.voters.contains(&peer)
@@ -106,17 +107,17 @@ fn is_server(view: &View, peer: PeerId) -> bool {
         || view.servers.contains_key(&peer)
 }
 
-/// What follows from a step that nobody takes, with so many of the votes left.
+/// The plan for a refused operation, when `left` of the voters can vote.
 const fn refused(refusals: Vec<String>, left: usize, voters: usize) -> Plan {
     Plan { safe: false, rounds: Rounds::Refused, consequences: refusals, may_leave: spare(left, voters) }
 }
 
-/// How many of so many that answer may leave before there is no majority.
+/// How many of the `alive` voters may fail without costing the majority.
 const fn spare(alive: usize, voters: usize) -> usize {
     alive.saturating_sub(majority(voters))
 }
 
-/// What rounds do once so many of the registered servers remain.
+/// The effect on rounds when `remaining` servers are left in the roster.
 fn rounds(view: &View, remaining: usize, going: Going, consequences: &mut Vec<String>) -> Rounds {
     if let Some(floor) = view.min_servers.and_then(|floor| usize::try_from(floor).ok())
         && remaining < floor
@@ -146,7 +147,7 @@ fn rounds(view: &View, remaining: usize, going: Going, consequences: &mut Vec<St
     outcome
 }
 
-/// What rounds do until a server is back.
+/// The effect on rounds until a server is back.
 fn without(view: &View, server: PeerId, consequences: &mut Vec<String>) -> Rounds {
     if view.roster.contains(&server) {
         rounds(view, view.roster.len().saturating_sub(1), Going::Departs, consequences)
@@ -206,7 +207,7 @@ fn stop(view: &View, server: PeerId) -> Plan {
     Plan { safe: quorum, rounds, consequences, may_leave: spare(left, voters) }
 }
 
-/// One disk at a time: a majority of those that have a vote has to be left, with what was agreed on.
+/// Disks are replaced one at a time, because a majority of the voters must keep the committed log.
 fn replace_disk(view: &View, server: PeerId) -> Plan {
     let (voters, name) = (view.voters.len(), server.short());
     let left = alive(view, Some(server));
@@ -361,7 +362,7 @@ mod tests {
     fn disks_are_replaced_one_at_a_time() {
         let plan = Plan::of(&committee(3), Step::ReplaceDisk(peer(2)));
         assert!(plan.safe && plan.to_string().contains("until zipnet wait vote"), "{plan}");
-        // The first one is being replaced: it answers, and its vote cannot be cast.
+        // Server 2's disk is being replaced: it is linked, but cannot vote.
         for size in [3, 5] {
             let view = View { old_disks: [peer(2)].into(), ..committee(size) };
             let plan = Plan::of(&view, Step::ReplaceDisk(peer(3)));
@@ -375,10 +376,10 @@ mod tests {
         let plan = Plan::of(&view, Step::ReplaceDisk(peer(3)));
         assert!(plan.consequences[1].contains("would lose the log, since 1 of 3 votes remain"), "{plan}");
         assert!(!Plan::of(&view, Step::Stop(peer(3))).safe, "nor may another one be away");
-        // It moves.
+        // A membership change is in progress.
         let view = View { members_settled: false, ..committee(3) };
         assert!(!Plan::of(&view, Step::ReplaceDisk(peer(3))).safe);
-        // Another one is away.
+        // Another server is unreachable.
         let mut view = committee(3);
         view.linked.remove(&peer(2));
         assert!(!Plan::of(&view, Step::ReplaceDisk(peer(3))).safe);

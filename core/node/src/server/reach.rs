@@ -20,8 +20,8 @@ use crate::server::members::{CAUGHT_UP_LAG, cut_links, farther_reaching};
 /// Leadership is transferred to a server that has reached more voters than the leader for this long.
 const TRANSFER_AFTER: Duration = Duration::from_secs(5);
 
-/// A link counts as cut after being down for this long. The server that reports reaching both ends may have died, and its
-/// own link has to time out first.
+/// A link counts as cut after being down for this long. The server that reports reaching both ends may have died, and
+/// its own link has to time out first.
 const CUT_AFTER: Duration = IDLE_TIMEOUT.saturating_add(Duration::from_secs(1));
 
 const _: () = assert!(VOTERS_LEN_MAX * (32 + 10) < FRAME_BYTES_MAX, "voters with store ids fit a frame");
@@ -96,8 +96,8 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         self.servers.keys().copied().take(VOTERS_LEN_MAX).collect()
     }
 
-    /// Tells this server's links. A leader transfers leadership to the best connected server if that one reaches more
-    /// voters.
+    /// Sends this server's links to its peers. A leader also transfers leadership to the best connected server, if that
+    /// server reaches more voters.
     pub(super) fn review_reach(&mut self, node: &Node<W, C>, now: Time) {
         self.tell_reach(node);
         let mut reach = self.reach();

@@ -38,7 +38,7 @@ const PARTIAL_BUDGET: Duration = Duration::from_secs(3);
 const _: () = assert!(PARTIAL_BUDGET.as_millis() < STOP_BUDGET.as_millis(), "goodbyes take time as well");
 const _: () = assert!(RESEND.as_millis() < PARTIAL_BUDGET.as_millis(), "a lost partial is resent in time");
 
-/// `yields` is the number of logs that this process has given up.
+/// Builds a server's endpoint and driver. `yields` is the number of logs that this process has given up.
 pub(super) async fn start<W: Observer, C: Checks>(
     host: &NodeHost<W, C>,
     config: &Config,
@@ -65,7 +65,7 @@ pub(super) async fn start<W: Observer, C: Checks>(
     let founders = founders.unwrap_or_default();
     // Two majorities of the former voters overlap, so one is enough. A single former voter was not a committee yet.
     let mut first_voters = usize::try_from(part.first_voters).unwrap_or(usize::MAX);
-    // A migrated committee with an aggregator has had one, whatever its size.
+    // A migrated log with an aggregator belonged to a working committee, even if it had a single voter.
     let was_in_use = inherited.as_ref().is_some_and(|inherited| inherited.aggregator.is_some());
     if founders.len() > 1 || (was_in_use && !founders.is_empty()) {
         first_voters = first_voters.min(majority(founders.len()));
@@ -109,7 +109,8 @@ pub(super) async fn start<W: Observer, C: Checks>(
     let state = raft.state();
     host.observe(Event::Opened { store, last_log: state.last_log, term: state.term });
     lock(&member).opened(state.last_log.unwrap_or(0));
-    // A former member of a committee never starts a log alone unless it is forced to, even if it has lost the voters' names.
+    // A former member of a committee never starts a log alone unless it is forced to, even if it has lost the voters'
+    // names.
     let alone = if checks.enforce(Check::FoundTogether) {
         bootstrap.is_empty() && !was_member
     } else {

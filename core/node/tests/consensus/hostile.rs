@@ -1,4 +1,4 @@
-//! Peers that lie: whoever is no member is refused by name, and a member cannot stop a node by what it sends.
+//! Tests with Byzantine peers: a non-member is refused, and no message from a member can stop a node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
@@ -33,7 +33,7 @@ fn whoever_is_no_member_is_refused_and_changes_nothing() {
             Request::PreVote(ballot),
         ];
         for number in 1..=3 {
-            // Whatever points to it is no excuse for the first server, which was pointed to itself.
+            // Trusting the first server does not make a node accept other senders.
             group
                 .node(number)
                 .believe(AcceptedSenders { pointed: [id(1)].into(), ..AcceptedSenders::default() });
@@ -68,18 +68,18 @@ fn whoever_is_about_to_found_a_group_gives_no_vote_before() {
         for request in [Request::Vote(first), Request::PreVote(first)] {
             assert_eq!(send(&group.node(1), 2, request), Err(Refusal::Busy));
         }
-        // The same goes for the word of a leader that brings no log, or one that begins with nobody in the group.
+        // A leader's request is also refused if it has no entries, or does not start with a membership.
         let leads = leader_vote(1, 2);
         let blank = Entry::new(at(1, 0), Payload::Blank);
         for entries in [vec![], vec![blank]] {
             let append = Request::Append { vote: leads, prev: None, entries, commit: None };
             assert_eq!(send(&group.node(1), 2, append), Err(Refusal::Busy));
         }
-        // Whoever goes on from an entry is told that it is not here.
+        // A request that continues from an entry gets a conflict.
         let prev = Some(at(1, 7));
         let append = Request::Append { vote: leads, prev, entries: vec![], commit: None };
         assert_eq!(send(&group.node(1), 2, append), Ok(()));
-        // And rubbish is no log.
+        // An invalid snapshot does not count as a log either.
         let meta = SnapshotMeta { last_log_id: prev, last_membership: StoredMembership::default() };
         send(&group.node(1), 2, Request::Snapshot(leads, meta, Bytes::from_static(b"rubbish"))).ok();
         tokio::time::sleep(Duration::from_millis(300)).await;
@@ -88,7 +88,7 @@ fn whoever_is_about_to_found_a_group_gives_no_vote_before() {
         let later = ballot(9, 2, Some(at(0, 0)), false);
         eventually("it votes", || send(&group.node(1), 2, Request::Vote(later)).is_ok()).await;
 
-        // Whoever has voted cannot found any more: this is what the rule is for.
+        // A node that has voted cannot found a group, which is the reason for the rule.
         group.open(3).await;
         group.node(3).believe(named());
         send(&group.node(3), 2, Request::Vote(first)).expect("nothing holds it back");
@@ -107,10 +107,11 @@ fn what_is_refused_leaves_no_vote_behind_in_whoever_is_about_to_found_a_group() 
         let nowhere = SnapshotMeta { last_log_id: None, last_membership: StoredMembership::default() };
         let rounds = Bytes::from(postcard::to_allocvec(&[vec![1_u8]]).expect("memory suffices"));
         let liars = [
-            // Logs that no leader has: a second change before the first one is agreed on, and agreement on what is not in it.
+            // Logs that no honest leader sends: a second membership before the first is committed, and a commit id that
+            // is not in the log.
             append(vec![first(), membership(1, 1, &[1, 2])], None),
             append(vec![first()], Some(at(0, 0))),
-            // Snapshots that end nowhere, or with a membership of which they do not say where it stands.
+            // Snapshots without a last log id, or without the log id of their membership.
             Request::Snapshot(leads, nowhere, rounds.clone()),
             Request::Snapshot(leads, meta_since(at(1, 7), None, members(&[1, 2, 3])), rounds),
         ];
@@ -161,7 +162,7 @@ fn a_joiner_is_added_by_a_leader_that_its_pointer_names() {
         assert_eq!(joiner.state().last_log, None, "it was not pointed to the leader, and nobody named it");
         assert!(group.refused(4).contains(&Refusal::NotMember));
 
-        // What the server that it was pointed to says of the voters, the node passes on.
+        // The driver passes on the voters that the bootstrap server reports.
         let (_, voters) = group.node(2).voters();
         assert_eq!(voters, (1..=3).map(id).collect());
         joiner.believe(AcceptedSenders {
@@ -170,7 +171,7 @@ fn a_joiner_is_added_by_a_leader_that_its_pointer_names() {
             ..AcceptedSenders::default()
         });
         group.settle(&[4], 10).await;
-        // From here on its own log says who votes.
+        // From here on, the node's own log lists the voters.
         joiner.believe(AcceptedSenders::default());
         change(async || leader.change_voters((1..=4).map(id).collect(), false).await).await;
         group.propose(10..20).await;
@@ -193,7 +194,7 @@ fn a_learner_may_stand_but_not_lead() {
         let vote = leader_vote(term + 1, 2);
         let append = heartbeat(vote);
         assert_eq!(send(&node, 2, append), Err(Refusal::NotMember));
-        // The leader did not ask for this election, whatever a learner says.
+        // A learner's claim of a leadership transfer is ignored.
         let replies = eventually_heard(&group, 2, 2).await;
         let refused = |reply: &Reply| matches!(reply, Reply::Voted { granted: false, .. });
         assert!(replies.iter().filter(|reply| refused(reply)).count() >= 1, "{replies:?}");
@@ -221,7 +222,7 @@ fn impossible_numbers_are_refused_before_anything_is_believed() {
         for request in table {
             assert_eq!(send(&node, 1, request.clone()), Err(Refusal::Numbers), "{request:?}");
         }
-        // Its membership is newer than its end, in the one way that the order of entries does not show.
+        // The membership has a higher index than the snapshot's end but a lower term, so comparing log ids misses it.
         let meta = meta_since(at(term, 300), Some(at(term - 1, 400)), members(&[1, 2]));
         assert_eq!(send(&node, 1, Request::Snapshot(vote(term), meta, Bytes::new())), Err(Refusal::Numbers));
         assert_eq!(node.state().term, term);
@@ -240,10 +241,10 @@ fn what_is_committed_is_not_contradicted_and_a_leader_does_not_contradict_itself
         ask(&group, &node, append(at(5, 0), good, at(5, 6))).await;
         eventually("it is applied", || node.state().applied == Some(6)).await;
         let contradictions = [
-            // At and below what is committed.
+            // Conflicts at or below the commit index.
             append(at(4, 3), vec![], at(5, 6)),
             append(at(5, 5), vec![entry(5, 6, vec![2]), entry(5, 7, vec![2])], at(4, 7)),
-            // A committed entry that is not in the log, which would have all of it applied.
+            // A commit id that is not in the log, which would make the node apply all of it.
             append(at(5, 9), vec![], at(4, 8)),
             append(at(5, 8), vec![entry(5, 9, vec![])], at(3, 9)),
             // Two memberships, neither of which is committed.
@@ -267,7 +268,7 @@ fn what_is_committed_is_not_contradicted_and_a_leader_does_not_contradict_itself
         let request = heartbeat(other);
         assert_eq!(send(&node, 3, request), Ok(()));
         eventually("it is refused", || group.refused(2).len() == 8).await;
-        // What is not committed, another leader replaces.
+        // A later leader may replace uncommitted entries.
         let vote = leader_vote(term + 1, 3);
         let entries = vec![entry(6, 8, vec![3])];
         let request = Request::Append { vote, prev: Some(at(5, 7)), entries, commit: Some(at(6, 8)) };
@@ -285,7 +286,7 @@ fn a_snapshot_that_the_machine_refuses_leaves_the_node_as_it_was() {
         let entries = (1..=5).map(|index| entry(5, index, vec![index as u8])).collect();
         ask(&group, &node, Request::Append { vote, prev: Some(at(5, 0)), entries, commit: Some(at(5, 5)) })
             .await;
-        // It lacks what was applied in the very moment before: the machine is asked when all that is done.
+        // The snapshot lacks a command that was only just committed, so it must be examined after that is applied.
         let lacking: Vec<_> = (1..=4).map(|byte| vec![byte]).collect();
         assert_eq!(send(&node, 1, snapshot(vote, at(5, 50), members(&[1, 2]), &lacking)), Ok(()));
         eventually("it is refused", || group.refused(2) == [Refusal::Snapshot]).await;
@@ -299,14 +300,14 @@ fn a_snapshot_that_the_machine_refuses_leaves_the_node_as_it_was() {
         let reply = ask(&group, &node, snapshot(vote, at(5, 50), members(&[1, 2]), &whole)).await;
         assert_eq!(reply, Reply::SnapshotInstalled(vote));
         assert_eq!((node.state().applied, group.journal(2).followed), (Some(50), Some(7)));
-        // Once more, and one that is older: they are known, and change nothing.
+        // The same snapshot again, or an older one, changes nothing.
         for index in [50, 40] {
             let reply = ask(&group, &node, snapshot(vote, at(5, index), members(&[1, 2]), &lacking)).await;
             assert_eq!(reply, Reply::SnapshotInstalled(vote));
         }
         assert_eq!(group.journal(2).commands, whole);
 
-        // That it relied on others, it remembers whatever happens, and beside the snapshot.
+        // `followed` is stored with the snapshot, and survives a crash.
         group.disk(2).crash();
         group.forget(2);
         group.open(2).await;
@@ -334,11 +335,11 @@ fn what_a_command_makes_the_machine_rely_on_is_on_disk_before_the_next_is_applie
 fn a_snapshot_replaces_a_longer_term_that_was_never_committed() {
     block_on(async {
         let (group, node) = followed_puppet().await;
-        // A leader of term 7 has failed before anything of it was committed.
+        // The leader of term 7 fails before any of its entries is committed.
         let vote = leader_vote(7, 1);
         let entries = (1..=9).map(|index| entry(7, index, vec![1])).collect();
         ask(&group, &node, Request::Append { vote, prev: Some(at(5, 0)), entries, commit: None }).await;
-        // The next one has a longer log of an earlier term.
+        // The next leader has a longer log that ends in an earlier term.
         let vote = leader_vote(8, 3);
         let reply = ask_as(&group, &node, 3, snapshot(vote, at(6, 30), members(&[1, 2, 3]), &[])).await;
         assert_eq!(reply, Reply::SnapshotInstalled(vote));
@@ -368,14 +369,14 @@ fn answers_do_not_make_a_leader_out_of_the_one_who_asked() {
     });
 }
 
-/// Thousands of messages from two members that know the log, each of which is nearly right.
+/// Sends thousands of almost valid messages from two members that know the log.
 #[test]
 fn no_message_of_a_member_stops_a_follower() {
     let seen = Mutex::new(BTreeMap::<&str, u32>::new());
     for seed in 1..=6 {
         block_on(async {
             let (group, node) = followed_puppet().await;
-            // Whatever memberships they make up: both are heard to the end.
+            // Keep accepting both senders, whatever memberships they invent.
             node.believe(AcceptedSenders { pointed: [id(1), id(3)].into(), ..AcceptedSenders::default() });
             let mut random = Random(seed);
             let mut ids: BTreeMap<u64, LogId> = [(0, at(5, 0))].into();
@@ -388,11 +389,11 @@ fn no_message_of_a_member_stops_a_follower() {
                 };
                 let from = if random.below(50) == 0 { 4 } else { sender.leader_id.voted_for.0.store.0 };
                 let taken = send(&node, from, request.clone());
-                // Some come together, most one after the other.
+                // Most requests are sequential, and some are concurrent.
                 if random.below(4) > 0 {
                     tokio::time::sleep(Duration::from_micros(500)).await;
                 }
-                // What it has by now, as far as it shows.
+                // Track the entries that the node appears to have accepted.
                 if let Request::Append { entries, .. } = &request
                     && entries.last().map(|entry| entry.log_id.index) == node.state().last_log
                 {
@@ -411,7 +412,7 @@ fn no_message_of_a_member_stops_a_follower() {
                 );
                 drop((group.take_heard(1), group.take_heard(3)));
             }
-            // It goes on: whoever leads next is heard, once what came before is through.
+            // The node still works: it answers the next leader once the earlier requests are done.
             assert_ne!(node.state().role, Role::Stopped);
             let mut conflicts = false;
             for _ in 0..200 {
@@ -444,7 +445,7 @@ fn no_message_of_a_member_stops_a_follower() {
             group.node(2).shutdown().await;
         });
     }
-    // Nearly right means that much of it is taken.
+    // The messages must be close enough to valid that many are accepted.
     let seen = seen.into_inner().expect("no test panics with it");
     for (kind, least) in
         [("applied", 50), ("truncated", 10), ("installed", 5), ("contradiction", 100), ("snapshot", 5)]
@@ -453,7 +454,7 @@ fn no_message_of_a_member_stops_a_follower() {
     }
 }
 
-/// A leader whose followers answer with whatever comes to their mind, now and then as they should.
+/// The followers send random replies, and occasionally correct ones.
 #[test]
 fn no_answer_of_a_member_stops_a_leader() {
     for seed in 1..=4 {
@@ -474,7 +475,7 @@ fn no_answer_of_a_member_stops_a_leader() {
                         } else {
                             any_reply(&mut random, &node, &request)
                         };
-                        // Whether it is taken does not matter here.
+                        // It does not matter whether the reply is accepted.
                         send_reply(&node, puppet, number, reply).unwrap_or_default();
                     }
                 }
@@ -495,14 +496,15 @@ fn a_node_that_is_busy_says_nothing_of_what_it_has() {
         let vote = leader_vote(5, 1);
         let append = |prev, entries| Request::Append { vote, prev: Some(prev), entries, commit: None };
         assert_eq!(ask(&group, &node, append(at(5, 999), vec![])).await, Reply::Conflict);
-        // Whether the entry is still in work when the next request comes is up to the machine: so it is tried until it is.
+        // Whether the entry is still in progress when the heartbeat arrives depends on scheduling, so retry until it
+        // is.
         for last in 0..500 {
             drop(group.take_heard(1));
             let heavy = append(at(5, last), vec![entry(5, last + 1, vec![1; 64 << 10])]);
             assert_eq!(send(&node, 1, heavy), Ok(()));
             assert_eq!(send(&node, 1, append(at(5, 999), vec![])), Ok(()));
             let replies = eventually_heard(&group, 1, 2).await;
-            // A leader that took the answer to the second for a yes would send for ever what comes next.
+            // If the heartbeat were acknowledged, the leader would keep sending entries that the node cannot append.
             assert_eq!(replies.iter().filter(|reply| **reply == Reply::Appended).count(), 1, "{replies:?}");
             if replies.contains(&Reply::AppendedUpTo(None)) {
                 return;
@@ -518,7 +520,7 @@ fn a_leader_sends_no_heavy_entries_before_the_peer_has_what_they_go_on_from() {
     block_on(async {
         let group = Group::start(1).await;
         let node = group.node(1);
-        // So few that there is no snapshot, and so many that the end of the peer's log is looked for.
+        // Too few entries for a snapshot, but enough that the leader probes for the end of the peer's log.
         for _ in 0..14 {
             node.propose(vec![1; 4 << 10]);
         }
@@ -568,19 +570,19 @@ fn a_lost_link_is_not_waited_for() {
             });
             requests.count()
         };
-        // It takes what it is sent and says nothing, so that it is waited for longer and longer: in the end for seconds.
+        // The peer never replies, so the timeout backs off to several seconds.
         eventually("it was asked again and again", || asked() >= 5).await;
         let before = asked();
         tokio::time::sleep(Duration::from_secs(1)).await;
         assert_eq!(asked(), before, "it is waited for");
         node.parted(id(2));
         tokio::time::sleep(Duration::from_secs(1)).await;
-        // With the patience that a first request is met with.
+        // The leader retries with the initial timeout again.
         assert!(asked() >= before + 2, "{} and then {}", before, asked());
     });
 }
 
-/// A node whose log was begun by a leader that the test plays, with a vote for itself, the leader and a third.
+/// A follower in a group of three voters, whose leader is controlled by the test.
 async fn followed_puppet() -> (Group, Node) {
     let group = Group::default();
     group.puppet(1);
@@ -597,7 +599,7 @@ async fn followed_puppet() -> (Group, Node) {
     (group, node)
 }
 
-/// A node that leads two others that the test plays.
+/// A leader whose two followers are controlled by the test.
 async fn led_by_puppets() -> Group {
     let group = Group::start(1).await;
     let node = group.node(1);
@@ -645,7 +647,7 @@ fn any_reply(random: &mut Random, node: &Node, request: &Request) -> Reply {
     match random.below(9) {
         0 => Reply::AppendedUpTo(place),
         1 | 2 => Reply::Conflict,
-        // Often enough that it leads most of the time.
+        // Rare enough that the node stays leader most of the time.
         3 if random.below(8) == 0 => Reply::HigherVote(vote),
         4 => Reply::Voted { vote, granted: random.below(2) == 0, last: place },
         5 if random.below(8) == 0 => Reply::SnapshotInstalled(vote),
@@ -742,12 +744,12 @@ fn any_vote(random: &mut Random, term: u64) -> Vote {
     if random.below(2) == 0 { Vote::new(term, node) } else { Vote::new_committed(term, node) }
 }
 
-/// Near one of these, and sometimes at an end of the range.
+/// A number close to one of `near`, or occasionally an extreme value.
 fn any_number(random: &mut Random, near: &[u64]) -> u64 {
     let at = near[usize::try_from(random.below(near.len() as u64)).expect("it is short")];
     match random.below(24) {
         0 => (1 << 62) - 1 - random.below(2),
-        // Not the highest itself: a snapshot that ends there ends what can be tried.
+        // Never `COUNTER_MAX` itself, because no valid entry could follow a snapshot that ends there.
         1 => COUNTER_MAX + 1 + random.below(2),
         2 => 0,
         3 => at + TERM_AHEAD_MAX + random.below(2),
@@ -767,7 +769,7 @@ async fn ask_as(group: &Group, node: &Node, from: u64, request: Request) -> Repl
     eventually_heard(group, from, 1).await[0]
 }
 
-/// The replies that came to a node that the test plays, once there are so many.
+/// Waits for `count` replies to a node that the test controls, and returns them.
 async fn eventually_heard(group: &Group, puppet: u64, count: usize) -> Vec<Reply> {
     let replies = || {
         let heard = group.heard(puppet);
@@ -782,17 +784,17 @@ async fn eventually_heard(group: &Group, puppet: u64, count: usize) -> Vec<Reply
 }
 
 impl Group {
-    /// From here on the test plays this node.
+    /// Puts this node under the test's control.
     fn puppet(&self, number: u64) {
         lock(&self.0).entry(id(number)).or_default().is_puppet = true;
     }
 
-    /// What a node that the test plays was sent.
+    /// The messages sent to a node that the test controls.
     fn heard(&self, number: u64) -> Vec<Bytes> {
         lock(&lock(&self.0)[&id(number)].heard).clone()
     }
 
-    /// The same, and forgets it.
+    /// Like [`Self::heard`], but also clears the messages.
     fn take_heard(&self, number: u64) -> Vec<Bytes> {
         std::mem::take(&mut *lock(&lock(&self.0)[&id(number)].heard))
     }
@@ -806,7 +808,7 @@ impl Group {
         self.take_heard(puppet).into_iter().filter_map(request).collect()
     }
 
-    /// The number of a request to a node that the test plays.
+    /// Waits for a request to a node that the test controls, and returns its number.
     async fn asked(&self, puppet: u64) -> u64 {
         for _ in 0..1500 {
             let mut requests = self.take_requests(puppet).into_iter();
@@ -834,7 +836,7 @@ impl Group {
     }
 }
 
-/// Numbers that look drawn, the same for the same seed (Marsaglia's xorshift).
+/// A deterministic pseudorandom generator (Marsaglia's xorshift).
 pub(crate) struct Random(pub(crate) u64);
 
 impl Random {
@@ -870,7 +872,7 @@ fn members(voters: &[u64]) -> Membership {
     super::members(&[voters])
 }
 
-/// Of a snapshot whose membership is the one that the log began with.
+/// Snapshot metadata. The membership is dated to the first entry if it is the initial one, and otherwise to `last`.
 fn meta(last: LogId, members: Membership) -> SnapshotMeta {
     let since = if members == self::members(&[1, 2, 3]) { at(5, 0) } else { last };
     meta_since(last, Some(since), members)

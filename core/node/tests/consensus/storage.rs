@@ -1,4 +1,4 @@
-//! The log on disk, compared with a list, and its replay.
+//! Tests of the log store against an in-memory model, and of replaying the log.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -16,12 +16,12 @@ use super::hostile::Random;
 use super::world::Memory;
 use super::{block_on, deaf, id};
 
-/// What a log must be, whatever it was asked for.
+/// The expected state of the log.
 #[derive(Default)]
 struct Model {
-    /// Also entries that were purged: a crash may take that back.
+    /// Includes purged entries, because a crash may undo a purge.
     entries: BTreeMap<u64, Entry>,
-    /// The positions that were asked for last, and those that must survive a crash.
+    /// The most recently requested positions, and the one that must survive a crash.
     purged: Option<LogId>,
     committed: Option<LogId>,
     synced: Option<LogId>,
@@ -32,7 +32,7 @@ impl Model {
         self.entries.values().next_back().map(|entry| entry.log_id)
     }
 
-    /// An entry from this one on, or none.
+    /// A random entry at or after `from`, if there is one.
     fn any(&self, random: &mut Random, from: Option<LogId>) -> Option<LogId> {
         let from = from.map_or(0, |from| from.index);
         let behind = self.last()?.index.checked_sub(from)?;
@@ -46,7 +46,7 @@ async fn open(world: &Memory, tuning: &Tuning) -> LogStore<Memory> {
         .expect("the disk is sound")
 }
 
-/// One thing that openraft may ask for.
+/// Performs one random operation that openraft may request.
 async fn step(log: &mut LogStore<Memory>, model: &mut Model, random: &mut Random, term: &mut u64) {
     match random.below(8) {
         0..=3 => {
@@ -62,7 +62,7 @@ async fn step(log: &mut LogStore<Memory>, model: &mut Model, random: &mut Random
             log.blocking_append(some).await.expect("it is appended");
         }
         4 => {
-            // What is committed stays.
+            // Committed entries are never truncated.
             if let Some(last) =
                 model.any(random, model.committed).filter(|last| Some(*last) >= model.committed)
             {

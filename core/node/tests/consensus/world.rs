@@ -1,4 +1,4 @@
-//! A world of memory on tokio: disks that lose what was not synced, and no links.
+//! An in-memory world on tokio for the consensus tests. Its disk loses unsynced writes in a crash, and it has no links.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,4 +1,5 @@
-//! The next change of the Raft membership, for the leader.
+//! Plans the leader's next change of the Raft membership, one change at a time. [`membership_plan`] is a pure function,
+//! and the server's driver carries out its result.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,37 +13,37 @@ pub use zipnet_link::committee::members::{ServerState, majority};
 pub struct Membership {
     /// The leader itself.
     pub leader: RaftId,
-    /// Whose agreement counts.
+    /// The current voters.
     pub voters: BTreeSet<RaftId>,
-    /// Who receives the log without a vote.
+    /// The members that receive the log but do not vote.
     pub learners: BTreeSet<RaftId>,
-    /// What the committee machine says; a server it has never heard of is missing.
+    /// Each server's state in the committee's state machine. A server that has never registered is absent.
     pub servers: BTreeMap<PeerId, ServerState>,
-    /// Servers that are linked, with the disk that their hello named. The leader itself need not be listed.
+    /// The linked servers, with the store id from their handshake. The leader itself need not be listed.
     pub linked: BTreeMap<PeerId, StoreId>,
-    /// The last entry that each member is known to have.
+    /// The highest index that each member is known to have.
     pub matched: BTreeMap<RaftId, u64>,
-    /// The last committed entry.
+    /// The commit index.
     pub committed: u64,
-    /// Whom the leader's operator allows to be a server; `None`: whoever knows the committee secret.
+    /// The leader's allow-list of servers; `None` admits every server that knows the committee secret.
     pub allowed: Option<BTreeSet<PeerId>>,
-    /// The entry that made the present voters.
+    /// The index of the current membership entry.
     pub members_at: u64,
-    /// Those for whom the log was founded and who have not been here for a while.
+    /// The founders of the log that have not been linked for some time.
     pub founders: BTreeSet<RaftId>,
 }
 
-/// A learner has caught up when it lacks at most so many committed entries: a round has about ten.
+/// A learner has caught up when it lacks at most this many committed entries. A round has about ten.
 pub const CAUGHT_UP_LAG: u64 = 16;
 
 /// The next change of the Raft membership, if one is due.
 ///
-/// In this order: votes of servers that are gone for good end; a server back with a new disk gets its vote back; who has
-/// caught up gets a vote; who is linked gets the log; who is not needed stops getting it. A change that would leave the
-/// group without a living majority is never planned.
+/// In order of priority: remove a voter that is gone for good; promote a learner that has caught up, replacing the same
+/// server's old store if that is a voter; add a linked server as a learner; remove a learner that is not needed. A
+/// change that would leave no linked majority is never planned.
 ///
-/// Nothing changes before every linked voter that stays has the change before: whoever lacks it does not take the one whom
-/// it made a voter for one.
+/// Nothing is planned until every linked voter that stays has the previous change, because a voter without it would
+/// refuse messages from the voter that it added.
 #[must_use]
 pub fn membership_plan(membership: &Membership, checks: &impl Checks) -> Option<Change> {
     let m = membership;
@@ -60,8 +61,8 @@ pub fn membership_plan(membership: &Membership, checks: &impl Checks) -> Option<
 }
 
 impl Membership {
-    /// Voters of servers that are gone for good: retired, or leaving, and departed or unreachable. And of those that had a
-    /// vote from the beginning and did not come.
+    /// The voters that are gone for good: retired servers, leaving servers that are not linked, and founders that never
+    /// appeared.
     fn removable_voters(&self, checks: &impl Checks) -> impl Iterator<Item = RaftId> {
         self.voters.iter().copied().filter(|id| {
             let gone = match self.servers.get(&id.peer) {
@@ -69,15 +70,15 @@ impl Membership {
                 Some(ServerState::Leaving) => !self.is_linked(*id),
                 Some(ServerState::Departed) => !checks.enforce(Check::AnnouncedRemoval),
                 Some(ServerState::Registered) => false,
-                // It had a vote in the log that was set aside, and has never been here.
+                // A founder that has never registered in this log.
                 None => self.founders.contains(id) && !self.is_linked(*id),
             };
-            // A leader that retires hands over first.
+            // A retiring leader transfers leadership first.
             gone && *id != self.leader
         })
     }
 
-    /// Learners that have caught up, are linked, and stay.
+    /// The learners that have caught up, are linked, and are wanted as members.
     fn ready_learners(&self, checks: &impl Checks) -> impl Iterator<Item = RaftId> {
         self.learners.iter().copied().filter(|id| {
             let matched = self.matched.get(id).copied();
@@ -87,7 +88,7 @@ impl Membership {
         })
     }
 
-    /// Linked servers that are not members with the disk that they have.
+    /// The linked servers that are not yet members under their current store id.
     fn welcome(&self, checks: &impl Checks) -> impl Iterator<Item = RaftId> {
         let linked = self.linked.iter().map(|(peer, store)| RaftId { peer: *peer, store: *store });
         linked.filter(|id| {
@@ -96,7 +97,7 @@ impl Membership {
         })
     }
 
-    /// Learners whose server has another disk, or is gone for good.
+    /// The learners whose server has another store, or is not wanted as a member.
     fn idle_learners(&self, checks: &impl Checks) -> impl Iterator<Item = RaftId> {
         self.learners.iter().copied().filter(|id| {
             let replaced = self.linked.get(&id.peer).is_some_and(|store| *store != id.store);
@@ -105,19 +106,19 @@ impl Membership {
         })
     }
 
-    /// The voter with another disk of the same server.
+    /// The voter that is the same server with another store.
     fn old_voter(&self, new: RaftId) -> Option<RaftId> {
         self.voters.iter().copied().find(|old| old.peer == new.peer && old.store != new.store)
     }
 
-    /// Whether a server may become a member. Whoever has a vote is one, also with another disk: to cut off voters that
-    /// other leaders let in would cost the majority.
+    /// Whether the allow-list admits a server. A current voter is always admitted, even with another store, because
+    /// excluding voters that other leaders added could cost the majority.
     fn may_be_in(&self, peer: PeerId) -> bool {
         let listed = self.allowed.as_ref().is_none_or(|allowed| allowed.contains(&peer));
         listed || self.voters.iter().any(|voter| voter.peer == peer)
     }
 
-    /// Whether every linked voter that stays has the entry that made the present voters.
+    /// Whether every linked voter that stays has the current membership entry.
     fn is_known_to_all(&self, checks: &impl Checks) -> bool {
         let leaves: BTreeSet<RaftId> = self.removable_voters(checks).collect();
         self.voters
@@ -154,7 +155,7 @@ mod tests {
     use super::*;
     use crate::sample::{Without, peer, raft};
 
-    /// Three voters with disk 1, all linked, the first leads, all have everything.
+    /// Three linked and up-to-date voters with store 1. The first is the leader.
     fn three() -> Membership {
         let voters: BTreeSet<_> = (1..=3).map(|number| raft(number, 1)).collect();
         Membership {
@@ -294,14 +295,14 @@ mod tests {
         assert_eq!(membership_plan(&group, &Strict), None, "the third is a voter already");
         group.linked.insert(peer(4), StoreId(1));
         assert_eq!(membership_plan(&group, &Strict), None, "the fourth is not let in");
-        // Another leader has let it in as a learner, and it has caught up.
+        // Another leader has added it as a learner, and it has caught up.
         group.learners.insert(raft(4, 1));
         group.matched.insert(raft(4, 1), 1000);
         assert_eq!(membership_plan(&group, &Strict), Some(Change::RemoveLearner(raft(4, 1))));
         group.allowed = Some([1, 2, 4].map(peer).into());
         assert_eq!(membership_plan(&group, &Strict), Some(Change::Promote(raft(4, 1))));
 
-        // A voter that lost its disk is a voter still.
+        // A voter that has lost its disk is still admitted.
         let mut group = three();
         group.allowed = Some([1, 2].map(peer).into());
         group.linked.insert(peer(3), StoreId(2));
@@ -317,7 +318,7 @@ mod tests {
 
     #[test]
     fn plans_converge_from_every_start() {
-        // Four servers, each of which is gone, retired, back with a new disk, or as it was.
+        // Four voters. Each follower is unchanged, unreachable, retired, or back with another disk.
         for code in 0..256_u32 {
             let mut group = three();
             group.voters.insert(raft(4, 1));

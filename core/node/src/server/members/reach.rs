@@ -1,4 +1,4 @@
-//! Who of the voters reaches whom, and what follows from it.
+//! Chooses a better connected leader, from the links that the voters report.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,12 +7,12 @@ pub use zipnet_link::committee::members::cut_links;
 
 use crate::consensus::Members;
 
-/// The voter that should lead in the place of the leader: it is linked with all voters that the leader is linked with, and
-/// with more; of these the one with the most. A leader that a voter cannot be reached from gives it no entries, and rounds
-/// wait for it.
+/// The voter that should replace the leader, if any: one that is linked with a strict superset of the voters that the
+/// leader is linked with. The voter with the most links wins. A voter that the leader cannot reach receives no entries,
+/// and rounds wait for it.
 ///
-/// What servers say of themselves is taken as it is: whoever lies about it becomes leader or brings about an election,
-/// which every voter can.
+/// The reported links are not verified. A false report can only win leadership or cause an election, which any voter
+/// can do anyway.
 #[must_use]
 pub fn farther_reaching(
     leader: PeerId,
@@ -21,7 +21,7 @@ pub fn farther_reaching(
     members: &Members,
 ) -> Option<RaftId> {
     let peers: BTreeSet<PeerId> = members.voters.iter().map(|voter| voter.peer).collect();
-    // A candidate is linked with the leader, whatever it says.
+    // A candidate is linked with the leader, whether or not it reports that link.
     let with = |peer: PeerId, reach: &BTreeSet<PeerId>| {
         let all = reach.iter().chain([&peer, &leader]).filter(|reached| peers.contains(*reached));
         all.copied().collect::<BTreeSet<PeerId>>()
@@ -53,7 +53,7 @@ mod tests {
         let better = |own: &[u8], others: &[(u8, &[u8])], voters| {
             farther_reaching(peer(1), &set(own), &reach(others), &members(voters)).map(|voter| voter.peer)
         };
-        // The first and the second do not reach each other, and the third reaches both.
+        // Servers 1 and 2 cannot reach each other, and 3 reaches both.
         assert_eq!(better(&[3], &[(3, &[1, 2])], 3), Some(peer(3)));
         assert_eq!(better(&[2, 3], &[(2, &[1, 3]), (3, &[1, 2])], 3), None, "nobody is missed");
         assert_eq!(better(&[3], &[(3, &[1])], 3), None, "a server that is down is reached by nobody");
@@ -63,7 +63,7 @@ mod tests {
             Some(peer(3)),
             "it is linked with the leader, whatever it says"
         );
-        // Nobody changes places for another gap.
+        // Leadership does not move to a server that lacks a different link.
         assert_eq!(better(&[3, 4], &[(3, &[1, 2]), (4, &[1, 3])], 4), None);
         assert_eq!(better(&[3, 4], &[(3, &[1, 2, 4]), (4, &[1, 3, 5])], 5), Some(peer(3)));
         assert_eq!(better(&[3, 4], &[(3, &[1, 2, 4]), (4, &[1, 2, 3, 5])], 5), Some(peer(4)), "the most");
