@@ -11,7 +11,8 @@ use core::fmt;
 
 use serde::Serialize;
 
-use super::{CANDIDATES_MAX, Committee, FAREWELLS_KEPT, OpenRound, RECORDS_KEPT, Series, Server, State};
+use super::aggregators::CANDIDATES_MAX;
+use super::{Committee, FAREWELLS_KEPT, OpenRound, RECORDS_KEPT, Series, Server, State};
 use crate::checks::{Check, Checks};
 use crate::layout::params::RoundParams;
 use crate::signatures::signed::{Attributed, SignedRecord};

@@ -3,14 +3,20 @@
 
 extern crate std;
 
+use alloc::sync::Arc;
 use alloc::vec;
 use std::format;
 
+use super::aggregators::CANDIDATES_MAX;
 use super::*;
-use crate::checks::Strict;
+use crate::checks::{Check, Strict};
 use crate::crypto::key::{PublicKey, Signature};
-use crate::types::id::{Epoch, RegistryVersion};
-use crate::wire::message::Floors;
+use crate::types::bitmap::Bitmap;
+use crate::types::id::{Counter, Epoch, RegistryVersion, Role};
+use crate::wire::message::{
+    Aggregate, AnnouncedState, Approval, ClientBatch, ClientRefusal, Floors, Header, HeaderSignature,
+    Partial, Record, RecordSignature, Testimony,
+};
 
 mod aggregators;
 pub(crate) mod cast;

@@ -2,6 +2,7 @@
 
 use super::cast::Without;
 use super::*;
+use crate::layout::fold::xor_into;
 
 fn apply<C: Checks>(stage: &mut Stage<C>, command: &Command) -> Result<Vec<Transition>, Refused> {
     let mut reports = Vec::new();

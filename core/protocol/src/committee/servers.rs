@@ -1,0 +1,262 @@
+//! Server membership: registration, departure, retirement, and the roster that follows from them.
+//!
+//! A voter of the consensus group registers with a signed bundle, and is *active* until it departs. A departed server may
+//! register again with a later bundle. Retirement is permanent, and takes either the server's own retirement notice and
+//! departure, or failure votes (testimonies) from a majority of the other voters. Each announcement carries an increasing
+//! counter, which prevents replays.
+
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Committee, Transition};
+use crate::checks::{Check, Checks};
+use crate::signatures::signed::{Attributed, is_majority};
+use crate::types::id::{Counter, PeerId, Role};
+use crate::types::refused::Refused;
+use crate::wire::message::{AnnouncedState, Announcement, Bundle, RosterServer, Testimony};
+
+/// How many farewells are kept for clients.
+pub const FAREWELLS_KEPT: usize = 16;
+
+/// A registered server.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Server {
+    /// Its newest bundle.
+    pub bundle: Bundle,
+    /// Of its last announcement.
+    pub counter: Counter,
+    /// What it last announced.
+    pub standing: AnnouncedState,
+    /// Who testified that it is dead, since it registered.
+    pub testimonies: BTreeSet<PeerId>,
+    /// Of its last refusal of a client.
+    pub refusal_counter: Counter,
+}
+
+impl Server {
+    /// Whether headers list it: it has not departed.
+    #[must_use]
+    pub fn takes_part(&self) -> bool {
+        match self.standing {
+            AnnouncedState::Registered | AnnouncedState::Leaving => true,
+            AnnouncedState::Departed => false,
+        }
+    }
+}
+
+impl<C: Checks> Committee<C> {
+    /// Every server that ever registered and was not retired.
+    #[must_use]
+    pub fn servers(&self) -> &BTreeMap<PeerId, Server> {
+        &self.state.servers
+    }
+
+    /// Identities that are barred for good.
+    #[must_use]
+    pub fn retired(&self) -> &BTreeSet<PeerId> {
+        &self.state.retired
+    }
+
+    /// The newest announcements of servers that leave for good, oldest first.
+    #[must_use]
+    pub fn farewells(&self) -> &VecDeque<Announcement> {
+        &self.state.farewells
+    }
+
+    /// The roster of a header opened now with every server that takes part, in PeerId order.
+    #[must_use]
+    pub fn roster(&self) -> Vec<RosterServer> {
+        let servers = self.state.servers.values().filter(|server| server.takes_part());
+        servers.map(|server| RosterServer::from(&server.bundle)).collect()
+    }
+
+    /// The fewest servers that a roster may have: the largest floor of any registered server. An unset floor counts as
+    /// every registered server that takes part.
+    #[must_use]
+    pub fn roster_floor(&self) -> usize {
+        let all = self.state.servers.values().filter(|server| server.takes_part()).count();
+        let floor = |server: &Server| {
+            let set = server.bundle.floors.and_then(|floors| floors.servers);
+            set.map_or(all, |floor| usize::try_from(floor).unwrap_or(usize::MAX))
+        };
+        self.state.servers.values().filter(|server| server.takes_part()).map(floor).max().unwrap_or(0)
+    }
+
+    /// The largest participant floor among these servers.
+    #[must_use]
+    pub fn participant_floor<'a>(&self, roster: impl IntoIterator<Item = &'a PeerId>) -> u32 {
+        let floors = roster.into_iter().filter_map(|peer| self.state.servers.get(peer)?.bundle.floors);
+        floors.map(|floors| floors.participants).max().unwrap_or(0)
+    }
+
+    pub(super) fn register_server(
+        &mut self,
+        index: u64,
+        bundle: &Bundle,
+        announcement: &Announcement,
+        transitions: &mut Vec<Transition>,
+    ) -> Result<(), Refused> {
+        self.require_log(announcement.log)?;
+        let server = bundle.peer;
+        if bundle.role != Role::Server
+            || bundle.floors.is_none()
+            || announcement.standing != AnnouncedState::Registered
+        {
+            return Err(Refused::WrongRole);
+        }
+        if announcement.server != server || announcement.epoch != bundle.epoch {
+            return Err(Refused::Malformed);
+        }
+        if self.state.retired.contains(&server) && self.checks.enforce(Check::RetiredBarred) {
+            return Err(Refused::Retired);
+        }
+        if !self.state.voters.contains(&server) {
+            return Err(Refused::NotVoter);
+        }
+        let known = self.state.servers.get(&server);
+        if let Some(known) = known {
+            if bundle.epoch <= known.bundle.epoch {
+                return Err(Refused::StaleEpoch);
+            }
+            if announcement.counter <= known.counter {
+                return Err(Refused::StaleCounter);
+            }
+            if known.standing == AnnouncedState::Leaving {
+                return Err(Refused::Retired);
+            }
+        }
+        self.check_bundle(bundle)?;
+        announcement.verified(&self.checks)?;
+        let refusal_counter = known.map(|known| known.refusal_counter).unwrap_or_default();
+        self.state.servers.insert(
+            server,
+            Server {
+                bundle: bundle.clone(),
+                counter: announcement.counter,
+                standing: AnnouncedState::Registered,
+                testimonies: BTreeSet::new(),
+                refusal_counter,
+            },
+        );
+        self.withdraw_refusals(&server);
+        self.abandon_without(index, &server, transitions);
+        transitions.push(Transition::ServerRegistered { server, epoch: bundle.epoch });
+        Ok(())
+    }
+
+    pub(super) fn depart_server(
+        &mut self,
+        index: u64,
+        announcement: &Announcement,
+        transitions: &mut Vec<Transition>,
+    ) -> Result<(), Refused> {
+        let server = self.check_announcement(announcement, AnnouncedState::Departed)?;
+        let leaving = server.standing == AnnouncedState::Leaving;
+        server.counter = announcement.counter;
+        server.standing = AnnouncedState::Departed;
+        self.withdraw_refusals(&announcement.server);
+        self.abandon_without(index, &announcement.server, transitions);
+        transitions.push(Transition::ServerDeparted { server: announcement.server });
+        if leaving {
+            self.retire(announcement.server, false, transitions);
+        }
+        Ok(())
+    }
+
+    pub(super) fn retire_server(
+        &mut self,
+        announcement: &Announcement,
+        transitions: &mut Vec<Transition>,
+    ) -> Result<(), Refused> {
+        let server = self.check_announcement(announcement, AnnouncedState::Leaving)?;
+        server.counter = announcement.counter;
+        match server.standing {
+            AnnouncedState::Registered | AnnouncedState::Leaving => {
+                server.standing = AnnouncedState::Leaving;
+                transitions.push(Transition::ServerLeaving { server: announcement.server });
+            }
+            AnnouncedState::Departed => self.retire(announcement.server, false, transitions),
+        }
+        if self.state.farewells.len() == FAREWELLS_KEPT {
+            self.state.farewells.pop_front();
+        }
+        self.state.farewells.push_back(*announcement);
+        Ok(())
+    }
+
+    fn check_announcement(
+        &mut self,
+        announcement: &Announcement,
+        standing: AnnouncedState,
+    ) -> Result<&mut Server, Refused> {
+        self.require_log(announcement.log)?;
+        if announcement.standing != standing {
+            return Err(Refused::Malformed);
+        }
+        let server = self.state.servers.get_mut(&announcement.server).ok_or(Refused::NotRegistered)?;
+        if server.standing == standing {
+            return Err(Refused::Duplicate);
+        }
+        if announcement.epoch != server.bundle.epoch {
+            return Err(Refused::StaleEpoch);
+        }
+        if announcement.counter <= server.counter {
+            return Err(Refused::StaleCounter);
+        }
+        announcement.verified(&self.checks)?;
+        Ok(server)
+    }
+
+    pub(super) fn testify_dead(
+        &mut self,
+        index: u64,
+        testimony: &Testimony,
+        transitions: &mut Vec<Transition>,
+    ) -> Result<(), Refused> {
+        self.require_log(testimony.log)?;
+        let others: BTreeSet<_> =
+            self.electorate().filter(|voter| **voter != testimony.server).copied().collect();
+        if !others.contains(&testimony.witness) {
+            return Err(Refused::NotVoter);
+        }
+        let server = self.state.servers.get_mut(&testimony.server).ok_or(Refused::NotRegistered)?;
+        if testimony.epoch != server.bundle.epoch {
+            return Err(Refused::StaleEpoch);
+        }
+        if server.testimonies.contains(&testimony.witness) {
+            return Err(Refused::Duplicate);
+        }
+        testimony.verified(&self.checks)?;
+        server.testimonies.insert(testimony.witness);
+        transitions
+            .push(Transition::ServerTestified { server: testimony.server, witness: testimony.witness });
+        let witnesses = server.testimonies.intersection(&others).count();
+        if is_majority(witnesses, others.len()) {
+            let forced = server.standing != AnnouncedState::Leaving;
+            self.abandon_without(index, &testimony.server, transitions);
+            self.retire(testimony.server, forced, transitions);
+        }
+        Ok(())
+    }
+
+    /// The voters whose word counts: the group's, less those that were retired and are still to be taken out of it.
+    pub(super) fn electorate(&self) -> impl Iterator<Item = &PeerId> {
+        self.state.voters.difference(&self.state.retired)
+    }
+
+    fn retire(&mut self, server: PeerId, forced: bool, transitions: &mut Vec<Transition>) {
+        self.state.servers.remove(&server);
+        self.withdraw_refusals(&server);
+        self.state.retired.insert(server);
+        transitions.push(Transition::ServerRetired { server, forced });
+    }
+}
+
+impl From<&Bundle> for RosterServer {
+    fn from(bundle: &Bundle) -> Self {
+        let Bundle { peer, epoch, round_key, boot, .. } = *bundle;
+        Self { peer, epoch, round_key, boot }
+    }
+}
