@@ -24,6 +24,9 @@
 )]
 
 extern crate alloc;
+// The fixtures that the integration tests share name this crate from outside.
+#[cfg(test)]
+extern crate self as zipnet_core;
 
 pub mod aggregator;
 pub mod archive;

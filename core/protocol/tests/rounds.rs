@@ -18,13 +18,13 @@ use zipnet_core::keyring::Keyring;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{Effect, Input, Job, Outbox, Outcome, Report, RequestId};
 use zipnet_core::server::{self, Server};
-use zipnet_core::types::id::{Digest, Epoch, GroupId, PeerId, Role, Round, UniqueId};
+use zipnet_core::types::id::{Digest, Epoch, PeerId, Role, Round, UniqueId};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire;
 use zipnet_core::wire::broadcast::Contents;
 use zipnet_core::wire::message::{Command, Floors, Message, Record};
 
-use crate::primitives::sample::{LOG, secret};
+use crate::fixture::{GROUP, LOG, secret};
 use crate::roles::cast::Cast;
 
 mod series;
@@ -33,7 +33,6 @@ mod series;
 static DEFAULTS: LazyLock<Cast> = LazyLock::new(Cast::new);
 
 const INSTANCE: UniqueId = UniqueId([0x40; 32]);
-const GROUP: GroupId = GroupId([0x30; 32]);
 const SERVERS: usize = 3;
 const CLIENTS: usize = 4;
 /// Its place among the nodes; the clients come behind it.

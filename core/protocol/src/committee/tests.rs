@@ -21,6 +21,8 @@ use crate::wire::message::{
 mod aggregators;
 pub(crate) mod cast;
 mod clients;
+#[path = "../../tests/fixture.rs"]
+mod fixture;
 mod rounds;
 mod sequences;
 mod servers;

@@ -13,7 +13,8 @@ use zipnet_core::wire::message::{AnnouncedState, ClientBatch, Command, LiveHeade
 
 use super::runner;
 use super::words::{common_input, effects, index, list, number, signed_record, waits};
-use crate::roles::cast::{Cast, LOG, Plan, Play, sent};
+use crate::fixture::LOG;
+use crate::roles::cast::{Cast, Plan, Play, sent};
 
 pub(crate) struct Stage {
     play: Play<Aggregator<Strict>>,

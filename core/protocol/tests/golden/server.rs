@@ -9,14 +9,15 @@ use zipnet_core::crypto::pad::PadParty;
 use zipnet_core::machine::{Done, Effect, Job, Report};
 use zipnet_core::server::{Input, Server, kind};
 use zipnet_core::types::bitmap::Bitmap;
-use zipnet_core::types::id::{Counter, GroupId, PeerId};
+use zipnet_core::types::id::{Counter, PeerId};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire;
 use zipnet_core::wire::message::{AnnouncedState, Command, Header, Message};
 
 use super::runner;
 use super::words::{common_input, effects, index, list, names, number, waits};
-use crate::roles::cast::{Cast, LOG, Play, done};
+use crate::fixture::{GROUP, LOG, done};
+use crate::roles::cast::{Cast, Play};
 
 pub(crate) struct Stage {
     play: Play<Server<Strict>>,
@@ -114,7 +115,7 @@ impl Stage {
                     log: LOG,
                     round: committee.opened().next(),
                     nonce: [0x20; 32],
-                    group: GroupId([0x30; 32]),
+                    group: GROUP,
                     params: cast.params,
                     previous,
                     servers,

@@ -9,6 +9,7 @@ use zipnet_core::wire::message::Message;
 use zipnet_core::wire::{DecodeError, encode};
 
 use super::sample;
+use crate::fixture::changed;
 
 /// Ten slots of two bytes, so that the second byte of the bits has spare ones.
 pub(crate) fn small() -> RoundParams {
@@ -56,7 +57,7 @@ fn a_record_has_one_compact_form() {
     broadcast[3] = 1;
     let compact = compress(&small(), &record_message(broadcast)).expect("a slot record");
     let bits = compact.windows(4).position(|bytes| bytes == [0b10, 0, 0, 1]).expect("the bits and one slot");
-    let changed = |offset: usize, byte: u8| sample::changed(&compact, |it| it[bits + offset] = byte);
+    let changed = |offset: usize, byte: u8| changed(&compact, |it| it[bits + offset] = byte);
     assert_eq!(expand(&small(), &changed(3, 0)), Err(DecodeError::Malformed), "an empty slot is sent");
     assert_eq!(expand(&small(), &changed(1, 0b100)), Err(DecodeError::Malformed), "a spare bit is set");
     for len in 0..bits + 4 {

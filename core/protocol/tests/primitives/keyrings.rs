@@ -17,10 +17,9 @@ use zipnet_core::types::id::{Counter, Digest, Epoch, GroupId, LogId, PeerId, Rol
 use zipnet_core::wire::message::{AnnouncedState, Bundle, Envelope, Floors, Header, Partial, RosterServer};
 use zipnet_core::wire::registry::ClientRegistry;
 
-use super::sample::{self, LOG, ROUND, changed};
+use super::sample::{self, ROUND};
 use super::signatures::{is_signed, is_signed_by};
-
-const GROUP: GroupId = GroupId([0x30; 32]);
+use crate::fixture::{GROUP, LOG, changed, secret};
 
 fn keyring(name: &str, role: Role) -> Keyring {
     keyring_with(name, role, *blake3::hash(name.as_bytes()).as_bytes())
@@ -29,7 +28,7 @@ fn keyring(name: &str, role: Role) -> Keyring {
 fn keyring_with(name: &str, role: Role, entropy: [u8; 32]) -> Keyring {
     let group = (role == Role::Server).then_some(GROUP);
     let floors = (role == Role::Server).then_some(Floors { participants: 1, servers: None });
-    Keyring::new(&sample::secret(name), role, UniqueId::from_text("an instance"), group, floors, entropy)
+    Keyring::new(&secret(name), role, UniqueId::from_text("an instance"), group, floors, entropy)
 }
 
 fn announce(keyring: &mut Keyring, epoch: u64, fresh_key: bool) -> Bundle {

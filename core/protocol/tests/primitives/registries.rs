@@ -5,7 +5,8 @@ use zipnet_core::types::id::{Counter, Epoch, RegistryVersion, Role};
 use zipnet_core::wire::message::Bundle;
 use zipnet_core::wire::registry::{ClientRegistry, Disordered};
 
-use super::sample::{bundle, changed, identities, registry};
+use super::sample::{bundle, identities, registry};
+use crate::fixture::changed;
 
 #[test]
 fn every_client_of_every_size_has_a_proof() {

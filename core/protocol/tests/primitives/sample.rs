@@ -1,13 +1,11 @@
 //! One of everything, small enough to try every prefix and every bit.
 
-use zipnet_core::crypto::key::{Identity, NodeSecret, RoundSecret, Signature};
+use zipnet_core::crypto::key::{Identity, RoundSecret, Signature};
 use zipnet_core::crypto::tree::Tree;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::signatures::signed::Signed;
 use zipnet_core::types::bitmap::Bitmap;
-use zipnet_core::types::id::{
-    Counter, Digest, Epoch, GroupId, LogId, PeerId, RegistryVersion, Role, Round, UniqueId,
-};
+use zipnet_core::types::id::{Counter, Digest, Epoch, PeerId, RegistryVersion, Role, Round, UniqueId};
 use zipnet_core::types::refused::Refused;
 use zipnet_core::wire::message::{
     Aggregate, AnnouncedState, Announcement, Approval, Bundle, ClientBatch, ClientRefusal, ClientSet,
@@ -16,23 +14,13 @@ use zipnet_core::wire::message::{
 };
 use zipnet_core::wire::registry::ClientRegistry;
 
-pub(crate) const LOG: LogId = LogId([0x10; 32]);
-pub(crate) const ROUND: Round = Round(300);
+use crate::fixture::{GROUP, LOG, changed, secret};
 
-/// A changed copy.
-pub(crate) fn changed<T: Clone>(value: &T, change: impl FnOnce(&mut T)) -> T {
-    let mut copy = value.clone();
-    change(&mut copy);
-    copy
-}
+pub(crate) const ROUND: Round = Round(300);
 
 /// Each bit's index, and a copy of `bytes` with that bit flipped.
 pub(crate) fn bit_flips(bytes: &[u8]) -> impl Iterator<Item = (usize, Vec<u8>)> {
     (0..bytes.len() * 8).map(|bit| (bit, changed(&bytes.to_vec(), |copy| copy[bit / 8] ^= 1 << (bit % 8))))
-}
-
-pub(crate) fn secret(name: &str) -> NodeSecret {
-    NodeSecret::from_bytes(UniqueId::from_text(name).0)
 }
 
 pub(crate) fn identity(name: &str) -> Identity {
@@ -75,7 +63,7 @@ pub(crate) fn header(servers: &[Identity], clients: ClientSet, params: RoundPara
         log: LOG,
         round: ROUND,
         nonce: [0x20; 32],
-        group: GroupId([0x30; 32]),
+        group: GROUP,
         params,
         previous: Previous { round: Round(299), record: Digest([0x40; 32]), state: Digest([0x50; 32]) },
         servers: servers.iter().map(|server| RosterServer::from(&bundle(server, Role::Server, 2))).collect(),

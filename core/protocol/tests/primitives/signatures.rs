@@ -14,7 +14,8 @@ use zipnet_core::types::id::{Epoch, PeerId, Role, UniqueId};
 use zipnet_core::wire::message::{Bundle, Command, Disclaimer, Floors, LiveHeader, Message, RecordSignature};
 use zipnet_core::wire::{decode, decode_command, encode, encode_command};
 
-use super::sample::{self, bundle, changed, header_signature, identity, live};
+use super::sample::{self, bundle, header_signature, identity, live};
+use crate::fixture::changed;
 
 /// Whether the peer that the message names has signed it.
 pub(crate) fn is_signed(message: &impl Attributed) -> bool {

@@ -12,8 +12,8 @@ use zipnet_core::wire::message::{
     Message, Record, Turnout,
 };
 
-use super::cast::{Cast, LOG, Machine, Plan, Play, RESEND, Without, receivers, sent};
-use crate::primitives::sample::changed;
+use super::cast::{Cast, Machine, Plan, Play, RESEND, receivers, sent};
+use crate::fixture::{LOG, Without, changed};
 
 mod allow_list;
 mod overload;

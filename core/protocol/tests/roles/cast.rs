@@ -5,11 +5,10 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use zipnet_core::aggregator::{self, Aggregator};
-use zipnet_core::checks::{Check, Checks};
+use zipnet_core::checks::Checks;
 use zipnet_core::client::{self, Client};
 use zipnet_core::committee;
 use zipnet_core::crypto::pad::PadParty;
-use zipnet_core::keyring::Keyring;
 use zipnet_core::layout::fold::{Fold, xor_into};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::layout::slot::{Payload, message_tree};
@@ -17,57 +16,19 @@ use zipnet_core::machine::{Deadline, Done, Effect, Input, Job, Outbox, Report};
 use zipnet_core::reader::{self, Reader};
 use zipnet_core::server::{self, Server};
 use zipnet_core::types::bitmap::Bitmap;
-use zipnet_core::types::id::{
-    Counter, Digest, Epoch, GroupId, LogId, PeerId, RegistryVersion, Role, Round, UniqueId,
-};
+use zipnet_core::types::id::{Counter, Digest, Epoch, LogId, PeerId, RegistryVersion, Role, Round, UniqueId};
 use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
 use zipnet_core::wire;
 use zipnet_core::wire::message::{
-    AnnouncedState, Announcement, Bundle, Disclaimer, Envelope, Floors, Header, LiveHeader, Message,
-    Previous, Record, RecordSignature, RosterServer,
+    AnnouncedState, Announcement, Disclaimer, Envelope, Floors, Header, LiveHeader, Message, Previous,
+    Record, RecordSignature, RosterServer,
 };
 use zipnet_core::wire::registry::ClientRegistry;
 
-use crate::primitives::sample::secret;
+use crate::fixture::{Binding, GROUP, LOG, Member, done};
 
-pub(crate) const LOG: LogId = LogId([0x10; 32]);
 pub(crate) const RESEND: Duration = Duration::from_secs(1);
-
-/// The result of a job of a member, which must be of this variant of [`Done`].
-macro_rules! done {
-    ($member:expr, $job:expr, $variant:ident) => {
-        match $member.keyring.perform(&$job, || [0x5a; 32]) {
-            Done::$variant(made) => made,
-            other => panic!("{other:?}"),
-        }
-    };
-}
-pub(crate) use done;
-
-/// Skips one rule.
-#[derive(Clone, Debug)]
-pub(crate) struct Without(pub(crate) Check);
-
-impl Checks for Without {
-    fn enforce(&self, check: Check) -> bool {
-        check != self.0
-    }
-}
-
-pub(crate) struct Member {
-    pub(crate) name: String,
-    /// May contradict itself: the cast says what a test has it say.
-    pub(crate) keyring: Keyring<Without>,
-    pub(crate) bundle: Bundle,
-}
-
-impl Member {
-    /// Makes a bundle, and leaves `self.bundle` as it is.
-    pub(crate) fn make_bundle(&mut self, epoch: u64, fresh_key: bool) -> Bundle {
-        done!(self, Job::MakeBundle { epoch: Epoch(epoch), fresh_key }, BundleMade)
-    }
-}
 
 pub(crate) struct Cast {
     pub(crate) servers: Vec<Member>,
@@ -114,33 +75,20 @@ impl Cast {
     pub(crate) fn with_clients(clients: usize) -> Self {
         let instance = UniqueId::from_text("the instance of the tests");
         let floors = Floors { participants: 2, servers: None };
-        let member = |name: &str, role, group, floors| {
-            // Everybody has keys of its own, as in life.
-            let entropy = *blake3::hash(name.as_bytes()).as_bytes();
-            let (checks, secret) = (Without(Check::PromiseKept), secret(name));
-            let mut keyring = Keyring::with_checks(checks, &secret, role, instance, group, floors, entropy);
-            let job = Job::MakeBundle { epoch: Epoch(1), fresh_key: true };
-            let Done::BundleMade(bundle) = keyring.perform(&job, || [0x5a; 32]) else { unreachable!() };
-            Member { name: String::new(), keyring, bundle }
-        };
-        let sorted = |kind: &str, mut members: Vec<Member>| {
-            members.sort_by_key(|member| member.keyring.peer());
+        let member =
+            |name: &str, role, floors| Member::with(name, role, instance, floors, Binding { bound: false });
+        // Golden conversations name members by their position in peer id order, counting from one.
+        let numbered = |kind: &str, count, role, floors| {
+            let mut members = Member::numbered(kind, count, |name| member(name, role, floors));
             for (index, member) in members.iter_mut().enumerate() {
                 member.name = format!("{kind}-{}", index + 1);
             }
             members
         };
-        let group = Some(GroupId([0x30; 32]));
-        let servers =
-            (0..4).map(|i| member(&format!("server {i}"), Role::Server, group, Some(floors))).collect();
-        let clients =
-            (0..clients).map(|i| member(&format!("client {i}"), Role::Client, None, None)).collect();
-        let mut aggregator = member("aggregator", Role::Aggregator, None, None);
-        aggregator.name = "aggregator".into();
         Self {
-            servers: sorted("server", servers),
-            clients: sorted("client", clients),
-            aggregator,
+            servers: numbered("server", 4, Role::Server, Some(floors)),
+            clients: numbered("client", clients, Role::Client, None),
+            aggregator: member("aggregator", Role::Aggregator, None),
             params: RoundParams::new(4, 48, 16).unwrap(),
             instance,
         }
@@ -155,7 +103,7 @@ impl Cast {
     }
 
     pub(crate) fn peer(&self, name: &str) -> PeerId {
-        self.member(name).keyring.peer()
+        self.member(name).peer()
     }
 
     /// The input by which the member of this name is linked.
@@ -164,16 +112,16 @@ impl Cast {
     }
 
     pub(crate) fn name(&self, peer: &PeerId) -> String {
-        let member = self.members().find(|member| member.keyring.peer() == *peer);
+        let member = self.members().find(|member| member.peer() == *peer);
         member.map_or_else(|| "a stranger".into(), |member| member.name.clone())
     }
 
     pub(crate) fn server(&self, index: usize) -> PeerId {
-        self.servers[index].keyring.peer()
+        self.servers[index].peer()
     }
 
     pub(crate) fn client(&self, index: usize) -> PeerId {
-        self.clients[index].keyring.peer()
+        self.clients[index].peer()
     }
 
     pub(crate) fn registry(&self, version: u64, clients: &[usize]) -> ClientRegistry {
@@ -200,7 +148,7 @@ impl Cast {
             log: plan.log,
             round: Round(plan.round),
             nonce: [0x20; 32],
-            group: GroupId([0x30; 32]),
+            group: GROUP,
             params: self.params,
             previous: Previous {
                 round: Round(plan.previous.0),
@@ -214,35 +162,21 @@ impl Cast {
                 .collect(),
             clients: self.registry(plan.version, &plan.clients).set(),
             min_participants: plan.min_participants,
-            aggregator: self.aggregator.keyring.peer(),
+            aggregator: self.aggregator.peer(),
             repeat: None,
         };
         self.sign_header(header, &plan.roster, &plan.refused)
     }
 
     pub(crate) fn sign_header(&mut self, header: Header, roster: &[usize], refused: &[u32]) -> LiveHeader {
-        let digest = header.digest();
-        let refused = Bitmap::from_ones(header.clients.count, refused.iter().copied()).unwrap();
-        let (log, round) = (header.log, header.round);
-        let sign = |index: &usize| {
-            let key_epoch = self.servers[*index].bundle.epoch;
-            let job = Job::SignHeader { key_epoch, log, round, header: digest, refused: refused.clone() };
-            done!(self.servers[*index], job, HeaderSigned)
-        };
-        let signatures = roster.iter().map(sign).collect();
+        let signatures =
+            roster.iter().map(|index| self.servers[*index].sign_header(&header, refused)).collect();
         LiveHeader { header, signatures }
     }
 
     /// An envelope of a client that is not the one under test.
     pub(crate) fn envelope(&mut self, client: usize, live: &LiveHeader) -> Envelope {
-        let member = &mut self.clients[client];
-        let header = live.header.clone().into();
-        let payload = Payload::blank(&live.header.params);
-        let job = Job::Seal { header, epoch: member.bundle.epoch, payload, cover: true };
-        match member.keyring.perform(&job, || [0x5a; 32]) {
-            Done::Sealed { envelope, .. } => *envelope,
-            other => panic!("{other:?}"),
-        }
+        self.clients[client].envelope(live.header.clone().into(), Payload::blank(&live.header.params), true)
     }
 
     /// The record that the committee makes of these envelopes.
@@ -306,18 +240,13 @@ impl Cast {
     }
 
     pub(crate) fn announce(&mut self, server: usize, standing: AnnouncedState) -> Announcement {
-        let job = Job::Announce { log: LOG, epoch: Epoch(1), counter: Counter(2), standing };
-        done!(self.servers[server], job, Announced)
+        self.servers[server].announce(2, standing)
     }
 
     /// Of the first server.
     pub(crate) fn server_config(&self) -> server::Config {
         server::Config {
-            committee: committee::Config {
-                instance: self.instance,
-                group: GroupId([0x30; 32]),
-                params: self.params,
-            },
+            committee: committee::Config { instance: self.instance, group: GROUP, params: self.params },
             me: self.server(0),
             floors: Floors { participants: 2, servers: None },
             round_period: Duration::from_secs(10),
@@ -336,7 +265,7 @@ impl Cast {
 
     pub(crate) fn aggregator_config(&self) -> aggregator::Config {
         aggregator::Config {
-            me: self.aggregator.keyring.peer(),
+            me: self.aggregator.peer(),
             instance: self.instance,
             epoch: Epoch(1),
             params: self.params,
@@ -468,7 +397,7 @@ pub(crate) fn receivers(effects: &[Effect], is_meant: fn(&Message) -> bool) -> V
 
 /// The peer id of the cast's aggregator.
 pub(crate) fn aggregator<M>(play: &Play<M>) -> PeerId {
-    play.cast.aggregator.keyring.peer()
+    play.cast.aggregator.peer()
 }
 
 pub(crate) fn refusals(effects: &[Effect]) -> Vec<Refused> {

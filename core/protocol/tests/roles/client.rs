@@ -16,8 +16,8 @@ use zipnet_core::wire::message::{
     AnnouncedState, Disclaimer, LiveHeader, Message, Proof, Record, RecordSignature,
 };
 
-use super::cast::{Cast, Plan, Play, RESEND, Without, aggregator, done, receivers, refusals, sent};
-use crate::primitives::sample::changed;
+use super::cast::{Cast, Plan, Play, RESEND, aggregator, receivers, refusals, sent};
+use crate::fixture::{Without, changed, done};
 
 fn linked<C: Checks>(checks: C, change: impl Fn(&Cast, &mut Config)) -> Play<Client<C>> {
     let cast = Cast::new();

@@ -11,7 +11,8 @@ use zipnet_core::types::refused::Refused;
 use zipnet_core::wire;
 use zipnet_core::wire::message::{AnnouncedState, Message};
 
-use super::cast::{Cast, LOG, Machine, Plan, Play};
+use super::cast::{Cast, Machine, Plan, Play};
+use crate::fixture::LOG;
 
 /// One of everything that the machines know what to do with, signed by whom it must be.
 fn valid(cast: &mut Cast) -> Vec<Vec<u8>> {

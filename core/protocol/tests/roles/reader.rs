@@ -14,8 +14,8 @@ use zipnet_core::types::refused::Refused;
 use zipnet_core::wire;
 use zipnet_core::wire::message::{Message, Record, RecordSignature};
 
-use super::cast::{Cast, LOG, Plan, Play, RESEND, aggregator, refusals, sent};
-use crate::primitives::sample::changed;
+use super::cast::{Cast, Plan, Play, RESEND, aggregator, refusals, sent};
+use crate::fixture::{LOG, changed};
 
 type Stage = Play<Reader<Strict>>;
 

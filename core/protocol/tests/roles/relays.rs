@@ -21,7 +21,8 @@ use zipnet_core::wire;
 use zipnet_core::wire::message::{LiveHeader, Message};
 use zipnet_core::wire::relay::{Assignment, RelayMessage, Sum};
 
-use super::cast::{Cast, LOG, Machine, Member, Plan, Play, RESEND, Without, aggregator, done, refusals};
+use super::cast::{Cast, Machine, Plan, Play, RESEND, aggregator, refusals};
+use crate::fixture::{LOG, Member, Without, done};
 
 const RELAY: PeerId = PeerId([0xe1; 32]);
 const OTHER_RELAY: PeerId = PeerId([0xe2; 32]);

@@ -21,7 +21,7 @@ use zipnet_core::wire::message::{Aggregate, AnnouncedState, Bundle, Command, Flo
 use zipnet_core::wire::{decode_command, encode, encode_command};
 
 use super::{GROUP, LOG, check, hex, sample};
-use crate::roles::cast::done;
+use crate::fixture::{changed, done};
 
 struct Actor {
     keyring: Keyring,
@@ -362,7 +362,7 @@ impl Story {
 
     fn refuse_changed<T: Clone>(&mut self, command: fn(T) -> Command, good: &T, changes: &[Change<T>]) {
         for (reason, change) in changes {
-            self.refuse(&command(sample::changed(good, change)), *reason);
+            self.refuse(&command(changed(good, change)), *reason);
         }
     }
 }

@@ -2,29 +2,18 @@
 
 use std::string::String;
 
+pub(crate) use super::fixture::{Binding, LOG, Member, Without, changed};
+use super::fixture::{GROUP, done};
 use super::*;
 use crate::checks::Strict;
-use crate::crypto::key::NodeSecret;
 use crate::crypto::pad::PadParty;
-use crate::keyring::Keyring;
 use crate::layout::fold::Fold;
 use crate::layout::slot::Payload;
 use crate::machine::{Done, Job};
 use crate::types::id::UniqueId;
 use crate::wire::message::Floors;
 
-pub(crate) const LOG: LogId = LogId([0x10; 32]);
 pub(crate) const OTHER_LOG: LogId = LogId([0x11; 32]);
-
-/// Takes what a job gives.
-macro_rules! done {
-    ($member:expr, $job:expr, $variant:ident) => {
-        match $member.keyring.perform(&$job, || [0x5a; 32]) {
-            Done::$variant(made) => made,
-            other => panic!("{other:?}"),
-        }
-    };
-}
 
 /// What the assertion says that fails here.
 pub(crate) fn complaint(check: impl FnOnce()) -> String {
@@ -34,74 +23,26 @@ pub(crate) fn complaint(check: impl FnOnce()) -> String {
     text.or_else(|| said.downcast_ref::<String>().cloned()).expect("an assertion has a sentence")
 }
 
-/// A changed copy.
-pub(crate) fn changed<T: Clone>(value: &T, change: impl FnOnce(&mut T)) -> T {
-    let mut copy = value.clone();
-    change(&mut copy);
-    copy
-}
-
 /// Breaks a signature.
 pub(crate) fn break_signature(signature: &mut Signature) {
     signature.0[7] ^= 1;
 }
 
-/// Lets a key contradict itself, unless it is bound: the cast says what a test has it say.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Binding {
-    pub(crate) bound: bool,
-}
-
-impl Checks for Binding {
-    fn enforce(&self, check: Check) -> bool {
-        self.bound || check != Check::PromiseKept
-    }
-}
-
-pub(crate) struct Member {
-    name: String,
-    role: Role,
-    floors: Option<Floors>,
-    pub(crate) keyring: Keyring<Binding>,
-    pub(crate) bundle: Bundle,
-}
-
 impl Member {
     pub(crate) fn new(name: &str, role: Role, floors: Option<Floors>) -> Self {
-        Self::with(name, role, floors, Binding { bound: false })
+        Self::with(name, role, Cast::INSTANCE, floors, Binding { bound: false })
     }
 
     /// The same with a key that keeps its promises, as the node under test has it.
     pub(crate) fn bind(&mut self) {
-        *self = Self::with(&self.name, self.role, self.floors, Binding { bound: true });
-    }
-
-    fn with(name: &str, role: Role, floors: Option<Floors>, binding: Binding) -> Self {
-        let group = (role == Role::Server).then_some(Cast::GROUP);
-        let secret = NodeSecret::from_bytes(UniqueId::from_text(name).0);
-        // Everybody has keys of its own, as in life.
-        let entropy = *blake3::hash(name.as_bytes()).as_bytes();
-        let mut keyring =
-            Keyring::with_checks(binding, &secret, role, Cast::INSTANCE, group, floors, entropy);
-        let job = Job::MakeBundle { epoch: Epoch(1), fresh_key: true };
-        let Done::BundleMade(bundle) = keyring.perform(&job, || [0x5a; 32]) else { panic!("it is a bundle") };
-        Self { name: name.into(), role, floors, keyring, bundle }
-    }
-
-    pub(crate) fn peer(&self) -> PeerId {
-        self.keyring.peer()
+        let Bundle { role, floors, .. } = self.bundle;
+        *self = Self::with(&self.name, role, Cast::INSTANCE, floors, Binding { bound: true });
     }
 
     /// Makes another bundle and keeps it as the newest.
     pub(crate) fn renew(&mut self, epoch: u64) -> Bundle {
-        let job = Job::MakeBundle { epoch: Epoch(epoch), fresh_key: true };
-        self.bundle = done!(self, job, BundleMade);
+        self.bundle = self.make_bundle(epoch, true);
         self.bundle.clone()
-    }
-
-    pub(crate) fn announce(&mut self, counter: u64, standing: AnnouncedState) -> Announcement {
-        let (epoch, counter) = (self.bundle.epoch, Counter(counter));
-        done!(self, Job::Announce { log: LOG, epoch, counter, standing }, Announced)
     }
 
     pub(crate) fn register(&mut self, counter: u64) -> Command {
@@ -137,13 +78,6 @@ impl Member {
         *done!(self, Job::SignBatch { log: LOG, counter: Counter(counter), register, expire }, BatchSigned)
     }
 
-    pub(crate) fn sign_header(&mut self, header: &Header, refused: &[u32]) -> HeaderSignature {
-        let refused = Bitmap::from_ones(header.clients.count, refused.iter().copied()).unwrap();
-        let (log, round, header) = (header.log, header.round, header.digest());
-        let key_epoch = self.bundle.epoch;
-        done!(self, Job::SignHeader { key_epoch, log, round, header, refused }, HeaderSigned)
-    }
-
     pub(crate) fn aggregate(&mut self, header: &Header, participants: Bitmap, body: Vec<u8>) -> Aggregate {
         let (log, round, header) = (header.log, header.round, header.digest());
         *done!(self, Job::SignAggregate { log, round, header, participants, body }, AggregateSigned)
@@ -164,13 +98,9 @@ impl Member {
     }
 
     pub(crate) fn seal(&mut self, header: &Arc<Header>, text: Option<Vec<u8>>) -> Vec<u8> {
-        let (header, epoch, cover) = (Arc::clone(header), self.bundle.epoch, text.is_none());
+        let cover = text.is_none();
         let payload = Payload::new(&text.unwrap_or_default(), &header.params).unwrap();
-        let job = Job::Seal { header, epoch, payload, cover };
-        match self.keyring.perform(&job, || [0x5a; 32]) {
-            Done::Sealed { envelope, .. } => envelope.body,
-            other => panic!("{other:?}"),
-        }
+        self.envelope(Arc::clone(header), payload, cover).body
     }
 }
 
@@ -213,7 +143,7 @@ impl Step {
 
 impl Cast {
     pub(crate) const INSTANCE: UniqueId = UniqueId([0x40; 32]);
-    pub(crate) const GROUP: GroupId = GroupId([0x30; 32]);
+    pub(crate) const GROUP: GroupId = GROUP;
 
     /// Five servers, of which three are to be voters, four clients and two aggregators.
     pub(crate) fn new() -> Self {
@@ -221,15 +151,9 @@ impl Cast {
     }
 
     pub(crate) fn with_floors(floors: Floors) -> Self {
-        let mut servers: Vec<_> =
-            (0..5).map(|i| Member::new(&format!("server {i}"), Role::Server, Some(floors))).collect();
-        let mut clients: Vec<_> =
-            (0..4).map(|i| Member::new(&format!("client {i}"), Role::Client, None)).collect();
-        servers.sort_by_key(Member::peer);
-        clients.sort_by_key(Member::peer);
         Self {
-            servers,
-            clients,
+            servers: Member::numbered("server", 5, |name| Member::new(name, Role::Server, Some(floors))),
+            clients: Member::numbered("client", 4, |name| Member::new(name, Role::Client, None)),
             aggregator: Member::new("aggregator", Role::Aggregator, None),
             rival: Member::new("rival", Role::Aggregator, None),
         }
@@ -340,16 +264,6 @@ impl Cast {
                 Some(Command::SignRecord(self.servers[index].sign_record(kept)))
             }
         }
-    }
-}
-
-/// Skips one rule.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Without(pub(crate) Check);
-
-impl Checks for Without {
-    fn enforce(&self, check: Check) -> bool {
-        check != self.0
     }
 }
 
