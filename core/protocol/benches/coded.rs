@@ -108,8 +108,8 @@ fn time(calls: u32, operation: &mut dyn FnMut()) -> f64 {
     start.elapsed().as_secs_f64() * 1e6 / f64::from(calls)
 }
 
-/// The shortest time of `ours` in microseconds, and its median ratio to the reference. The two alternate in turns of about
-/// equal length, so other load on the machine slows both alike.
+/// The shortest time of `ours` in microseconds, and its median ratio to the reference. The two alternate in turns of
+/// about equal length, so other load on the machine slows both alike.
 fn compare(budget: Duration, ours: &mut dyn FnMut(), reference: &mut dyn FnMut()) -> (f64, f64) {
     let once = [time(1, ours).min(time(1, ours)), time(1, reference).min(time(1, reference))];
     let turn = once[0].max(once[1]).max(200.0);

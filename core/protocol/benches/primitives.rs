@@ -1,8 +1,8 @@
-//! The hot paths, each beside the operation that it cannot be faster than, in one run. Absolute times drift from
-//! machine to machine and from minute to minute; the ratios, printed first, do so far less.
+//! Benchmarks of the hot paths, each beside a reference operation that bounds its speed. Absolute times vary between
+//! machines and runs. The ratios, which are printed first, vary far less.
 //!
-//! `cargo bench -p zipnet-core` runs it; a word behind `--` selects by name. Without `--bench` only the ratios' code
-//! is tried, once.
+//! `cargo bench -p zipnet-core` runs it, and a word after `--` selects cases by name. Without `--bench`, only the code
+//! for the ratios runs, once.
 
 #[cfg(target_arch = "x86_64")]
 #[path = "primitives/by_hand.rs"]
@@ -35,13 +35,13 @@ const PARAMS: RoundParams = RoundParams::DEFAULT;
 const HEADER: Digest = Digest([3; 32]);
 const CLIENTS: usize = 1000;
 
-/// One of our operations and its reference. Each call does the whole thing once.
+/// An operation and its reference. Each call performs the whole operation once.
 struct Pair {
     name: &'static str,
-    /// How often a call does what the target is about: clients, envelopes.
+    /// How many units, such as clients or envelopes, one call processes.
     per_call: u32,
     target: &'static str,
-    /// Whether the run fails if one takes 3 % longer than the other.
+    /// Whether the run fails if the two times differ by more than 3 %.
     even: bool,
     ours: Box<dyn FnMut()>,
     reference: Box<dyn FnMut()>,
@@ -62,7 +62,7 @@ fn bytes(seed: u8) -> Vec<u8> {
     bytes
 }
 
-/// A pad as the stock crates make it: one keyed hash, the key schedule, the key stream into the accumulator.
+/// A pad made with the stock crates: one keyed hash, the key schedule, and the key stream XORed into `acc`.
 fn bare_pad(key: &[u8; 32], acc: &mut [u8]) {
     let hash = blake3::keyed_hash(key, &HEADER.0);
     let round: &[u8; 16] = hash.as_bytes().first_chunk().expect("32 bytes have a first half");
@@ -73,11 +73,11 @@ fn bare_xor(acc: &mut [u8], body: &[u8]) {
     acc.iter_mut().zip(body).for_each(|(byte, more)| *byte ^= more);
 }
 
-/// XORs a pad with a key into a vector.
+/// XORs the pad of a key into a vector.
 type XorPad = Box<dyn FnMut(&[u8; 32], &mut [u8])>;
 
-/// Keyed blake3, and a loop of the processor's own instructions, written by hand. It is the same however everything around
-/// it was compiled, so that a bad profile shows. Returns the target too; `None` on a processor without them.
+/// A pad made with keyed BLAKE3 and a loop of AES intrinsics, with its target. Its speed does not depend on how the
+/// other crates were compiled, so it exposes a bad build profile. `None` if the processor lacks the instructions.
 #[cfg(target_arch = "x86_64")]
 fn by_hand() -> Option<(&'static str, XorPad)> {
     let kernel = by_hand::Kernel::detect()?;
@@ -132,7 +132,7 @@ fn partial() -> Pair {
     }
 }
 
-/// Lets a keyring make the partial of one header again and again.
+/// Lets a keyring make the partial for one header repeatedly.
 #[derive(Clone, Copy, Debug)]
 struct Again;
 
@@ -142,7 +142,7 @@ impl Checks for Again {
     }
 }
 
-/// The same as a server does it: keys from the cache, digests and signature included.
+/// A partial as a server makes it: with cached pair keys, and including digests and signature.
 fn job() -> Pair {
     let mut keyring = Keyring::with_checks(
         Again,
@@ -278,7 +278,7 @@ fn client() -> Pair {
     }
 }
 
-/// Whether the network could tell a message from cover by the time it takes to seal.
+/// Checks that sealing time does not distinguish a message from cover traffic.
 fn cover(name: &'static str, params: RoundParams) -> Pair {
     let (pairs, same) = (pair_keys(3), pair_keys(3));
     let (blank, payload) = (vec![0; params.payload_bytes()], vec![7; params.payload_bytes()]);
@@ -309,7 +309,7 @@ fn xors() -> Pair {
     }
 }
 
-/// What was decided against: a counter of 128 bits.
+/// The rejected alternative: a 128-bit counter.
 fn wide_counter() -> Pair {
     let key = [5; 16];
     let (mut acc, mut other) = (bytes(1), bytes(1));
@@ -341,7 +341,7 @@ fn counter() -> Pair {
     }
 }
 
-/// What the caches save: the agreement on a pair key.
+/// The key agreement that caching a pair key saves.
 fn agreement() -> Pair {
     let (own, peer) = (RoundSecret::from_seed(&[1; 32]), RoundSecret::from_seed(&[2; 32]).public());
     let pair = pair_keys(1);
@@ -383,12 +383,12 @@ fn time(calls: u32, operation: &mut dyn FnMut()) -> Duration {
     start.elapsed()
 }
 
-/// Measures both in turns and compares the fastest turn of each: what else runs on the machine can only slow one down.
-/// Whether all that have to be even are.
+/// Times each operation and its reference alternately, and compares their fastest turns, since other load can only slow
+/// a turn down. Returns whether all pairs marked `even` are within their limit.
 fn ratios(turns: u32) -> bool {
     let mut even = true;
     for mut pair in all() {
-        // Long enough for the clock, and no longer.
+        // A turn lasts about 10 ms, which is long enough for the clock's resolution.
         let once = time(1, &mut pair.ours).max(Duration::from_nanos(1));
         let fitting = Duration::from_millis(10).as_nanos() / once.as_nanos();
         let calls = u32::try_from(fitting).unwrap_or(u32::MAX).clamp(1, 2048);

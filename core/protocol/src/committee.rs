@@ -1,7 +1,11 @@
-//! The replicated machine of the committee: what the log means.
+//! The committee's replicated state machine, which defines what the commands in the consensus log mean.
 //!
-//! Every server applies the same commands in the same order and reaches the same state. A refused command changes
-//! nothing and says why; every command is idempotent. There is no clock and no I/O here.
+//! Every server applies the same commands in the same order and reaches the same state, without a clock or I/O.
+//! Proposers are untrusted, so each command is validated when it is applied. A refused command changes nothing, and
+//! every command is idempotent. Section 9 of `docs/protocol.md` specifies the rules.
+//!
+//! This file has the state and dispatches commands to `servers`, `aggregators`, `clients`, `rounds` and `records`.
+//! `series` adds the repeats of the coded layout, and `snapshot` encodes the state and checks its invariants.
 //!
 //! ```text
 //! StartLog → RegisterServer… → ApproveAggregator… → ChangeClients…
@@ -46,22 +50,22 @@ pub use servers::{FAREWELLS_KEPT, Server};
 pub use snapshot::{BadSnapshot, first_snapshot};
 pub use transition::{Abandonment, Transition};
 
-/// The version of the rules in this module. It is part of the machine signature: whoever changes what a command does, or
-/// when it is refused, raises it, so that nodes which would disagree refuse each other.
+/// The version of the state machine's rules. Raise it with any change to what a command does or when it is refused. It
+/// is part of the machine signature, so nodes whose states would diverge refuse each other.
 pub const MACHINE_VERSION: u32 = 1;
 
-/// What every server of a committee has in common.
+/// The settings that all servers of a committee share.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The instance.
+    /// The instance that every registered bundle must name.
     pub instance: UniqueId,
-    /// The committee.
+    /// The committee's identifier, which every header must name.
     pub group: GroupId,
-    /// The shape of the vector.
+    /// The layout of a round's vector, which every header must repeat.
     pub params: RoundParams,
 }
 
-/// The replicated machine.
+/// One server's copy of the replicated state machine.
 #[derive(Clone, Debug)]
 pub struct Committee<C> {
     config: Config,
@@ -69,51 +73,52 @@ pub struct Committee<C> {
     state: State,
 }
 
-/// What is replicated.
+/// The replicated state. The order of its fields is part of the snapshot format.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct State {
     log: Option<LogId>,
     voters: BTreeSet<PeerId>,
     servers: BTreeMap<PeerId, Server>,
     retired: BTreeSet<PeerId>,
-    /// The words by which servers said that they leave for good; clients lower their floors by them.
+    /// The latest retirement notices, by which clients lower their roster floors.
     farewells: VecDeque<Announcement>,
     aggregator: Option<Bundle>,
-    /// The newest bundle of every aggregator that another one replaced: approvals of it were said before.
+    /// The last bundle of each replaced aggregator. It needs a later epoch to return, so old approvals cannot be
+    /// replayed.
     replaced: BTreeMap<PeerId, Bundle>,
     candidates: BTreeMap<PeerId, Candidate>,
     clients: ClientRegistry,
-    /// Who refuses whom; a refused client is out of the registry.
+    /// For each refused client, the servers that refuse it. A refused client is not in the registry.
     refusals: BTreeMap<PeerId, BTreeSet<PeerId>>,
-    /// Until which round a refused client may not register, by the server that refused it.
+    /// For each client and each server that refused it, the round whose opening ends the bar on its registration.
     barred: BTreeMap<PeerId, BTreeMap<PeerId, Round>>,
     opened: Round,
     open: Option<OpenRound>,
     previous: Previous,
     records: VecDeque<SignedRecord>,
-    /// Over every command entry since the newest record.
+    /// The hash chain over all command entries since the newest record, starting from that record's digest.
     chain: Digest,
-    /// Only in a coded instance. A snapshot appends it if there is one.
+    /// Only a coded instance has a series. A snapshot appends it, if there is one.
     #[serde(skip)]
     series: Option<Series>,
 }
 
 impl<C: Checks> Committee<C> {
-    /// The machine of an empty log.
+    /// Creates the state machine of an empty log.
     pub fn new(config: Config, checks: C) -> Self {
         Self { config, checks, state: State::default() }
     }
 
-    /// Takes note of an entry of the log that carries a command, also of one that will be refused or cannot be read:
-    /// called for each, before the command is applied.
+    /// Extends the hash chain with a command entry. Call it for every such entry before [`Self::apply`], even if the
+    /// command is undecodable or will be refused.
     pub fn chain(&mut self, index: u64, entry: &[u8]) {
         self.state.chain = chain_digest(&self.state.chain, index, entry);
     }
 
-    /// Applies a command.
+    /// Applies the command at log position `index`, and appends its effects to `transitions`.
     ///
     /// # Errors
-    /// Why the command is refused; the state is unchanged then.
+    /// The reason for refusing the command. The state is then unchanged.
     pub fn apply(
         &mut self,
         index: u64,
@@ -125,7 +130,7 @@ impl<C: Checks> Committee<C> {
         Ok(())
     }
 
-    /// Asserts what holds of the state between any two commands, but for digests and signatures.
+    /// Asserts the state's invariants, apart from digests and signatures.
     fn check(&self) {
         let flaw = self.state.flaw(&self.checks);
         assert_eq!(flaw, None, "the state of the committee has what no command brings about");
@@ -156,18 +161,18 @@ impl<C: Checks> Committee<C> {
         }
     }
 
-    /// Takes note of the voters of the group.
+    /// Sets the voters of the consensus group. Majorities are not recounted until the next testimony or approval.
     pub fn set_voters(&mut self, voters: BTreeSet<PeerId>) {
         self.state.voters = voters;
     }
 
-    /// The log, once started.
+    /// The log's identifier, once `StartLog` has been applied.
     #[must_use]
     pub fn log(&self) -> Option<LogId> {
         self.state.log
     }
 
-    /// The voters of the group.
+    /// The voters of the consensus group, which may still include retired servers.
     #[must_use]
     pub fn voters(&self) -> &BTreeSet<PeerId> {
         &self.state.voters
@@ -182,8 +187,8 @@ impl<C: Checks> Committee<C> {
         Ok(())
     }
 
-    /// Covers everything that later commands depend on, except what the open round and the kept records add: there is
-    /// no open round when this is taken, and the records are covered by the chain.
+    /// The state digest, which headers name so that servers detect divergence. It covers everything that later commands
+    /// depend on. It is taken when no round is open, and the newest record's digest covers the earlier records.
     fn digest(&self) -> Digest {
         let state = &self.state;
         let covered = (
@@ -201,6 +206,8 @@ impl<C: Checks> Committee<C> {
         state_digest(&snapshot::encode(&covered, series.as_ref()))
     }
 
+    /// Checks a bundle's instance and signature, and refuses a round key of small order, whose shared secrets are
+    /// predictable.
     fn check_bundle(&self, bundle: &Bundle) -> Result<(), Refused> {
         if bundle.instance != self.config.instance {
             return Err(Refused::WrongInstance);

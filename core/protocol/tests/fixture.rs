@@ -1,5 +1,5 @@
-//! Fixtures that the unit tests and the integration tests share. `src/committee/tests.rs` includes this file by path, so it
-//! has to compile in a `no_std` crate, and both kinds of tests have to use every item.
+//! Fixtures that the unit tests and the integration tests share. `src/committee/tests.rs` includes this file by path,
+//! so it has to compile in a `no_std` crate, and both kinds of tests have to use every item.
 
 extern crate std;
 

@@ -1,10 +1,10 @@
-//! Golden conversations: what a machine does, step by step, readable by anyone.
+//! Golden conversations: readable transcripts of a state machine's inputs and effects.
 //!
-//! A file is a list of blocks, separated by empty lines. A block is prose (`# …`), then what happens (`<time> <what>`),
-//! `----`, and what the machine does about it, with the next moment that it waits for. `UPDATE=1 cargo test
-//! golden::` writes what the machines do into the files; the diff is the review.
+//! A file is a list of blocks, separated by empty lines. A block has prose (`# …`), inputs (`<time> <what>`), `----`,
+//! and then the machine's effects and its next deadline. `UPDATE=1 cargo test golden::` rewrites the files from the
+//! machines' behavior, so that the diff can be reviewed.
 //!
-//! A role takes part with a folder of the same name and a [`runner::Stage`] that understands its lines.
+//! Each role has a folder of its name, and a [`runner::Stage`] that interprets its input lines.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod aggregator;

@@ -1,4 +1,4 @@
-//! What the primitives promise, from the outside.
+//! Tests of keys, pads, layouts, signatures and encodings through the public API.
 
 mod algebra;
 mod bitmaps;

@@ -1,4 +1,4 @@
-//! What the machines of aggregator, client and reader accept, refuse and survive.
+//! Tests of the aggregator, relay, client and reader state machines against scripted peers.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 

@@ -1,5 +1,5 @@
-//! Three servers, an aggregator and four clients with real keys around a log that is perfect: what the machines do by
-//! themselves, driven by nothing but their deadlines, over a network that loses, repeats and reorders.
+//! End-to-end rounds with three servers, an aggregator and four clients. The log is reliable, the network loses,
+//! duplicates and reorders messages, and only the machines' own deadlines drive them.
 #![expect(clippy::unwrap_used, reason = "a test that meets something else has failed")]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,11 +35,11 @@ static DEFAULTS: LazyLock<Cast> = LazyLock::new(Cast::new);
 const INSTANCE: UniqueId = UniqueId([0x40; 32]);
 const SERVERS: usize = 3;
 const CLIENTS: usize = 4;
-/// Its place among the nodes; the clients come behind it.
+/// The aggregator's index among the nodes. The servers precede it, and the clients follow.
 const AGGREGATOR: usize = SERVERS;
 const NODES: usize = SERVERS + 1 + CLIENTS;
 
-/// What all nodes of a world are built with: the round parameters, and the one rule that they lack.
+/// The round parameters of all nodes in a world, and the check that they skip, if any.
 #[derive(Clone, Copy, Debug)]
 struct Build {
     params: RoundParams,
@@ -67,7 +67,7 @@ enum Event {
         to: usize,
         bytes: Vec<u8>,
     },
-    /// The servers learn of one more entry of the log.
+    /// A server applies the next entry of the log.
     Apply {
         to: usize,
     },
@@ -83,12 +83,12 @@ enum Event {
 struct Node {
     machine: Machine,
     keyring: Keyring<Build>,
-    /// Entries of the log that it has applied, if it is a server.
+    /// How many log entries it has applied, if it is a server.
     applied: usize,
     stopped: bool,
 }
 
-/// What a network does to messages, each in 100.
+/// Network faults. `lost` and `repeated` are percentages.
 #[derive(Clone, Copy)]
 struct Faults {
     lost: u64,
@@ -118,19 +118,19 @@ struct World {
     faults: Faults,
     random: Random,
     starts: u8,
-    /// As the first server reports them.
+    /// The records, as the first server reports them.
     records: Vec<Record>,
     abandoned: usize,
-    /// Headers under which some server made its partial, and those that it disclaimed.
+    /// The headers under which each server made a partial, and those that it disclaimed.
     partials: BTreeSet<(usize, Digest)>,
     disclaimed: BTreeSet<(usize, Digest)>,
-    /// Envelopes with a message in them.
+    /// How many envelopes carried a message.
     sealed: usize,
-    /// Messages that somebody may have read and that did not land.
+    /// How many messages had the outcome `Unknown`.
     unknown: usize,
-    /// What somebody who sees every message can tell of them: when, from whom, to whom, of which kind, and how many bytes.
+    /// What a network observer sees of each message: time, sender, receiver, kind and length.
     seen: Vec<(Time, usize, usize, Discriminant<Message>, usize)>,
-    /// What each client still has to bring into a record, by request.
+    /// The messages that have not landed yet, by client and request.
     texts: BTreeMap<(usize, u64), Vec<u8>>,
     landed: Vec<Vec<u8>>,
     requests: u64,
@@ -144,7 +144,7 @@ fn role(node: usize) -> Role {
     }
 }
 
-/// A node at the start of a process; `start` tells its processes apart.
+/// A freshly started node. `start` gives each of its restarts different entropy.
 fn node(build: Build, place: usize, start: u8) -> Node {
     let floors = Floors { participants: 2, servers: None };
     let (group, floors) = if place < SERVERS { (Some(GROUP), Some(floors)) } else { (None, None) };
@@ -249,7 +249,7 @@ impl World {
         one != other && (one.max(other) <= AGGREGATOR || one == AGGREGATOR || other == AGGREGATOR)
     }
 
-    /// A process starts: it learns of the log, the group and its links.
+    /// Starts a node's process, and gives it the voters, the log and its links.
     fn boot(&mut self, place: usize) {
         if place < SERVERS {
             let voters = (0..SERVERS).map(|server| self.peer(server)).collect();
@@ -396,7 +396,7 @@ impl World {
         }
     }
 
-    /// What a server reads of the time before it took part: again after a restart, or for the first time.
+    /// Checks a report from a server that is replaying the log, after a restart or at its first start.
     fn note_past(&mut self, place: usize, report: Report) {
         let Report::Applied(Transition::RoundFinalized { record, rostered, .. }) = &report else { return };
         assert!(!rostered, "it had no part in that");
@@ -413,7 +413,7 @@ impl World {
         self.feed_client(place, client::Input::Publish { request, payload: text });
     }
 
-    /// Each client publishes so many messages.
+    /// Makes every client publish `each` messages.
     fn publish_all(&mut self, each: usize) -> BTreeSet<Vec<u8>> {
         let mut texts = BTreeSet::new();
         for number in 0..each {
@@ -434,7 +434,7 @@ impl World {
         }
     }
 
-    /// Runs until `done`, or for as long as this at most; says whether it is done.
+    /// Runs until `done` holds, for at most `most`. Returns whether it holds.
     fn run(&mut self, most: Duration, done: impl Fn(&Self) -> bool) -> bool {
         let end = self.now.after(most);
         let mut unrest = self.now;
@@ -494,7 +494,7 @@ impl World {
             }
             Event::Apply { to } => {
                 let node = &mut self.nodes[to];
-                // A server that was away in the meantime has read more from the log than it is told of here.
+                // A server that restarted in the meantime has already replayed this entry.
                 if let Some(command) = self.log.get(node.applied).filter(|_| !node.stopped) {
                     let index = u64::try_from(node.applied).unwrap();
                     node.applied += 1;
@@ -536,7 +536,7 @@ impl World {
         }
     }
 
-    /// Servers that have applied as much have the same state.
+    /// Asserts that servers that have applied the same entries have the same state.
     fn check_agreement(&self) {
         let mut states = BTreeMap::<usize, Vec<u8>>::new();
         for place in 0..SERVERS {
@@ -593,7 +593,7 @@ fn what_went_into_an_abandoned_round_lands_in_the_next_once_all_servers_disclaim
     let texts = world.publish_all(1);
     let sealed = world.sealed;
     assert!(world.run(MINUTE, |world| world.sealed == sealed + CLIENTS));
-    // The aggregator loses all servers before it has all envelopes: nobody can have read anything.
+    // The aggregator loses its server links before it has all envelopes, so no server makes a partial.
     for server in 0..SERVERS {
         world.link(server, AGGREGATOR, false);
     }
@@ -639,7 +639,7 @@ fn a_leader_stops_and_comes_back_while_rounds_go_on() {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 24, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// First faults and safety, then peace and progress.
+    /// Safety must hold under faults, and progress must resume once they stop.
     #[test]
     fn whatever_the_network_does_messages_land_once_it_heals(
         seed in any::<u64>(),
@@ -673,8 +673,8 @@ proptest! {
         world.check_agreement();
     }
 
-    /// Two worlds that differ in who writes how much look the same to everybody, also when messages get lost, links break
-    /// and rounds are abandoned.
+    /// Two runs that differ only in which clients publish how much look the same to a network observer, even when
+    /// messages are lost, links break and rounds are abandoned.
     #[test]
     fn nobody_can_tell_who_writes(
         seed in any::<u64>(),

@@ -1,8 +1,8 @@
-//! The published test vectors: computed here, compared with the files in `vectors/`, and computed again by the
-//! reference in Python, which was written from `docs/protocol.md` and shares no code with this crate.
+//! The published test vectors. These tests compute them and compare them with the files in `vectors/`. The Python
+//! reference, which was written from `docs/protocol.md` and shares no code with this crate, computes them again.
 //!
-//! `UPDATE=1 cargo test -p zipnet-core vectors::` writes the files anew. A change of a value is a change of the
-//! protocol: it needs another `WIRE_VERSION`, or has a reason in the commit.
+//! `UPDATE=1 cargo test -p zipnet-core vectors::` rewrites the files. A changed value is a changed protocol: it needs
+//! another `WIRE_VERSION`, or a reason in the commit message.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -76,7 +76,7 @@ fn pair(client: &RoundSecret, server: &RoundSecret, peers: (PeerId, PeerId)) -> 
     pair_key(&shared, &end(peers.0, client), &end(peers.1, server), &GROUP)
 }
 
-/// The longer vectors stand in the files as their hash and their end.
+/// The JSON form of a vector. A long one is represented by its hash and its last bytes.
 fn summary(bytes: &[u8]) -> Value {
     if bytes.len() <= 192 {
         return json!({ "bytes": bytes.len(), "hex": hex(bytes) });
@@ -152,7 +152,7 @@ fn identifiers() {
     );
 }
 
-/// Secrets that are texts. argon2id is called here with what the page says, and what the crate makes follows from it.
+/// Secrets derived from text. This calls argon2id as `docs/protocol.md` specifies, and checks the crate against it.
 fn stretched(instance: &Instance, signature: &Digest) -> Value {
     let text = "correct horse battery staple";
     let stretch = |context: &str| {
@@ -559,7 +559,7 @@ fn the_page_names_every_context_and_every_reason() {
     for context in Context::ALL {
         let name = context.text().strip_prefix("zipnet v1 ").expect("all begin alike");
         let spelt = [format!("\"{name}\""), format!("`{name}`"), format!("`zipnet v1 {name}`")];
-        // How a node draws is its own affair.
+        // Random generation is internal to a node, and not part of the protocol.
         let own = *context == Context::RandomFork;
         assert!(
             own || spelt.iter().any(|name| page.contains(name)),

@@ -9,11 +9,11 @@ use core::arch::x86_64::{
     _mm512_xor_si512,
 };
 
-/// Blocks of one register.
+/// AES blocks per 512-bit register.
 const WIDE: usize = 4;
-/// Registers that are under way at once: as many as hide how long an instruction takes.
+/// Registers in flight at once: enough to hide the instructions' latency.
 const LANES: usize = 8;
-/// Bytes of one turn.
+/// Bytes per iteration of the loop.
 const TURN: usize = 16 * WIDE * LANES;
 
 /// Proof that the processor has the instructions.
@@ -35,7 +35,7 @@ impl Kernel {
         self.vaes
     }
 
-    /// XORs the key stream from a zero block into whole turns of bytes.
+    /// XORs the key stream, starting at counter zero, into `acc`. Its length must be a multiple of `TURN`.
     pub(crate) fn xor_key_stream(self, key: &[u8; 16], acc: &mut [u8]) {
         let (turns, rest) = acc.as_chunks_mut();
         assert!(rest.is_empty(), "vectors are whole turns");
@@ -80,7 +80,7 @@ fn xor_aes_ni(key: &[u8; 16], turns: &mut [[u8; 16 * LANES]]) {
 #[target_feature(enable = "aes,vaes,avx512f,avx512bw")]
 fn xor_turns(key: &[u8; 16], turns: &mut [[u8; TURN]]) {
     let keys: [__m512i; 11] = schedule(key).map(|key| _mm512_broadcast_i32x4(key));
-    // A block is a number, most significant byte first; 64 bits of it are enough.
+    // The counter block is big-endian, and only its low 64 bits are incremented.
     #[rustfmt::skip]
     let swap = _mm512_broadcast_i32x4(_mm_set_epi8(
         8, 9, 10, 11, 12, 13, 14, 15, 7, 6, 5, 4, 3, 2, 1, 0,
@@ -100,7 +100,7 @@ fn xor_turns(key: &[u8; 16], turns: &mut [[u8; TURN]]) {
         }
         for (block, bytes) in blocks.iter().zip(turn.as_chunks_mut::<64>().0) {
             let stream = _mm512_aesenclast_epi128(*block, keys[10]);
-            // SAFETY: reads and writes 64 bytes, which there are; neither needs them aligned.
+            // SAFETY: `bytes` has the 64 bytes that are read and written, and neither access needs alignment.
             unsafe {
                 let sum = _mm512_xor_si512(_mm512_loadu_si512(bytes.as_ptr().cast()), stream);
                 _mm512_storeu_si512(bytes.as_mut_ptr().cast(), sum);
@@ -111,7 +111,7 @@ fn xor_turns(key: &[u8; 16], turns: &mut [[u8; TURN]]) {
 
 #[target_feature(enable = "aes")]
 fn schedule(key: &[u8; 16]) -> [__m128i; 11] {
-    // SAFETY: reads 16 bytes, which there are; they need not be aligned.
+    // SAFETY: `key` has the 16 bytes that are read, and the load needs no alignment.
     let mut keys = [unsafe { _mm_loadu_si128(key.as_ptr().cast()) }; 11];
     macro_rules! rounds {
         ($($round:literal $constant:literal)*) => {

@@ -1,7 +1,8 @@
 //! Election of the log's aggregator.
 //!
-//! A peer becomes the aggregator once a majority of the non-retired voters has approved the same bundle. Until then it is
-//! a candidate. Only the aggregator can change the client registry by batch, or be named in the header of a first round.
+//! A peer becomes the aggregator once a majority of the non-retired voters has approved the same bundle. Until then it
+//! is a candidate. Only the aggregator can change the client registry by batch, or be named in the header of a first
+//! round.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -15,10 +16,10 @@ use crate::types::id::{PeerId, Role};
 use crate::types::refused::Refused;
 use crate::wire::message::{Approval, Bundle};
 
-/// Candidates for aggregator that one server approves at a time.
+/// How many candidates one server may approve at a time.
 pub(super) const CANDIDATES_MAX: usize = 8;
 
-/// An aggregator that some servers approve.
+/// A would-be aggregator whose bundle has some approvals, but no majority.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Candidate {
     pub(super) bundle: Bundle,
@@ -26,20 +27,20 @@ pub(super) struct Candidate {
 }
 
 impl<C: Checks> Committee<C> {
-    /// The aggregator of the log.
+    /// The bundle of the log's current aggregator.
     #[must_use]
     pub fn aggregator(&self) -> Option<&Bundle> {
         self.state.aggregator.as_ref()
     }
 
-    /// The newest bundle with which this peer was the aggregator of the log.
+    /// The latest bundle with which `peer` is or was the log's aggregator.
     #[must_use]
     pub fn last_aggregator(&self, peer: &PeerId) -> Option<&Bundle> {
         let current = self.state.aggregator.as_ref().filter(|current| current.peer == *peer);
         current.or_else(|| self.state.replaced.get(peer))
     }
 
-    /// Whether this server's approval of this bundle is in the log.
+    /// Whether `server` has approved this candidate bundle. Always true for the bundle of the current aggregator.
     #[must_use]
     pub fn approves(&self, server: &PeerId, bundle: &Bundle) -> bool {
         self.state.aggregator.as_ref() == Some(bundle)
@@ -50,7 +51,7 @@ impl<C: Checks> Committee<C> {
                 .is_some_and(|candidate| candidate.bundle == *bundle && candidate.approvals.contains(server))
     }
 
-    /// The bundle of a peer that some servers approve as the aggregator, but not enough of them.
+    /// The bundle with which `peer` is a candidate for aggregator: it has approvals, but no majority.
     #[must_use]
     pub fn candidate(&self, peer: &PeerId) -> Option<&Bundle> {
         self.state.candidates.get(peer).map(|candidate| &candidate.bundle)
@@ -75,7 +76,7 @@ impl<C: Checks> Committee<C> {
         if same.is_some_and(|current| bundle.epoch <= current.epoch) {
             return Err(if same == Some(bundle) { Refused::Duplicate } else { Refused::StaleEpoch });
         }
-        // Nobody fills the list for the others.
+        // The limit is per server, so a Byzantine voter cannot crowd out the other servers' candidates.
         let approves = |candidate: &&Candidate| candidate.approvals.contains(&approval.server);
         let approved = self.state.candidates.values().filter(approves).count();
         let candidate = self.state.candidates.get(&bundle.peer);
@@ -92,7 +93,7 @@ impl<C: Checks> Committee<C> {
             return Err(Refused::TooMany);
         }
         approval.verified(&self.checks)?;
-        // Whoever has lost its vote has lost its word as well.
+        // Approvals lapse when their server retires or stops being a voter.
         self.state.candidates.retain(|_, candidate| {
             candidate.approvals.retain(|server| electorate.contains(server));
             !candidate.approvals.is_empty()
@@ -110,7 +111,8 @@ impl<C: Checks> Committee<C> {
             let before = self.state.aggregator.replace(bundle.clone());
             if let Some(before) = before.filter(|before| before.peer != bundle.peer) {
                 self.state.replaced.insert(before.peer, before);
-                // The open round names the one before. What that one has folded already is still good.
+                // The open round names the replaced aggregator, so it survives only if its aggregate is already
+                // applied.
                 if self.state.open.as_ref().is_some_and(|open| open.aggregate.is_none()) {
                     self.abandon(index, transitions);
                 }

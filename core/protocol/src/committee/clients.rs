@@ -1,8 +1,8 @@
 //! Changes to the client registry: the aggregator's batches, and servers' refusals of single clients.
 //!
-//! A refusal removes a client from the registry and bars it for [`BARRED_ROUNDS`] rounds, even if it is withdrawn sooner.
-//! Each server may exclude at most [`refused_max`] clients, so that a Byzantine server cannot shrink the anonymity set at
-//! will.
+//! A refusal removes a client from the registry and bars it for [`BARRED_ROUNDS`] rounds, even if it is withdrawn
+//! sooner. Each server may exclude at most [`refused_max`] clients, so that a Byzantine server cannot shrink the
+//! anonymity set at will.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -15,18 +15,18 @@ use crate::types::refused::Refused;
 use crate::wire::message::{ClientBatch, ClientRefusal};
 use crate::wire::registry::ClientRegistry;
 
-/// For how many rounds a refused client may not register again.
+/// How many rounds must be opened before a refused client may register again.
 pub const BARRED_ROUNDS: u64 = 16;
 
 impl<C: Checks> Committee<C> {
-    /// The client registry.
+    /// The current client registry, which the next first round pins.
     #[must_use]
     pub fn clients(&self) -> &ClientRegistry {
         &self.state.clients
     }
 
-    /// The clients that this server keeps out: those that it refuses, and those that it refused so lately that they may
-    /// not come back yet.
+    /// The clients that count toward this server's refusal quota: those that it refuses, and those that it has refused
+    /// within the last [`BARRED_ROUNDS`] rounds.
     #[must_use]
     pub fn kept_out_by(&self, server: &PeerId) -> BTreeSet<PeerId> {
         let refused = self.refused_by(server);
@@ -39,19 +39,19 @@ impl<C: Checks> Committee<C> {
         refused.copied().chain(lately.map(|(client, _)| *client)).collect()
     }
 
-    /// The clients that this server refuses, in PeerId order.
+    /// The clients that this server refuses, in peer id order.
     pub fn refused_by(&self, server: &PeerId) -> impl Iterator<Item = &PeerId> {
         self.state.refusals.iter().filter(|(_, servers)| servers.contains(server)).map(|(client, _)| client)
     }
 
-    /// Who refuses whom, by client.
+    /// For each refused client, the servers that refuse it.
     #[must_use]
     pub fn refusals(&self) -> &BTreeMap<PeerId, BTreeSet<PeerId>> {
         &self.state.refusals
     }
 
-    /// Whether a client may not register now. What remains of a refusal that was withdrawn holds only while there are
-    /// clients for a round: without rounds it would never end.
+    /// Whether a client is barred from registering. The bar that outlasts a withdrawn refusal is waived while too few
+    /// clients are registered to open a round, because it would otherwise never expire.
     #[must_use]
     pub fn is_barred(&self, client: &PeerId) -> bool {
         let over = |until: &Round| *until <= self.state.opened;
@@ -60,6 +60,7 @@ impl<C: Checks> Committee<C> {
             || self.state.barred.get(client).is_some_and(|bars| !bars.values().all(over)) && enough()
     }
 
+    /// Applies a batch of registrations and expiries. One invalid bundle causes the whole batch to be refused.
     pub(super) fn change_clients(
         &mut self,
         batch: &ClientBatch,
@@ -121,7 +122,7 @@ impl<C: Checks> Committee<C> {
             self.state.refusals.entry(refusal.client).or_default().insert(refusal.server);
             let opened = self.state.opened;
             let until = Round(opened.0.saturating_add(BARRED_ROUNDS));
-            // Bars that are over say nothing any more.
+            // Expired bars are pruned here.
             self.state.barred.retain(|_, bars| {
                 bars.retain(|_, until| opened < *until);
                 !bars.is_empty()

@@ -1,8 +1,9 @@
-//! What the newest records were made of: the entries of the log, for whoever wants to see for himself.
+//! The log entries behind the newest records, kept for audits.
 //!
-//! A record names its parts by their digests, and the chain covers every command since the record before. So whoever gets
-//! these commands can check a record without believing anybody; the reference in `tests/reference` does. They are kept by
-//! each server for itself, outside the replicated state: nothing depends on them.
+//! A record names its aggregate and partials by digest, and its chain covers every command since the previous record.
+//! An auditor with those commands can therefore verify the record without trusting a server, as the implementation in
+//! `tests/reference` does. Each server keeps them outside the replicated state, and the protocol does not depend on
+//! them.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -13,36 +14,36 @@ use crate::crypto::digest::chain_digest;
 use crate::types::id::Round;
 use crate::wire::message::Record;
 
-/// The most bytes of commands that a server keeps in this way. The newest round is kept up to this size.
+/// The most bytes of commands that a server keeps for audits. A single round that exceeds this is not kept.
 pub const PART_BYTES_MAX: usize = 64 << 20;
 
 /// Commands with their positions in the log.
 pub type Entries = Vec<(u64, Arc<[u8]>)>;
 
-/// The command entries of the newest rounds, each from the record before up to its own.
+/// The command entries of the newest rounds. A round's entries are those after the previous record, up to its own.
 #[derive(Debug, Default)]
 pub struct Parts {
-    /// Oldest first.
+    /// The finalized rounds, oldest first.
     kept: VecDeque<(Round, Entries)>,
-    /// Since the newest record; `None` if some of them are missing here.
+    /// The entries since the newest record, or `None` if some are missing.
     current: Option<Entries>,
-    /// Of all commands in both.
+    /// The total length of the commands in `kept` and `current`.
     bytes: usize,
 }
 
 impl Parts {
-    /// Of a log that begins here.
+    /// Starts at the beginning of a log. In contrast, `default` keeps nothing until the next record.
     #[must_use]
     pub fn new() -> Self {
         Self { current: Some(Entries::new()), ..Self::default() }
     }
 
-    /// What comes next does not follow what came before.
+    /// Forgets everything, because a snapshot has left a gap in the entries.
     pub(crate) fn skip(&mut self) {
         *self = Self::default();
     }
 
-    /// Takes the next entry that carries a command.
+    /// Appends the next command entry.
     pub(crate) fn enter(&mut self, index: u64, command: &[u8]) {
         let Some(current) = &mut self.current else { return };
         current.push((index, command.into()));
@@ -50,7 +51,7 @@ impl Parts {
         self.shrink();
     }
 
-    /// The last entry has made the record of this round.
+    /// Notes that the last entry finalized `round`.
     pub(crate) fn finalized(&mut self, round: Round) {
         if let Some(entries) = self.current.replace(Entries::new()) {
             self.kept.push_back((round, entries));
@@ -58,7 +59,7 @@ impl Parts {
         self.shrink();
     }
 
-    /// Older rounds go first, then what is no whole round yet.
+    /// Enforces the limits by dropping the oldest rounds first, and the unfinished one last.
     fn shrink(&mut self) {
         while self.bytes > PART_BYTES_MAX || self.kept.len() > RECORDS_KEPT {
             let oldest = self.kept.pop_front().map(|(_, entries)| entries);
@@ -68,7 +69,7 @@ impl Parts {
         }
     }
 
-    /// Whether what is kept of a round leads from the record before to this one. True as well if nothing is kept.
+    /// Whether the kept entries of the record's round reproduce its hash chain. Also true if none are kept.
     #[must_use]
     pub fn make(&self, record: &Record) -> bool {
         self.of(record.round).is_none_or(|entries| {
@@ -78,7 +79,7 @@ impl Parts {
         })
     }
 
-    /// All commands since the record before that of this round, the one that made it last.
+    /// The commands since the previous record, ending with the one that finalized `round`.
     #[must_use]
     pub fn of(&self, round: Round) -> Option<&Entries> {
         self.kept.iter().find(|(kept, _)| *kept == round).map(|(_, entries)| entries)

@@ -1,7 +1,7 @@
 //! Records: the results of finalized rounds, and the servers' signatures on them.
 //!
-//! Each record contains the digest of its predecessor and a hash chain over the log's commands since then, so a signature
-//! on a record commits the server to the whole history.
+//! Each record contains the digest of its predecessor and a hash chain over the log's commands since then, so a
+//! signature on a record commits the server to the whole history.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -16,13 +16,13 @@ use crate::types::refused::Refused;
 use crate::wire::broadcast::Contents;
 use crate::wire::message::{Previous, Record, RecordSignature};
 
-/// How many finalized records the machine keeps for readers and signatures that come late.
+/// How many finalized records are kept, for late readers and late signatures.
 pub const RECORDS_KEPT: usize = 8;
 
 const _: () = assert!(RECORDS_KEPT > 1, "a record can still be signed when the next one is made");
 
 impl<C: Checks> Committee<C> {
-    /// What the next header must name as its past.
+    /// The history that the next header must name: the newest record and the state digest after it.
     #[must_use]
     pub fn previous(&self) -> Previous {
         self.state.previous
@@ -34,6 +34,7 @@ impl<C: Checks> Committee<C> {
         &self.state.records
     }
 
+    /// Turns the open round, whose partials have stripped the pads, into a record.
     pub(super) fn finalize(&mut self, index: u64, transitions: &mut Vec<Transition>) {
         let mut open = self.state.open.take().expect("the caller has an open round");
         let applied = open.aggregate.take().expect("partials are accepted only after the aggregate");
@@ -50,7 +51,7 @@ impl<C: Checks> Committee<C> {
             Digest::default()
         };
         let mut servers: Vec<_> = open.header.roster().collect();
-        // Both are in the order of the peers.
+        // `servers` and `partials` are both in peer id order, so their entries correspond.
         let partials = open.partials.values().copied().collect();
         if !self.checks.enforce(Check::CanonicalRecord) {
             servers.reverse();

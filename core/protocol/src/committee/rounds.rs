@@ -19,33 +19,33 @@ use crate::types::refused::Refused;
 use crate::wire::message::{Aggregate, Header, HeaderSignature, LiveHeader, Partial, RosterServer};
 use crate::wire::registry::ClientRegistry;
 
-/// The round between its header and its end.
+/// A round that has been opened, and is neither finalized nor abandoned.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct OpenRound {
-    /// The header.
+    /// The header that opened the round.
     pub header: Arc<Header>,
-    /// Of the header.
+    /// The header's digest, by which commands name the round.
     pub digest: Digest,
-    /// The client registry as the header pins it.
+    /// The client registry that the header pins. Later changes to the registry do not affect it.
     pub clients: ClientRegistry,
-    /// So far.
+    /// The header signatures applied so far, by server.
     pub signatures: BTreeMap<PeerId, HeaderSignature>,
-    /// Once all have signed: the union of refused clients.
+    /// The union of the clients that the signatures refuse. It is `None` until the whole roster has signed.
     pub refused: Option<Bitmap>,
-    /// Once applied.
+    /// The round's aggregate, once it has been applied.
     pub aggregate: Option<Applied>,
-    /// Whose partial is in, with its digest.
+    /// The digests of the partials applied so far, by server.
     pub partials: BTreeMap<PeerId, Digest>,
 }
 
-/// The aggregate of a round and what was stripped from it.
+/// A round's aggregate, from which each applied partial strips one server's pads.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Applied {
-    /// Of the aggregate.
+    /// The digest of the aggregate as it was submitted. Every partial must name it.
     pub digest: Digest,
-    /// Whose envelopes are in.
+    /// The clients whose envelopes it contains, by index in the pinned registry.
     pub participants: Bitmap,
-    /// The aggregate XOR the partials so far.
+    /// The aggregate's vector XOR the partials applied so far.
     #[serde(with = "serde_bytes")]
     pub body: Vec<u8>,
 }
@@ -57,7 +57,7 @@ impl OpenRound {
         self.header.servers.iter().any(|listed| listed.peer == *server)
     }
 
-    /// The signed header, once every rostered server has signed.
+    /// The header with its signatures, once the whole roster has signed.
     #[must_use]
     pub fn live(&self) -> Option<LiveHeader> {
         self.refused.as_ref()?;
@@ -91,7 +91,7 @@ impl OpenRound {
         Ok(())
     }
 
-    /// What the round waits for, and from whom.
+    /// The reason to report if the round were abandoned at this point, and the servers that it waits for.
     #[must_use]
     pub fn awaited(&self) -> (Abandonment, Vec<PeerId>) {
         let roster = || self.header.roster();
@@ -106,18 +106,20 @@ impl OpenRound {
 }
 
 impl<C: Checks> Committee<C> {
-    /// The last opened round.
+    /// The number of the last opened round.
     #[must_use]
     pub fn opened(&self) -> Round {
         self.state.opened
     }
 
-    /// The open round.
+    /// The open round, if there is one.
     #[must_use]
     pub fn open(&self) -> Option<&OpenRound> {
         self.state.open.as_ref()
     }
 
+    /// Opens the next round. A first round abandons any open round. The header's `previous` is not checked here: each
+    /// server compares it with its own state before it signs.
     pub(super) fn open_round(
         &mut self,
         index: u64,
@@ -178,6 +180,8 @@ impl<C: Checks> Committee<C> {
         Ok(())
     }
 
+    /// Checks that a roster is strictly sorted, meets the roster floor, and lists only active servers with their
+    /// current keys.
     pub(super) fn check_roster(&self, roster: &[RosterServer]) -> Result<(), Refused> {
         if roster.is_empty() || !roster.is_sorted_by(|a, b| a.peer < b.peer) {
             return Err(Refused::UnsortedRoster);
@@ -211,7 +215,7 @@ impl<C: Checks> Committee<C> {
         if signature.refused.len() != open.header.clients.count {
             return Err(Refused::WrongLength);
         }
-        // The participants of a repeat are fixed.
+        // A repeat must have the participants of its first round, so no server may refuse any.
         if open.header.repeat.is_some() && !signature.refused.is_empty() {
             return Err(Refused::RefusedClient);
         }
@@ -219,7 +223,7 @@ impl<C: Checks> Committee<C> {
         let named = named.filter_map(|place| open.clients.at(place));
         let more = named.filter(|(client, _)| !kept_out.contains(*client)).count();
         let all = kept_out.len().saturating_add(more);
-        // The first half is what whoever sees no log can judge as well.
+        // Clients and the aggregator, which do not see the log, can check the first condition too.
         let too_many = index(signature.refused.count_ones()) > most || (more > 0 && all > most);
         if too_many && checks.enforce(Check::FewRefused) {
             return Err(Refused::TooMany);
@@ -241,6 +245,8 @@ impl<C: Checks> Committee<C> {
         Ok(())
     }
 
+    /// Accepts the first valid aggregate of the round, and no other: partials for two different sets of participants
+    /// would reveal the messages of the clients in their difference.
     pub(super) fn submit_aggregate(
         &mut self,
         index: u64,
@@ -315,7 +321,7 @@ impl<C: Checks> Committee<C> {
         Ok(())
     }
 
-    /// Gives up the open round if it lists the server and lacks its partial.
+    /// Abandons the open round if it still needs this server's partial.
     pub(super) fn abandon_without(&mut self, index: u64, server: &PeerId, transitions: &mut Vec<Transition>) {
         let lacks = |open: &OpenRound| open.lists(server) && !open.partials.contains_key(server);
         if self.state.open.as_ref().is_some_and(lacks) {
@@ -337,7 +343,7 @@ impl<C: Checks> Committee<C> {
         }
     }
 
-    /// The open round, if it is the named one.
+    /// The open round, provided that a command's log, round and header digest all match it.
     fn current(&mut self, log: LogId, round: Round, header: Digest) -> Result<&mut OpenRound, Refused> {
         self.require_log(log)?;
         let open = self.state.open.as_mut().ok_or(Refused::NoRound)?;

@@ -1,4 +1,7 @@
-//! The committee's part in a series: it decodes each vector, and accepts only the repeat that follows from the verdict.
+//! The committee's side of a series: a round of the coded layout and its repeats.
+//!
+//! The state machine decodes each finalized vector and derives from the verdict which repeat, if any, may follow. A
+//! repeat must keep the first round's roster, aggregator and participants, so it cannot narrow down a message's sender.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -17,14 +20,14 @@ use crate::wire::message::{Header, RosterServer};
 use crate::wire::registry::ClientRegistry;
 use crate::wire::series::{Repeat, Schedule};
 
-/// A series with undelivered lots.
+/// A series that still has undelivered lots.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Series {
     /// The header of its first round.
     pub first: Arc<Header>,
-    /// Of that header.
+    /// The digest of that header.
     pub digest: Digest,
-    /// The client registry that it pins.
+    /// The client registry that the first header pins.
     pub clients: ClientRegistry,
     /// The participants of the first round, and so of every repeat.
     pub participants: Bitmap,
@@ -32,7 +35,7 @@ pub struct Series {
 }
 
 impl Series {
-    /// What the header of its open or next repeat must say.
+    /// The `repeat` field that the header of the open or next repeat must have.
     #[must_use]
     pub const fn repeat(&self) -> Repeat {
         Repeat { first: self.digest, lots: self.schedule.lots() }
@@ -43,7 +46,7 @@ impl Series {
         (&self.digest, &self.participants, &self.schedule)
     }
 
-    /// Whether its parts fit each other and the parameters.
+    /// Whether the fields are consistent with each other and with `params`.
     pub(super) fn fits(&self, params: &RoundParams) -> bool {
         params.code().is_some()
             && self.first.params == *params

@@ -1,9 +1,9 @@
 //! Server membership: registration, departure, retirement, and the roster that follows from them.
 //!
-//! A voter of the consensus group registers with a signed bundle, and is *active* until it departs. A departed server may
-//! register again with a later bundle. Retirement is permanent, and takes either the server's own retirement notice and
-//! departure, or failure votes (testimonies) from a majority of the other voters. Each announcement carries an increasing
-//! counter, which prevents replays.
+//! A voter of the consensus group registers with a signed bundle, and is *active* until it departs. A departed server
+//! may register again with a later bundle. Retirement is permanent, and takes either the server's own retirement notice
+//! and departure, or failure votes (testimonies) from a majority of the other voters. Each announcement carries an
+//! increasing counter, which prevents replays.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
@@ -17,26 +17,26 @@ use crate::types::id::{Counter, PeerId, Role};
 use crate::types::refused::Refused;
 use crate::wire::message::{AnnouncedState, Announcement, Bundle, RosterServer, Testimony};
 
-/// How many farewells are kept for clients.
+/// How many retirement notices (farewells) are kept for clients.
 pub const FAREWELLS_KEPT: usize = 16;
 
-/// A registered server.
+/// A registered server's entry in the replicated state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Server {
-    /// Its newest bundle.
+    /// The bundle of its latest registration.
     pub bundle: Bundle,
-    /// Of its last announcement.
+    /// The counter of its latest announcement. The next one must be higher.
     pub counter: Counter,
-    /// What it last announced.
+    /// The standing that it last announced.
     pub standing: AnnouncedState,
-    /// Who testified that it is dead, since it registered.
+    /// The voters that have testified since its latest registration that it has failed permanently.
     pub testimonies: BTreeSet<PeerId>,
-    /// Of its last refusal of a client.
+    /// The counter of its latest client refusal or withdrawal. Registering again does not reset it.
     pub refusal_counter: Counter,
 }
 
 impl Server {
-    /// Whether headers list it: it has not departed.
+    /// Whether the server is active: it has not departed, so a roster may list it.
     #[must_use]
     pub fn takes_part(&self) -> bool {
         match self.standing {
@@ -47,33 +47,33 @@ impl Server {
 }
 
 impl<C: Checks> Committee<C> {
-    /// Every server that ever registered and was not retired.
+    /// All servers that have registered and are not retired, including departed ones.
     #[must_use]
     pub fn servers(&self) -> &BTreeMap<PeerId, Server> {
         &self.state.servers
     }
 
-    /// Identities that are barred for good.
+    /// The retired servers, which can never register again.
     #[must_use]
     pub fn retired(&self) -> &BTreeSet<PeerId> {
         &self.state.retired
     }
 
-    /// The newest announcements of servers that leave for good, oldest first.
+    /// The latest retirement notices, oldest first.
     #[must_use]
     pub fn farewells(&self) -> &VecDeque<Announcement> {
         &self.state.farewells
     }
 
-    /// The roster of a header opened now with every server that takes part, in PeerId order.
+    /// The roster of all active servers, in peer id order.
     #[must_use]
     pub fn roster(&self) -> Vec<RosterServer> {
         let servers = self.state.servers.values().filter(|server| server.takes_part());
         servers.map(|server| RosterServer::from(&server.bundle)).collect()
     }
 
-    /// The fewest servers that a roster may have: the largest floor of any registered server. An unset floor counts as
-    /// every registered server that takes part.
+    /// The smallest allowed roster size: the largest server floor among the active servers. A server that has set no
+    /// floor requires all active servers.
     #[must_use]
     pub fn roster_floor(&self) -> usize {
         let all = self.state.servers.values().filter(|server| server.takes_part()).count();
@@ -91,6 +91,8 @@ impl<C: Checks> Committee<C> {
         floors.map(|floors| floors.participants).max().unwrap_or(0)
     }
 
+    /// Registers a voter, or replaces its keys. This voids the testimonies against it and withdraws its client
+    /// refusals.
     pub(super) fn register_server(
         &mut self,
         index: u64,
@@ -165,6 +167,8 @@ impl<C: Checks> Committee<C> {
         Ok(())
     }
 
+    /// Applies a retirement notice. An active server keeps serving until it departs, and a departed one retires at
+    /// once.
     pub(super) fn retire_server(
         &mut self,
         announcement: &Announcement,
@@ -186,6 +190,7 @@ impl<C: Checks> Committee<C> {
         Ok(())
     }
 
+    /// Validates a registered server's announcement of `standing`, and returns that server's entry.
     fn check_announcement(
         &mut self,
         announcement: &Announcement,
@@ -209,6 +214,7 @@ impl<C: Checks> Committee<C> {
         Ok(server)
     }
 
+    /// Counts a failure vote, and retires its subject once a majority of the other non-retired voters has testified.
     pub(super) fn testify_dead(
         &mut self,
         index: u64,
@@ -241,7 +247,8 @@ impl<C: Checks> Committee<C> {
         Ok(())
     }
 
-    /// The voters whose word counts: the group's, less those that were retired and are still to be taken out of it.
+    /// The voters that count toward majorities. A retired server does not, even while it is still in the consensus
+    /// group.
     pub(super) fn electorate(&self) -> impl Iterator<Item = &PeerId> {
         self.state.voters.difference(&self.state.retired)
     }

@@ -1,9 +1,10 @@
-//! The machine's state as bytes, and what of a peer's snapshot is believed.
+//! The encoding of the replicated state, its invariants, and the validation of a peer's snapshot.
 //!
-//! Nobody signs a snapshot. Whoever leads, or says so, can make one up, and most of what it holds cannot be checked: the
-//! open round's vector, standings, testimonies and approvals stand in it without the words they came from. So nothing
-//! that a server promises may rest on it (see [`crate::server::Server::install`]); what is examined here keeps a server
-//! from being moved to another log, back in time, or into a state that its own code would stumble over.
+//! Snapshots are unsigned, so a Byzantine leader, or a server posing as the leader, can forge one. Most of the content
+//! cannot be verified: the open round's vector, standings, testimonies and approvals appear without the signed messages
+//! that produced them. A server therefore bases no promise on a snapshot (see [`crate::server::Server::install`]). The
+//! checks here only prevent a snapshot from switching a server to another log, rolling it back, or breaking the
+//! invariants that its code relies on.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -20,28 +21,27 @@ use crate::types::id::{LogId, PeerId, Role, Round};
 use crate::wire::is_canonical;
 use crate::wire::message::AnnouncedState;
 
-/// Numbers that only rise are refused from here on: whatever counts on from a snapshot must not come to the end of its
-/// range.
+/// A peer's snapshot must keep every increasing number below this bound, so that later increments cannot overflow.
 const NUMBER_MAX: u64 = 1 << 62;
 
-/// Why a snapshot is not taken.
+/// Why a snapshot is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BadSnapshot {
-    /// Its bytes are not what a state of this format has as its only encoding.
+    /// The bytes are not the canonical encoding of a state.
     Malformed,
-    /// Its parts do not fit each other: no machine can have come to this state.
+    /// The state breaks an invariant, so no sequence of commands can have produced it.
     Inconsistent,
-    /// A signature in it is not the named signer's.
+    /// A signature in it is invalid.
     BadSignature,
-    /// A number is near the end of its range.
+    /// A round, epoch, counter, version or index is close to overflowing.
     OutOfRange,
-    /// It is of another log.
+    /// It belongs to another log.
     OtherLog,
-    /// It lies before this machine's own state.
+    /// It would roll the local state back.
     GoesBack,
-    /// It has forgotten an identity that is barred for good.
+    /// It omits a server that is known to be retired.
     LacksRetired,
-    /// It contradicts what this machine has seen made: a record, or the header of a round.
+    /// It conflicts with a record or a round's header that this server has seen.
     Contradicts,
 }
 
@@ -92,11 +92,11 @@ impl<C: Checks> Committee<C> {
         self.state.to_bytes()
     }
 
-    /// Replaces the state by that of a snapshot of this node's own. A peer's is [examined](Self::examine) instead.
+    /// Replaces the state with a snapshot from this node's own store. Use [`Self::examine`] for a peer's snapshot.
     ///
     /// # Errors
-    /// If the bytes are not what a state of this format has as its only encoding, or its parts do not fit each other; the
-    /// state is unchanged then.
+    /// If the bytes are not the canonical encoding of a state, or the state breaks an invariant. The state is then
+    /// unchanged.
     pub fn restore(&mut self, snapshot: &[u8]) -> Result<(), BadSnapshot> {
         let state = self.read(snapshot)?;
         if state.flaw(&self.checks).is_some() {
@@ -106,7 +106,7 @@ impl<C: Checks> Committee<C> {
         Ok(())
     }
 
-    /// What makes [`Self::restore`] refuse a snapshot as inconsistent, in words.
+    /// Describes the broken invariant for which [`Self::restore`] would refuse a snapshot as inconsistent.
     #[must_use]
     pub fn flaw_in(&self, snapshot: &[u8]) -> Option<&'static str> {
         match self.read(snapshot) {
@@ -116,17 +116,17 @@ impl<C: Checks> Committee<C> {
         }
     }
 
-    /// What a peer's snapshot would make of this machine, as the server `me` sees it.
+    /// Validates a peer's snapshot for the server `me`, and returns the state machine that it would yield.
     ///
     /// # Errors
-    /// Why it may not take the place of this state.
+    /// The reason why the snapshot must not replace this state.
     pub fn examine(&self, snapshot: &[u8], me: &PeerId) -> Result<Self, BadSnapshot> {
         let state = self.read(snapshot)?;
-        state.judge_numbers()?;
+        state.check_numbers()?;
         if !state.coheres(&self.checks) {
             return Err(BadSnapshot::Inconsistent);
         }
-        self.judge_signatures(&state)?;
+        self.verify_signatures(&state)?;
         let own = &self.state;
         if own.log.is_some() && state.log != own.log {
             return Err(BadSnapshot::OtherLog);
@@ -173,9 +173,9 @@ impl<C: Checks> Committee<C> {
         if state.fits(&self.config.params) { Ok(state) } else { Err(BadSnapshot::Inconsistent) }
     }
 
-    /// Signatures that are few: those of servers. The clients' bundles are judged by each client for its own, when it is
-    /// shown its place.
-    fn judge_signatures(&self, state: &State) -> Result<(), BadSnapshot> {
+    /// Verifies the signatures of the servers and the aggregator, which are few. Client bundles are skipped: each
+    /// client checks its own when it is shown its registry proof.
+    fn verify_signatures(&self, state: &State) -> Result<(), BadSnapshot> {
         let open = state.open.iter().flat_map(|open| open.signatures.values());
         let mut records = state.records.iter().flat_map(|kept| kept.signatures.values());
         let bundles = state.servers.values().map(|server| &server.bundle).chain(&state.aggregator);
@@ -192,13 +192,13 @@ impl State {
         encode(self, self.series.as_ref())
     }
 
-    /// Whether the parts fit what later commands combine them with.
+    /// Whether the vectors and bitmaps have the lengths that later commands rely on.
     fn fits(&self, params: &RoundParams) -> bool {
         self.open.as_ref().is_none_or(|open| open.fits(params))
             && self.series.as_ref().is_none_or(|series| series.fits(params))
     }
 
-    /// Whether a machine can have come to this state.
+    /// Whether all invariants hold, including the stored digests.
     fn coheres(&self, checks: &impl Checks) -> bool {
         self.flaw(checks).is_none()
             && self.records.iter().all(|kept| kept.digest == kept.record.digest())
@@ -206,7 +206,8 @@ impl State {
             && self.series.iter().all(|series| series.digest == series.first.digest())
     }
 
-    /// What in this state no machine can have come to, without what takes long to look at: digests and signatures.
+    /// Describes the first broken invariant. This runs after every command, so it skips the costly digests and
+    /// signatures.
     pub(super) fn flaw(&self, checks: &impl Checks) -> Option<&'static str> {
         let log = self.log.unwrap_or_default();
         let rounds = self.records.iter().map(|kept| kept.record.round);
@@ -264,8 +265,8 @@ impl State {
         broken.or_else(|| self.open.as_ref()?.flaw(log))
     }
 
-    /// Whether every number that only rises has room to.
-    fn judge_numbers(&self) -> Result<(), BadSnapshot> {
+    /// Checks that every increasing number is below [`NUMBER_MAX`].
+    fn check_numbers(&self) -> Result<(), BadSnapshot> {
         let servers = self
             .servers
             .values()
@@ -286,14 +287,15 @@ impl State {
         if numbers.all(|number| number < NUMBER_MAX) { Ok(()) } else { Err(BadSnapshot::OutOfRange) }
     }
 
-    /// Whether another state says of a round that this one knows something else than this one.
+    /// Whether `other` has a conflicting record or header for a round that this state knows.
     fn contradicts(&self, other: &Self, checks: &impl Checks) -> bool {
         let known = |round: Round| self.records.iter().find(|kept| kept.record.round == round);
         let record = other
             .records
             .iter()
             .any(|kept| known(kept.record.round).is_some_and(|known| known.digest != kept.digest));
-        // Between two records there is none: what lies before the newest of both is the same for both.
+        // States with the same newest round must agree on its history. Within the range of the kept records, a round
+        // without a record was abandoned, so `other` must not have one for it either.
         let common = self.previous.round;
         let skipped = common == other.previous.round && self.previous != other.previous;
         let invented = self.records.front().is_some_and(|oldest| {
@@ -323,7 +325,7 @@ impl OpenRound {
             })
     }
 
-    /// What in it no machine can have come to. See [`State::flaw`].
+    /// Describes the first broken invariant of the open round. See [`State::flaw`].
     fn flaw(&self, log: LogId) -> Option<&'static str> {
         let header = &self.header;
         let roster: BTreeSet<PeerId> = header.roster().collect();

@@ -1,4 +1,4 @@
-//! What the committee machine accepts, refuses and reports.
+//! Unit tests of the committee's state machine: the commands that it accepts and refuses, and what it reports.
 #![expect(clippy::unwrap_used, reason = "a test that meets something else has failed")]
 
 extern crate std;
@@ -31,10 +31,10 @@ mod switches;
 
 use cast::{Cast, LOG, Member, OTHER_LOG, Stage, Step, break_signature, changed};
 
-/// A change of a valid thing, by name, with the reason for which the result is refused.
+/// A named mutation of a valid value, and the reason for which the result must be refused.
 type Wrong<T> = (&'static str, Refused, fn(&mut T));
 
-/// Every wrong thing is refused for its reason, and the valid one is accepted then.
+/// Asserts that each mutation is refused for its reason, and that the valid value is then accepted.
 fn only_right<T: Clone>(stage: &mut Stage, valid: &T, command: fn(T) -> Command, wrong: &[Wrong<T>]) {
     for (what, reason, change) in wrong {
         stage.refuses(what, *reason, &command(changed(valid, change)));

@@ -1,4 +1,5 @@
-//! What an applied command has changed.
+//! The state changes that applied commands report. The server reacts to them, and passes them on for events and
+//! metrics.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -9,149 +10,149 @@ use crate::types::bitmap::Bitmap;
 use crate::types::id::{Digest, Epoch, LogId, PeerId, RegistryVersion, Round};
 use crate::wire::message::{Header, Record};
 
-/// A change of the replicated state, as every server sees it.
+/// A change of the replicated state, caused by one command.
 #[derive(Clone, Debug)]
 pub enum Transition {
-    /// A log was named.
+    /// The log was started.
     LogStarted {
-        /// The log.
+        /// The log's identifier.
         log: LogId,
     },
     /// A round was opened.
     RoundOpened {
-        /// Position in the log.
+        /// The log index of the command.
         index: u64,
-        /// The header.
+        /// The header that opened the round.
         header: Arc<Header>,
-        /// Of the header.
+        /// The header's digest.
         digest: Digest,
     },
-    /// Every rostered server has signed.
+    /// The whole roster has signed the header.
     HeaderLive {
-        /// The round.
+        /// The round's number.
         round: Round,
-        /// Of the header.
+        /// The header's digest.
         header: Digest,
-        /// Clients that some server refuses.
+        /// The clients that at least one signature refuses.
         refused: Bitmap,
     },
-    /// The aggregate of a round.
+    /// The round's aggregate was accepted.
     AggregateApplied {
-        /// Position in the log.
+        /// The log index of the command.
         index: u64,
-        /// The round.
+        /// The round's number.
         round: Round,
-        /// Of the header.
+        /// The header's digest.
         header: Digest,
-        /// Of the aggregate.
+        /// The aggregate's digest.
         aggregate: Digest,
-        /// Whose envelopes are in.
+        /// The clients whose envelopes the aggregate contains.
         participants: Bitmap,
     },
-    /// A partial.
+    /// A server's partial was accepted.
     PartialApplied {
-        /// Position in the log.
+        /// The log index of the command.
         index: u64,
-        /// The round.
+        /// The round's number.
         round: Round,
-        /// Of the header.
+        /// The header's digest.
         header: Digest,
-        /// The aggregate that the partial names.
+        /// The digest of the aggregate that the partial names.
         aggregate: Digest,
-        /// Whose.
+        /// The server that made the partial.
         server: PeerId,
     },
-    /// A round is finished.
+    /// The last partial was applied, and the round has a record.
     RoundFinalized {
-        /// Position in the log.
+        /// The log index of that partial.
         index: u64,
-        /// The record.
+        /// The round's record.
         record: Arc<Record>,
-        /// Of the record.
+        /// The record's digest.
         digest: Digest,
-        /// Servers whose header signature the round had.
+        /// The servers that signed the header.
         signed: Vec<PeerId>,
-        /// Servers whose partial the round had.
+        /// The servers whose partials were applied.
         partials: Vec<PeerId>,
-        /// Whether this server is in the roster and this process has given its part: the health line of operators is about
-        /// such rounds.
+        /// Whether the local server is in the roster and took part live, as opposed to replaying the log. The
+        /// operators' health line covers such rounds. The state machine reports `false`, and the server fills it in.
         rostered: bool,
     },
-    /// A round is given up.
+    /// The open round was abandoned without a record.
     RoundAbandoned {
-        /// Position in the log.
+        /// The log index of the command that caused this.
         index: u64,
-        /// The round.
+        /// The round's number.
         round: Round,
-        /// Of the header.
+        /// The header's digest.
         header: Digest,
-        /// What was missing.
+        /// What the round was waiting for.
         reason: Abandonment,
-        /// From whom.
+        /// The servers that it was waiting for. Empty if it lacked the aggregate.
         missing: Vec<PeerId>,
     },
-    /// Every rostered server has signed the record.
+    /// The whole roster has signed the record.
     RecordConfirmed {
-        /// The round.
+        /// The round's number.
         round: Round,
-        /// Of the record.
+        /// The record's digest.
         record: Digest,
     },
-    /// A server takes part, or renewed its keys.
+    /// A server registered, for the first time or with a later bundle.
     ServerRegistered {
-        /// Who.
+        /// The server's identity.
         server: PeerId,
-        /// Of its bundle.
+        /// The epoch of its bundle.
         epoch: Epoch,
     },
-    /// A server left for now.
+    /// A server departed. Unless it also retires, it may register again.
     ServerDeparted {
-        /// Who.
+        /// The server's identity.
         server: PeerId,
     },
-    /// A server has announced that it leaves for good.
+    /// A server announced its retirement. It serves until it departs.
     ServerLeaving {
-        /// Who.
+        /// The server's identity.
         server: PeerId,
     },
-    /// A voter has testified that a server is dead for good.
+    /// A voter testified that a server has failed permanently.
     ServerTestified {
-        /// Who is said to be dead.
+        /// The server that is said to have failed.
         server: PeerId,
-        /// Who says so.
+        /// The voter that testified.
         witness: PeerId,
     },
-    /// A server is barred for good.
+    /// A server was retired, and can never register again.
     ServerRetired {
-        /// Who.
+        /// The server's identity.
         server: PeerId,
-        /// By the testimony of others instead of its own word.
+        /// Whether testimonies retired it without a retirement notice of its own.
         forced: bool,
     },
-    /// The log has an aggregator.
+    /// A majority approved an aggregator, or a later bundle of the current one.
     AggregatorRegistered {
-        /// Who.
+        /// The aggregator's identity.
         aggregator: PeerId,
     },
     /// The client registry changed.
     ClientsChanged {
-        /// Of the registry.
+        /// The registry's version after the change.
         version: RegistryVersion,
-        /// Clients in it.
+        /// The number of registered clients after the change.
         count: u32,
     },
-    /// A server refuses a client, which is out of the registry.
+    /// A server refused a client, which removed the client from the registry.
     ClientRefused {
-        /// Who refuses.
+        /// The refusing server.
         server: PeerId,
-        /// Whom.
+        /// The refused client.
         client: PeerId,
     },
-    /// A server no longer refuses a client, by its own word.
+    /// A server explicitly withdrew its refusal of a client.
     RefusalWithdrawn {
-        /// Who refused.
+        /// The server that had refused the client.
         server: PeerId,
-        /// Whom.
+        /// The client that it had refused.
         client: PeerId,
     },
 }
@@ -160,13 +161,13 @@ pub enum Transition {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Abandonment {
-    /// Some rostered server did not sign the header in time.
+    /// A server of the roster did not sign the header in time.
     Unsigned,
-    /// No valid aggregate came in time.
+    /// No valid aggregate arrived in time.
     NoAggregate,
-    /// The same, and the aggregator has said that too few envelopes had come.
+    /// No aggregate arrived, and the aggregator reported too few envelopes. The server derives this from `NoAggregate`.
     TooFewEnvelopes,
-    /// Some rostered server gave no partial in time, left or took a new key.
+    /// A server of the roster gave no partial in time, left, or changed its key.
     MissingPartial,
 }
 

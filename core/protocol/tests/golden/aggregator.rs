@@ -1,4 +1,4 @@
-//! What the lines of the aggregator's conversations mean.
+//! Interprets the input lines of the aggregator's golden conversations.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What the lines of the client's conversations mean. The client under test is `client-1`.
+//! Interprets the input lines of the client's golden conversations. The client under test is `client-1`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::roles::cast::{Cast, Plan, Play, sent};
 pub(crate) struct Stage {
     play: Play<Client<Strict>>,
     rounds: BTreeMap<u64, (Plan, LiveHeader)>,
-    /// What the client under test sent.
+    /// The envelope bodies that the client under test sent, by round.
     bodies: BTreeMap<u64, Vec<u8>>,
     records: BTreeMap<u64, Record>,
 }
@@ -39,7 +39,7 @@ impl Stage {
         let play = &mut self.play;
         let aggregator = play.cast.aggregator.keyring.peer();
         match *words {
-            // A setting, before anything else happens.
+            // This recreates the client, so it must precede all other input.
             ["set", ..] => {
                 let mut config = play.cast.client_config();
                 config.cadence = number(words, "cadence", 1) as u32;

@@ -1,4 +1,4 @@
-//! What the lines of the reader's conversations mean. The reader under test is nobody of the cast.
+//! Interprets the input lines of the reader's golden conversations. The reader is not a member of the cast.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::roles::cast::{Cast, Plan, Play};
 
 pub(crate) struct Stage {
     play: Play<Reader<Strict>>,
-    /// By log and round, each with its roster.
+    /// The records by log and round, each with its roster.
     records: BTreeMap<(u64, u64), (Record, Vec<usize>)>,
 }
 
@@ -28,7 +28,7 @@ impl Stage {
 
     fn act(&mut self, words: &[&str]) -> Vec<Effect> {
         match *words {
-            // A setting, before anything else happens.
+            // This recreates the reader, so it must precede all other input.
             ["set", ..] => {
                 let mut config = self.play.cast.reader_config();
                 config.min_servers = option(words, "min-servers").map(|floor| floor.parse().unwrap());
@@ -47,7 +47,7 @@ impl Stage {
         }
     }
 
-    /// The record of a round, and those that it names, made when they are first spoken of.
+    /// The record of a round. It and its predecessors are made on first use.
     fn record(&mut self, log: u64, round: u64, previous: u64, roster: &[usize]) -> (Record, Vec<usize>) {
         if let Some(known) = self.records.get(&(log, round)) {
             return known.clone();

@@ -1,4 +1,4 @@
-//! Runs the conversations of a folder.
+//! Runs the golden conversations of a folder, and compares or rewrites them.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use zipnet_core::types::time::Time;
 
-/// What the lines of a role's conversations mean.
+/// An interpreter for the input lines of one role's conversations.
 pub(crate) trait Stage {
-    /// Something happens at this moment; returns what the machine does about it, a line each.
+    /// Applies an input line at time `now`, and returns one line per effect.
     fn act(&mut self, now: Time, words: &[&str]) -> Vec<String>;
 
-    /// What the machine waits for, in a line.
+    /// Describes the machine's next deadline in one line.
     fn waits(&self) -> String;
 }
 

@@ -1,5 +1,5 @@
-//! What the lines of the server's conversations mean. The server under test is `server-1`; the log is what the lines
-//! beginning with `log` say.
+//! Interprets the input lines of the server's golden conversations. The server under test is `server-1`, and lines that
+//! begin with `log` commit a command.
 
 use std::collections::VecDeque;
 
@@ -22,7 +22,7 @@ use crate::roles::cast::{Cast, Play};
 pub(crate) struct Stage {
     play: Play<Server<Strict>>,
     index: u64,
-    /// What the server proposed and is not in the log.
+    /// The server's proposals that are not yet committed.
     proposed: VecDeque<Command>,
 }
 
@@ -60,7 +60,7 @@ impl Stage {
                 let message = self.message(what);
                 self.play.hear(from, &message)
             }
-            // What the server has proposed first comes into the log, or is lost.
+            // The server's oldest proposal is either lost or committed.
             ["lost"] => {
                 self.proposed.pop_front().expect("something was proposed");
                 vec![]
@@ -97,7 +97,7 @@ impl Stage {
         }
     }
 
-    /// What the others say.
+    /// The command of another peer that a `log` line describes.
     fn command(&mut self, what: &str, words: &[&str]) -> Command {
         let Play { cast, machine, .. } = &mut self.play;
         let committee = machine.committee();
@@ -207,7 +207,7 @@ impl Stage {
             Effect::Work(Job::MakePartial { header, clients, .. }) => {
                 format!("work: partial of {} for {} clients", header.round, clients.len())
             }
-            // A signature shows in what is proposed with it.
+            // Signing jobs are omitted, because their results appear in proposals.
             Effect::Work(_) => return vec![],
             Effect::Report(report) => match report {
                 Report::Applied(transition) => format!("report: {}", applied(cast, transition)),
@@ -236,7 +236,7 @@ impl Stage {
                 }
                 _ => return common(),
             },
-            // As it would be told, and that it is history.
+            // A replayed report is printed like a live one, with another prefix.
             Effect::Past(report) => {
                 let told = self.words(&Effect::Report(report.clone()));
                 return told.iter().map(|line| line.replacen("report: ", "past: ", 1)).collect();
@@ -315,7 +315,7 @@ impl runner::Stage for Stage {
         let done = self.act(words);
         for effect in &done {
             if let Effect::Propose(command) = effect {
-                // A repetition takes the place of what it repeats.
+                // A proposal replaces a pending one of the same kind.
                 match self.proposed.iter_mut().find(|earlier| kind(earlier) == kind(command)) {
                     Some(earlier) => *earlier = command.clone(),
                     None => self.proposed.push_back(command.clone()),

@@ -1,4 +1,4 @@
-//! Effects and messages in words.
+//! The text format of golden conversations: parsing of arguments, and printing of effects and messages.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ pub(crate) fn option<'a>(words: &[&'a str], key: &str) -> Option<&'a str> {
         .find_map(|word| word.split_once('=').filter(|(name, _)| *name == key).map(|(_, value)| value))
 }
 
-/// The number of `key=number`, or what it is if nothing is said.
+/// The number in `key=number`, or `default` if the key is absent.
 pub(crate) fn number(words: &[&str], key: &str, default: u64) -> u64 {
     option(words, key).map_or(default, |value| value.parse().unwrap())
 }

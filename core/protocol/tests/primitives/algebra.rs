@@ -1,4 +1,4 @@
-//! The algebra of a round: what goes in comes out, without its author, whatever the order.
+//! The DC-net algebra of a round: the pads cancel and leave exactly the messages, in any order of folding.
 
 use std::collections::BTreeMap;
 
@@ -16,13 +16,13 @@ use zipnet_core::types::id::{Digest, GroupId, PeerId};
 const GROUP: GroupId = GroupId([0x77; 32]);
 
 fn round_secret(role: u8, number: usize) -> RoundSecret {
-    // Not at the start: X25519 clears the lowest three bits of the first byte.
+    // The number is not put first, because X25519 clears the lowest three bits of the first byte.
     let mut seed = [role; 32];
     seed[8..16].copy_from_slice(&(number as u64).to_le_bytes());
     RoundSecret::from_seed(&seed)
 }
 
-/// The end of a pad with a peer of its own for each round key.
+/// A pad party whose peer id is derived from its round key.
 fn end(kind: u8, secret: &RoundSecret) -> PadParty {
     let round_key = secret.public();
     let mut peer = round_key.0;
@@ -30,7 +30,7 @@ fn end(kind: u8, secret: &RoundSecret) -> PadParty {
     PadParty { peer: PeerId(peer), round_key }
 }
 
-/// Seals as a client does that writes this message, or nothing.
+/// Seals a message in its slot, or cover traffic for `None`.
 fn sealed(
     params: &RoundParams,
     header: &Digest,
@@ -42,8 +42,8 @@ fn sealed(
     seal(params, header, pairs, slot, payload, message.is_none(), |_| {})
 }
 
-/// The pair keys of client `row` with every server, computed by the client; and of server `column` with every client,
-/// computed by the server.
+/// The pair keys of each client with every server, as the client computes them, and of each server with every client,
+/// as the server computes them.
 struct Keys {
     clients: Vec<Vec<PairKey>>,
     servers: Vec<Vec<PairKey>>,
@@ -140,7 +140,8 @@ proptest! {
                 None => prop_assert_eq!(content, SlotContent::Empty),
                 Some([text]) => prop_assert_eq!(content, SlotContent::Message(text)),
                 Some(texts) => {
-                    // Equal texts cancel in pairs; anything else is garbled. A text is never made of others.
+                    // Equal messages cancel in pairs, and other collisions are garbled. A collision never yields a
+                    // third message.
                     let mut odd: Vec<&[u8]> = Vec::new();
                     for text in texts {
                         match odd.iter().position(|other| other == text) {
@@ -191,7 +192,7 @@ fn a_pad_depends_on_pair_and_header_and_nothing_else() {
     assert_ne!(base, pad(&keys.clients[0][0], 2));
     assert_ne!(base, pad(&keys.clients[0][1], 1));
     assert_ne!(base, pad(&keys.clients[1][0], 1));
-    // A shorter vector has a prefix of the pad, and the second time takes it away again.
+    // A shorter vector gets a prefix of the pad, and applying the pad again removes it.
     let mut short = vec![0; 37];
     xor_pad(&keys.clients[0][0], &Digest([1; 32]), &mut short);
     assert_eq!(short, base[..37]);

@@ -1,4 +1,4 @@
-//! Bitmaps are one bit per place and have one encoding.
+//! Bitmaps take one bit per index and have a canonical encoding.
 
 use std::collections::BTreeSet;
 

@@ -11,7 +11,7 @@ use zipnet_core::wire::{DecodeError, encode};
 use super::sample;
 use crate::fixture::changed;
 
-/// Ten slots of two bytes, so that the second byte of the bits has spare ones.
+/// Ten slots of two bytes, so that the second byte of the slot bitmap has unused bits.
 pub(crate) fn small() -> RoundParams {
     RoundParams::new(10, 2, 1).expect("the sizes are valid")
 }

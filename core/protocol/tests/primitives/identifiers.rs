@@ -1,4 +1,4 @@
-//! Identifiers come from texts by published rules.
+//! Identifiers and secrets are derived from text by the published rules.
 
 use zipnet_core::crypto::key::{CommitteeSecret, NodeSecret, SECRET_CHARS_MIN};
 use zipnet_core::layout::params::RoundParams;
@@ -23,7 +23,7 @@ fn exactly_sixty_four_digits_are_decoded_and_all_else_is_hashed() {
     {
         assert_eq!(UniqueId::from_text(text).0, *blake3::hash(text.as_bytes()).as_bytes(), "{text:?}");
     }
-    // A sign is no digit, although number parsers take one; neither are 64 bytes that are not 64 characters.
+    // Neither is hexadecimal: a sign, which number parsers accept, nor 64 bytes that are not 64 characters.
     let signed = format!("+{}", &DIGITS[1..]);
     assert_eq!(UniqueId::from_text(&signed).0, *blake3::hash(signed.as_bytes()).as_bytes());
     let umlauts = "ä".repeat(32);

@@ -53,7 +53,7 @@ fn no_bit_of_a_receipt_can_be_changed() {
             assert!(!holds(&bytes) && !holds(&bytes[..bit / 8]), "bit {bit} of {text}");
         }
         assert!(!holds(format!("{text}\n").as_bytes()));
-        // Anybody may add a signature.
+        // A checkpoint may carry additional signatures by unknown keys.
         let foreign = "\u{2014} witness.example AAAAAAAA\n";
         assert!(holds((text.clone() + foreign).as_bytes()));
         assert!(!holds((text + &foreign.repeat(511)).as_bytes()));

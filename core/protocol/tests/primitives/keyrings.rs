@@ -1,4 +1,4 @@
-//! The keyring makes what its machine asks for, and a pad with no other key than the listed one.
+//! The keyring performs its machine's jobs, keeps its promises, and makes pads only with the key that the header lists.
 
 use std::sync::Arc;
 
@@ -174,7 +174,7 @@ fn a_server_that_took_a_new_key_makes_no_partial_of_the_old_round() {
     let done = servers[2].perform(&Job::ForgetKey, || unreachable!("no key is drawn"));
     assert_eq!((done, servers[2].round_key()), (Done::KeyForgotten, None));
     assert_eq!(partial(&mut servers[2], 1, &header, &clients), withheld(&header));
-    // Nor does a server that the roster does not list, nor under another committee's header.
+    // No partial is made by a server outside the roster, or under another committee's header.
     let mut stranger = keyring("a stranger", Role::Server);
     announce(&mut stranger, 1, true);
     promised(&mut stranger, 1, &header);
@@ -184,7 +184,7 @@ fn a_server_that_took_a_new_key_makes_no_partial_of_the_old_round() {
     assert_eq!(partial(&mut servers[0], 2, &foreign, &clients), withheld(&foreign));
 }
 
-/// Whatever the machine was told, and by whomsoever: the key itself remembers what it has promised.
+/// The keyring enforces its promises itself, whatever the state machine asks of it.
 #[test]
 fn a_round_key_keeps_its_promises() {
     let Story { mut servers, registry, header, .. } = story();
@@ -246,7 +246,7 @@ fn a_header_is_signed_again_with_the_refusals_of_the_first_time() {
     assert_eq!(sign(&mut servers[0], &[1, 3]), first);
 }
 
-/// A server that announces the round key of another one has none of that one's pads.
+/// A server that copies another server's round key does not share that server's pads.
 #[test]
 fn pads_of_equal_round_keys_do_not_cancel() {
     let Story { mut servers, mut clients, header, .. } = story();
@@ -255,13 +255,13 @@ fn pads_of_equal_round_keys_do_not_cancel() {
     let all: Arc<[PadParty]> =
         [PadParty { peer: clients[0].peer(), round_key: clients[0].round_key().expect("drawn") }].into();
     let mut opened = envelope.body;
-    // Without the two whose keys are equal: their pads are still on.
+    // The partials of the two servers with equal keys are left out. Their pads must not cancel each other.
     xor_into(&mut opened, &signed_partial(&mut servers[2], &copied, &all).body);
     let slots: Vec<_> = read_slots(&header.params, &copied.digest(), &opened).collect();
     assert!(slots.iter().all(|slot| *slot == SlotContent::Garbled), "{slots:?}");
 }
 
-/// Two clients with one round key have two pads with a server.
+/// Two clients with the same round key have different pads with a server.
 #[test]
 fn a_copied_client_key_takes_nobody_s_pad_out_of_a_partial() {
     let Story { mut servers, mut clients, registry, header } = story();
@@ -392,7 +392,7 @@ fn begun(keyring: &mut Keyring, job: &Job, threads: usize) -> Vec<Share<Strict>>
     }
 }
 
-/// A server with its promise, and so many clients in order.
+/// A server that has signed a header, and `number` sorted clients.
 fn crowd(number: usize) -> (Keyring, Arc<Header>, Arc<[PadParty]>) {
     let Story { mut servers, header, .. } = story();
     let mut server = servers.remove(0);
@@ -418,7 +418,7 @@ fn a_partial_is_the_same_in_any_number_of_shares() {
             let (mut server, ..) = crowd(number);
             let shares = begun(&mut server, &job, threads);
             assert_eq!(shares.len(), threads.min(number.div_ceil(256)).max(1), "{number} among {threads}");
-            // The last one is ready first.
+            // The shares are computed in reverse order.
             let mut worked: Vec<_> = shares.into_iter().rev().map(Share::work).collect();
             worked.reverse();
             assert_eq!(server.finish(&job, worked), whole, "{number} among {threads}");
@@ -446,7 +446,7 @@ fn keys_that_were_agreed_on_ahead_are_not_agreed_on_in_a_round() {
     let mut turned = clients.to_vec();
     turned.reverse();
     assert_eq!(missing(&mut server, &agree(&turned)), 0, "in whatever order");
-    // One that shares no key with anybody keeps nobody else from agreeing.
+    // A client with a small-order key does not block the agreements with other clients.
     let weak = PadParty { round_key: PublicKey([0; 32]), ..clients[0] };
     assert_eq!(missing(&mut server, &agree(&[weak, clients[1]])), 1);
 }
@@ -464,14 +464,14 @@ fn nothing_comes_of_work_whose_key_was_forgotten_or_promised_elsewhere_meanwhile
         let (mut server, header, clients) = crowd(3);
         let job = partial_job(1, &header, &clients);
         let shares = begun(&mut server, &job, 1);
-        // The keyring is free while they are worked on.
+        // The keyring accepts other jobs while the shares are computed.
         meanwhile(&mut server, &header);
         let done = server.finish(&job, shares.into_iter().map(Share::work).collect());
         assert_eq!(matches!(done, Done::PartialMade(_)), stands, "case {place}: {done:?}");
         if !stands {
             assert_eq!(done, withheld(&header), "case {place}");
         }
-        // What was agreed on with a key that is gone is not kept for another one.
+        // Pair keys of a replaced round key are not cached for its successor.
         if place == 2 {
             let agree = Job::Agree { key_epoch: Epoch(2), clients };
             let missing: usize = begun(&mut server, &agree, 1).iter().map(Share::missing).sum();
@@ -494,7 +494,7 @@ fn no_partial_includes_a_client_that_the_header_signature_excluded() {
         server.perform(&job, || [0; 32])
     };
     assert_eq!(partial(&all, &registry), withheld(&header));
-    // In this registry, the excluded client has another place.
+    // In this registry, the excluded client has another index.
     let mut shifted = registry.clone();
     shifted.apply(&[Bundle { peer: PeerId::default(), ..registry.bundles()[0].clone() }], &[], Counter(2));
     assert_eq!(partial(&all, &shifted), withheld(&header));

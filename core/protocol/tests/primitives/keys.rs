@@ -1,4 +1,4 @@
-//! Keys agree, prove and verify; and nothing from a peer makes them panic.
+//! Key derivation, key agreement and signatures. No input from a peer may cause a panic.
 
 use proptest::prelude::*;
 use zipnet_core::crypto::key::{
@@ -77,7 +77,7 @@ fn both_sides_agree_on_a_pair_key_and_the_order_of_keys_matters() {
     assert_eq!(pair, pair_key(&shared, &one, &other, &group));
     assert_ne!(pair, pair_key(&shared, &other, &one, &group));
     assert_ne!(pair, pair_key(&shared, &one, &other, &GroupId([8; 32])));
-    // Whoever announces the key of another one has no pad of that one.
+    // A peer that copies another peer's round key gets a different pair key.
     assert_ne!(pair, pair_key(&shared, &one, &end(3, server.public()), &group));
     assert_ne!(pair, pair_key(&shared, &end(3, client.public()), &other, &group));
 }

@@ -1,4 +1,4 @@
-//! What the wire adds to a vector, in bytes: asserted exactly, because a byte more is a decision.
+//! The bytes that the wire format adds to a vector. They are asserted exactly, so that any growth is deliberate.
 
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::bitmap::Bitmap;
@@ -30,7 +30,7 @@ fn an_aggregate_adds_one_bit_per_client() {
     let message = encode(&Message::Aggregate(aggregate.clone()));
     let command = encode_command(&Command::SubmitAggregate(aggregate));
     assert_eq!(message.len(), command.len());
-    // As an envelope without the epoch, and the bitmap: its length 2, its bytes' number 1, its bytes.
+    // An envelope's overhead without the epoch, plus the bitmap: bit count 2, byte count 1, and its bytes.
     assert_eq!(added(message.len()), 135 + 3 + 125);
     // The target: below 1 % and 200 bytes, apart from the bitmap.
     assert!(added(message.len()) - 125 < 163 + 200);
@@ -41,6 +41,6 @@ fn a_partial_adds_199_bytes() {
     let body = vec![1; RoundParams::DEFAULT.vector_bytes()];
     let partial = sample::partial(&sample::identity("server"), body);
     let bytes = encode_command(&Command::SubmitPartial(partial));
-    // As an envelope without the epoch, digest of the aggregate 32, server 32.
+    // An envelope's overhead without the epoch, plus the aggregate's digest 32 and the server 32.
     assert_eq!(added(bytes.len()), 135 + 64);
 }

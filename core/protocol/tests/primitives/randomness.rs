@@ -1,4 +1,4 @@
-//! The generator repeats by seed, forks by label, forgets, and is not biased.
+//! The random generator is reproducible by seed, forks by label, and is unbiased.
 
 use proptest::prelude::*;
 use zipnet_core::crypto::random::Random;

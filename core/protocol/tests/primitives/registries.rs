@@ -48,8 +48,8 @@ fn a_proof_of_anything_else_is_refused() {
         assert!(!changed(&proof, |it| it.bundle.epoch = it.bundle.epoch.next()).verify(&set));
         assert!(!changed(&proof, |it| it.bundle.signature.0[0] ^= 1).verify(&set));
         for count in (0..30).filter(|count| *count != set.count) {
-            // Some other counts give the same path; then the root is the only thing that ties the count, and the
-            // header's digest covers both.
+            // A proof can verify under another count that gives the same Merkle path. The header's digest covers both
+            // the root and the count.
             let other = zipnet_core::wire::message::ClientSet { count, ..set };
             if proof.verify(&other) {
                 assert!(count > proof.index);
@@ -68,7 +68,7 @@ fn lists_out_of_order_are_refused() {
     assert_eq!(try_parts(swapped.clone()), Err(Disordered));
     let twice = vec![good[0].clone(), good[0].clone()];
     assert_eq!(try_parts(twice), Err(Disordered));
-    // The same at decoding, where the type is part of a snapshot.
+    // Decoding checks the order too, because snapshots contain registries.
     let bytes = postcard::to_allocvec(&(RegistryVersion(1), Counter(1), swapped)).expect("it is encoded");
     assert!(postcard::from_bytes::<ClientRegistry>(&bytes).is_err());
 }
@@ -110,7 +110,7 @@ fn a_copy_keeps_its_version_while_the_original_moves_on() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
-    /// Applying batches is the same as a map, and the same as building the result at once.
+    /// Applying batches matches a map as the model, and matches building the resulting registry at once.
     #[test]
     fn batches_make_a_map(
         batches in prop::collection::vec(

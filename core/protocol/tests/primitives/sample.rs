@@ -1,4 +1,5 @@
-//! One of everything, small enough to try every prefix and every bit.
+//! Sample values of every message and command, small enough to test every truncation and every bit flip. They are
+//! signed directly with identities, without a keyring, and the published vectors depend on them.
 
 use zipnet_core::crypto::key::{Identity, RoundSecret, Signature};
 use zipnet_core::crypto::tree::Tree;

@@ -1,4 +1,4 @@
-//! What is signed covers every field, under a context of its own.
+//! Every signature covers all fields of its message, under its own domain-separation context.
 
 use std::collections::BTreeSet;
 
@@ -36,7 +36,7 @@ fn no_two_contexts_are_the_same() {
     assert!(texts.iter().all(|text| text.starts_with("zipnet v1 ") && text.len() > 12));
 }
 
-/// Whether a command's signature verifies; none for commands without one.
+/// Whether a command's signature verifies, or `None` if the command is unsigned.
 fn verifies(command: &Command) -> Option<bool> {
     let aggregator = identity("aggregator").peer();
     match command {
@@ -66,8 +66,8 @@ fn no_bit_of_a_signed_command_can_be_changed() {
         let Some(good) = verifies(&command) else { continue };
         assert!(good, "{command:?}");
         let bytes = encode_command(&command);
-        // The first two bytes say what it is: departing and leaving differ in the kind and in the standing, and the
-        // committee compares those.
+        // The first two bytes, version and kind, are skipped. A departure and a retirement notice differ in the kind
+        // and in the signed standing, and the committee checks that these match.
         for (bit, flipped) in sample::bit_flips(&bytes).skip(16) {
             if let Ok(other) = decode_command(&flipped) {
                 assert_eq!(verifies(&other), Some(false), "bit {bit} of {command:?}");
@@ -81,7 +81,7 @@ fn no_bit_of_a_disclaimer_can_be_changed() {
     let good = sample::disclaimer(&identity("server"));
     assert!(is_signed(&good));
     let bytes = encode(&Message::Disclaimed { disclaimers: vec![good] });
-    // Behind version, kind and the number of disclaimers.
+    // The version, the kind and the number of disclaimers are skipped.
     for (bit, flipped) in sample::bit_flips(&bytes).skip(24) {
         if let Ok(Message::Disclaimed { disclaimers }) = decode(&flipped) {
             assert!(disclaimers.iter().all(|disclaimer| !is_signed(disclaimer)), "bit {bit}");
@@ -163,7 +163,7 @@ fn a_live_header_gives_the_union_of_refusals() {
     assert_eq!(live.verify(&Strict), Ok(Bitmap::from_ones(5, [0, 1, 2]).expect("inside")));
 }
 
-/// The log would not take it, but whoever is shown a live header does not see the log.
+/// The committee would refuse such a signature, but the receiver of a live header does not see the log.
 #[test]
 fn a_signature_that_refuses_nearly_everybody_makes_no_header_live() {
     let (servers, _, mut live) = live(3, 40);

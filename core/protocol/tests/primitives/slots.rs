@@ -1,4 +1,4 @@
-//! Slots are found where they were written, and nowhere else.
+//! A payload is read from the slot that it was written to, and collisions and corruption are detected.
 
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::layout::slot::{PayloadTooLong, SlotContent, pad_payload, read_slots, write_slot};

@@ -1,4 +1,4 @@
-//! Bytes from a peer are one message exactly, or refused.
+//! The wire format is canonical: bytes from a peer decode to exactly one message, or are refused.
 
 use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::types::id::{Digest, Epoch, Round};
@@ -121,7 +121,7 @@ fn a_number_with_more_bytes_than_it_needs_is_refused() {
     }
 }
 
-/// Whoever reads an envelope where it lies sees what everybody sees, and refuses it for the same reason.
+/// The zero-copy envelope decoder gives the same values and errors as the general decoder.
 #[test]
 fn an_envelope_is_read_where_it_lies_and_is_the_same() {
     let same = |bytes: &[u8]| {
@@ -154,7 +154,7 @@ fn an_envelope_is_read_where_it_lies_and_is_the_same() {
                 other[len] ^= 1 << bit;
                 taken += u32::from(same(&other));
             }
-            // A number with more bytes than it needs, wherever there is one.
+            // Any varint at this offset becomes overlong.
             let mut longer = bytes.clone();
             longer[len] |= 0x80;
             longer.insert(len + 1, 0);

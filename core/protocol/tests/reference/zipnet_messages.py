@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""The second half of the reference: messages, signatures, and the machine of the committee.
+"""The second half of the reference: messages, signatures, and the committee's state machine.
 
     python3 zipnet_messages.py [directory of the vectors [directory of the vectors of links]]
-    python3 zipnet_messages.py audit FILE           what `zipnet parts` has written of a round
+    python3 zipnet_messages.py audit FILE           audits a round that `zipnet parts` exported
 
-Like the first half it is written from docs/protocol.md, uses the standard library only and shares no code with the crate.
-It reads and writes every message, verifies every signature, applies a log entry by entry, and audits records: whoever has
-the parts of a round finds out with `audit` whether the record is what they make.
+Like the first half, it is written from docs/protocol.md, uses only the standard library and shares no code with the
+crate. It decodes and encodes every message, verifies every signature, and applies a log entry by entry. With `audit`,
+an auditor checks that a record follows from the commands of its round.
 """
 
 import hashlib
@@ -20,7 +20,7 @@ from zipnet_reference import (
 
 
 class Refused(Exception):
-    """Bytes or values that the page does not allow."""
+    """Bytes or values that the specification does not allow."""
 
 
 def need(condition, what):
@@ -80,8 +80,8 @@ BASE = decompress((4 * pow(5, P - 2, P) % P).to_bytes(32, "little"))
 
 
 def verify(peer, digest, signature):
-    """Of a digest of 32 bytes. Refuses points of small order, other forms than the canonical one, and scalars that are
-    not reduced."""
+    """Verifies a signature on a 32-byte digest. Refuses points of small order, non-canonical encodings and unreduced
+    scalars."""
     key, point, scalar = decompress(peer), decompress(signature[:32]), int.from_bytes(signature[32:], "little")
     if key is None or point is None or scalar >= L:
         return False
@@ -93,7 +93,7 @@ def verify(peer, digest, signature):
 
 # --- The wire format, section 7 ----------------------------------------------------------------------------------------
 #
-# A type is a pair of functions: one takes a value off the front of bytes, the other gives the bytes of a value.
+# A type is a pair of functions: one decodes a value from the front of some bytes, and the other encodes a value.
 
 def fixed(length):
     def read(data):
@@ -124,7 +124,7 @@ def number(bits):
 
 
 def below(limit):
-    """One of several: a number."""
+    """An enumeration: a number below `limit`."""
     read_number, write = number(32)
 
     def read(data):
@@ -155,7 +155,7 @@ def listed(kind, most):
 
 
 def rising(kind, field):
-    """A list whose values have this field in rising order, each once."""
+    """A list that is strictly sorted by `field`."""
     read_list, write = listed(kind, 256)
 
     def read(data):
@@ -286,7 +286,7 @@ MESSAGE = choice(
 
 
 def whole(kind, data):
-    """A value whose bytes these are, all of them."""
+    """Decodes a value, and refuses trailing bytes."""
     value, rest = kind[0](data)
     need(not rest, "bytes stand behind its end")
     return value
@@ -351,7 +351,7 @@ def batch_fields(it):
             + count(it["expire"]) + b"".join(gone["client"] + u64(gone["epoch"]) for gone in it["expire"]))
 
 
-# Per kind of value: context, fields, and who signs: the name of a field, of somebody who is told apart, or nobody.
+# Per kind of value: its context, its fields, and its signer (a field, a peer that the caller supplies, or None).
 DIGESTS = {
     "bundle": ("bundle", bundle_fields, "peer"),
     "header": ("round header", header_fields, None),
@@ -376,7 +376,7 @@ DIGESTS = {
                    + (b"\0" if it["address"] is None else b"\1" + vector(it["address"])), "peer"),
 }
 
-# The values with a digest that were read, in the order in which they ended.
+# The decoded values that have a digest, in the order in which their encodings ended.
 DIGESTED = []
 
 
@@ -426,8 +426,8 @@ def chain(start, entries):
 
 
 def audit(record, signatures, header, header_signatures, aggregate, partials, entries):
-    """Whether a record is what these parts make: `entries` are all (index, bytes) of commands after the record before it.
-    Needs nobody's word but that of whoever has signed."""
+    """Checks that a record follows from these parts, relying only on their signatures. Returns whether the whole roster
+    signed it. `entries` has the (index, bytes) of every command since the previous record."""
     roster = roster_of(header)
     refused = live(header, header_signatures)
     at = header["log"] + u64(header["round"]) + digest(header)
@@ -499,7 +499,7 @@ def most_kept_out(clients):
 
 
 class Machine:
-    """Applies a log. Each command is judged in the order of the page, and changes nothing before it has passed."""
+    """Applies a log. Each command is validated in the specified order before it changes anything."""
 
     def __init__(self, instance, group, params, voters):
         self.instance, self.group, self.params = instance, group, params
@@ -510,7 +510,7 @@ class Machine:
             "previous": {"round": 0, "record": bytes(32), "state": bytes(32)}, "records": [], "chain": bytes(32)}
 
     def enter(self, index, entry):
-        """Gives the record that the entry has made, if it made one. Raises the reason if the entry is refused."""
+        """Returns the record that the entry finalized, if any. Raises the reason if the entry is refused."""
         self.state["chain"] = chain(self.state["chain"], [(index, entry)])
         try:
             kind, value = decode(COMMAND, entry)
@@ -971,8 +971,8 @@ def check_machine(v):
 
 
 def parts_of(published, entries):
-    """Everything that `audit` wants, out of the commands since the record before. Those that were refused are among them:
-    what the record names is taken, and of what is not named the first good one."""
+    """Picks the arguments of `audit` from the commands since the previous record, which include refused ones. It takes
+    the parts that the record names, and otherwise the first valid one."""
     record, values = published["record"], {kind: [] for kind in (1, 2, 3, 4)}
     for _, entry in entries:
         try:
@@ -1003,7 +1003,7 @@ def opens_coded_round(entry):
 
 
 def audit_file(path):
-    """Says what an auditor wants to know of a file that a server has written."""
+    """Audits a file that `zipnet parts` exported, and reports the result."""
     v = json.loads(pathlib.Path(path).read_text(encoding="utf-8"))
     need(v["format"] == "zipnet parts 1", "another format")
     kind, published = decode(MESSAGE, unhex(v["message"]))
@@ -1020,7 +1020,7 @@ def audit_file(path):
 
 
 def check_parts(made, published, entries):
-    """The record that was published, from the parts in the log; and no other one."""
+    """Checks that the published record, and no altered one, follows from the parts in the log."""
     same("published record", published["record"], made)
     given = parts_of(published, entries)
     header, aggregate = given["header"], given["aggregate"]
@@ -1053,7 +1053,7 @@ def check_compact(v):
 
 
 def check_signatures():
-    """The building block against values that are not ours."""
+    """Checks signature verification against external test vectors."""
     key = unhex("fc51cd8e6218a1a38da47ed00230f0580816ed13ba3303ac5deb911548908025")
     good = unhex("6291d657deec24024827e69c3abe01a30ce548a284743a445e3680d7db5ac3ac"
                  "18ff9b538d16f290ae67f760984dc6594a7c15e9716ed28dc027beceea1ec40a")

@@ -3,7 +3,7 @@
 
     python3 zipnet_reference.py [directory of the vectors]
 
-It is written from the page and shares no code with the crate. What it does not compute: ed25519 and argon2id.
+It is written from that specification and shares no code with the crate. It computes neither ed25519 nor argon2id.
 """
 
 import base64
@@ -484,7 +484,7 @@ def check_wire(v):
 
 
 def check_self():
-    """The building blocks against values from their own standards, so that a failure says where it is."""
+    """Checks the primitives against their standards' test vectors, so that a failure is easy to locate."""
     same("BLAKE3", blake3(b""), "af1349b9f5f9a1a6a0404dea36dcc9499bcb25c9adc112b7cc9a93cae41f3262")
     same("AES-128", encrypt(expand(bytes(range(16))), bytes.fromhex("00112233445566778899aabbccddeeff")),
          "69c4e0d86a7b0430d8cdb78070b4c55a")

@@ -1,3 +1,5 @@
+//! The aggregator against scripted servers and clients: folding, registration, and which servers it trusts.
+
 use std::time::Duration;
 
 use zipnet_core::aggregator::{Aggregator, Config, STAND_BY, TrustedServers};
@@ -30,7 +32,7 @@ fn registry(cast: &Cast, version: u64, clients: &[usize]) -> Message {
     cast.registry_message(LOG, version, clients)
 }
 
-/// An aggregator with a changed configuration, linked with so many servers.
+/// An aggregator with a changed configuration, linked with the first `servers` servers.
 fn with_servers<C: Checks>(
     checks: C,
     servers: usize,
@@ -53,7 +55,7 @@ fn introduce<C: Checks>(play: &mut Play<Aggregator<C>>, client: usize) -> Vec<Ef
     play.hear(bundle.peer, &Message::Bundle(bundle))
 }
 
-/// Three linked servers, three linked clients in version 1.
+/// An aggregator with three linked servers, and three linked clients in version 1 of the registry.
 fn registered<C: Checks>(checks: C) -> Play<Aggregator<C>> {
     let mut play = with_servers(checks, 3, |_, _| ());
     play.hear(play.cast.server(0), &registry(&play.cast, 1, &[0, 1, 2]));
@@ -72,7 +74,7 @@ fn submit<C: Checks>(play: &mut Play<Aggregator<C>>, clients: &[usize], live: &L
     clients.iter().flat_map(cover).collect()
 }
 
-/// What the first server says.
+/// Delivers a message from the first server.
 fn from_server<C: Checks>(play: &mut Play<Aggregator<C>>, message: &Message) -> Vec<Effect> {
     play.hear(play.cast.server(0), message)
 }
@@ -112,7 +114,7 @@ fn link_server<C: Checks>(play: &mut Play<Aggregator<C>>, index: usize) -> PeerI
     peer
 }
 
-/// What a client sends.
+/// Delivers an envelope from a client.
 fn send<C: Checks>(play: &mut Play<Aggregator<C>>, client: usize, envelope: &Envelope) -> Vec<Effect> {
     let from = play.cast.client(client);
     play.hear(from, &Message::Envelope(envelope.clone()))
@@ -158,13 +160,13 @@ fn envelope_that_does_not_fit_is_refused_with_its_reason() {
 fn refused_client_and_stranger_are_not_folded() {
     let mut play = registered(Strict);
     let live = live(&mut play, &Plan { clients: vec![0, 1], version: 1, ..Plan::round(1) });
-    // The pinned version is not known here: nobody can take part.
+    // The aggregator does not know the pinned registry, so it accepts no envelope.
     assert_eq!(refusals(&submit(&mut play, &[2], &live)), [("envelope", Refused::WrongRegistry)]);
 
     let mut play = registered(Strict);
     let live = self::live(&mut play, &Plan { refused: vec![1], ..Plan::round(1) });
     assert_eq!(refusals(&submit(&mut play, &[1], &live)), [("envelope", Refused::RefusedClient)]);
-    // The two others are everybody.
+    // The other two clients complete the round.
     assert_eq!(aggregates(&submit(&mut play, &[0], &live)).len(), 0);
     let aggregate = aggregates(&submit(&mut play, &[2], &live)).remove(0);
     assert_eq!(aggregate.participants.iter_ones().collect::<Vec<_>>(), [0, 2]);
@@ -432,7 +434,7 @@ fn late_results_of_jobs_change_nothing() {
 fn client_that_is_linked_anew_is_registered_once_and_shown_the_round_again() {
     let mut play = registered(Strict);
     let (server, client) = (play.cast.server(0), play.cast.client(0));
-    // A batch is under way, so that others wait.
+    // A batch is in flight, so later changes wait.
     for epoch in [2, 3] {
         let index = usize::from(epoch == 3);
         play.cast.clients[index].bundle = play.cast.clients[index].make_bundle(epoch, true);
@@ -471,7 +473,7 @@ fn servers_are_told_why_too_few_take_part() {
         let from = play.cast.client(client);
         assert_eq!(refusals(&play.hear(from, &Message::Declined { round, header, reason })), []);
     };
-    // Once each, for this header, and only by clients of its client set.
+    // A decline counts once per client, only for this header, and only from a client in its registry.
     decline(&mut play, 0, header, Refused::PinMissing);
     decline(&mut play, 0, header, Refused::RosterTooSmall);
     decline(&mut play, 1, Digest([9; 32]), Refused::RosterTooSmall);
@@ -494,7 +496,7 @@ fn servers_are_told_why_too_few_take_part() {
     let effects = play.wait(Duration::from_secs(2));
     assert_eq!((turnouts(&effects).len(), reported(&effects)), (3, false), "repeated, and reported once");
 
-    // Whoever takes part after all has not declined.
+    // A client that sends an envelope after all does not count as declining.
     submit(&mut play, &[0], &live);
     decline(&mut play, 0, header, Refused::RosterTooSmall);
     let effects = play.wait(Duration::from_secs(2));
@@ -524,7 +526,7 @@ fn clients_are_not_too_few_before_they_were_waited_for() {
     play.wait(Duration::from_secs(2));
     let lacked = play.machine.turnout().expect("nobody has come");
     assert_eq!((lacked.round, lacked.envelopes), (Round(1), 0));
-    // Of the next round nothing is known for as long.
+    // The next round has no turnout until its fold deadline passes.
     let next = live(&mut play, &Plan { min_participants: 3, ..Plan::round(2) });
     submit(&mut play, &[0], &next);
     assert_eq!(play.machine.turnout(), Some(lacked));
@@ -564,7 +566,7 @@ fn disclaimers_are_handed_on_only_when_the_whole_roster_has_given_them() {
         play.hear(server, &Message::Disclaimed { disclaimers: disclaimers.to_vec() })
     };
     let client = play.cast.client(0);
-    // In any order, repeated, with a forged one and a stranger's among them.
+    // Disclaimers arrive out of order and repeated, mixed with invalid ones and one from outside the roster.
     let forged = Disclaimer { signature: good[0].signature, ..good[1] };
     let misdated = Disclaimer { round: Round(2), ..good[1] };
     let stranger = play.cast.disclaim(&live.header, &[3]);
@@ -605,8 +607,7 @@ fn disclaimers_of_headers_that_no_client_was_shown_are_not_kept() {
     assert_eq!(disclaimed(&play.feed(Input::Linked { peer: client, role: Role::Client })), []);
 }
 
-/// Three linked servers that no header was seen of yet, and three clients in version 1, at an aggregator that was told
-/// something about its servers.
+/// An aggregator with a changed configuration and three linked servers, which has seen no header yet.
 fn told(change: impl FnOnce(&Cast, &mut Config)) -> Play<Aggregator<Strict>> {
     with_servers(Strict, 3, change)
 }
@@ -615,7 +616,7 @@ fn peers(cast: &Cast, servers: &[usize]) -> Vec<PeerId> {
     servers.iter().map(|index| cast.server(*index)).collect()
 }
 
-/// A peer that calls itself a server.
+/// Links an unknown peer that claims to be a server.
 fn stranger(play: &mut Play<Aggregator<Strict>>, number: u8) -> PeerId {
     let peer = PeerId([number; 32]);
     play.feed(Input::Linked { peer, role: Role::Server });
@@ -631,10 +632,10 @@ fn header_of_a_stranger_changes_nothing() {
         TrustedServers { servers: peers(&play.cast, &[0, 1, 2]), ..TrustedServers::default() }
     );
 
-    // The fourth server of the cast is none of this committee.
+    // The fourth server of the cast is not in this committee.
     let (stranger, insider) = (link_server(&mut play, 3), play.cast.server(2));
     assert_eq!(offer(&mut play, stranger, &far_round(&[3])), [("message", Refused::NotInRoster)]);
-    // Nor does it when a believed server hands it on, with the committee's own signatures missing.
+    // The header is also refused if a trusted server forwards it, because the committee's signatures are missing.
     assert_eq!(offer(&mut play, insider, &far_round(&[3])), [("live", Refused::WrongRoster)]);
     assert_eq!(offer(&mut play, insider, &far_round(&[2, 3])), [("live", Refused::WrongRoster)]);
     play.feed(Input::Unlinked { peer: stranger });
@@ -666,7 +667,7 @@ fn strangers_do_not_choose_the_log_or_hear_of_aggregates() {
     let effects = submit(&mut play, &[0, 1, 2], &live);
     let told: Vec<_> = sent(&effects).into_iter().map(|(to, _)| to).collect();
     assert_eq!(told, peers(&play.cast, &[0, 1, 2]), "the aggregate goes to those who are believed");
-    // They are shown the bundle like everybody who says that he is a server, less and less often.
+    // Like every peer that claims to be a server, they are sent the aggregator's bundle, with backoff.
     let mut shown = 0;
     for _ in 0..60 {
         let effects = sent(&play.wait(RESEND));
@@ -694,7 +695,7 @@ fn forged_records_evict_nothing() {
     let answer = sent(&play.hear(client, &Message::RecordsWanted { from: Round(1) }));
     assert!(matches!(&answer[..], [(_, Message::Record { record, .. })] if record.round == Round(1)));
 
-    // One whose header was missed is taken on the word of a majority of those who are believed, however high.
+    // A record whose header was missed is accepted for any round if a majority of the trusted servers signed it.
     let missed = Record { round: Round(40), ..record };
     let few = play.cast.record_message(&missed, &[0]);
     let most = play.cast.record_message(&missed, &[0, 1]);
@@ -730,7 +731,7 @@ fn pinned_servers_are_believed_and_others_are_not() {
     // A roster with a single pinned server in it is not the committee that the operator means.
     let partly = Plan { roster: vec![0, 3], ..Plan::round(1) };
     assert_eq!(offer(&mut play, first, &partly), [("live", Refused::WrongRoster)]);
-    // Unless a majority of the pinned ones say so themselves.
+    // It is accepted once a majority of the pinned servers has sent it.
     assert_eq!(offer(&mut play, second, &partly), []);
     assert_eq!(play.machine.believed().servers, peers(&play.cast, &[0, 3]));
     assert_eq!(play.machine.believed().named, peers(&play.cast, &[0, 1, 2]));
@@ -739,7 +740,7 @@ fn pinned_servers_are_believed_and_others_are_not() {
 #[test]
 fn bootstrap_server_overrides_what_strangers_said_first() {
     let mut play = told(|cast, config| config.bootstrap = vec![cast.server(3)]);
-    // Nothing says whom to believe, and the first who come are strangers.
+    // The aggregator trusts no server yet, and an impostor connects first.
     let (false_server, genuine) = (play.cast.server(0), play.cast.server(3));
     let message = registry(&play.cast, 7, &[0]);
     play.hear(false_server, &message);
@@ -778,7 +779,7 @@ fn process_goes_on_with_those_whom_the_one_before_believed() {
     assert_eq!(refusals(&play.hear(fourth, &message)), [("message", Refused::NotInRoster)]);
     assert_eq!(offer(&mut play, fourth, &far_round(&[3])), [("message", Refused::NotInRoster)]);
     assert_eq!(refusals(&play.hear(first, &message)), []);
-    // The committee has changed by one meanwhile, and many rounds have passed.
+    // Meanwhile one server has been replaced, and many rounds have passed.
     assert_eq!(offer(&mut play, first, &Plan { roster: vec![1, 2, 3], ..Plan::round(170_000) }), []);
     assert_eq!(play.machine.believed().servers, peers(&play.cast, &[0, 1, 2, 3]));
 }
@@ -830,7 +831,7 @@ fn rounds_rise_in_each_log() {
     };
     let other = LogId([0x55; 32]);
     (0..3).for_each(|server| speak(&mut play, other, server));
-    // The committee begins another log: its rounds begin anew.
+    // The committee starts another log, whose rounds count from one.
     live(&mut play, &Plan { log: other, ..Plan::round(1) });
     (0..3).for_each(|server| speak(&mut play, LOG, server));
     let server = play.cast.server(0);
@@ -933,7 +934,7 @@ fn bundle_that_came_before_the_registry_is_judged_by_it_when_it_comes_again() {
     assert!(answers.iter().any(|(to, message)| *to == client && told(message)), "{answers:?}");
 }
 
-/// One server sends a registry in which clients stand with epochs that they never had.
+/// A Byzantine server sends a registry with forged client epochs.
 #[test]
 fn a_registry_that_headers_contradict_keeps_nobody_out() {
     for version in [1, 2, 1 << 40] {
@@ -945,7 +946,7 @@ fn a_registry_that_headers_contradict_keeps_nobody_out() {
         let (version, counter) = (RegistryVersion(version), Counter(1));
         let forged = Message::Registry { log: LOG, version, counter, clients };
         play.hear(liar, &forged);
-        // A client comes with the key of the next day.
+        // A client renews its key.
         let bundle = play.cast.clients[1].make_bundle(2, true);
         let from = play.cast.client(1);
         let mut proposed = Vec::new();
@@ -961,8 +962,8 @@ fn a_registry_that_headers_contradict_keeps_nobody_out() {
     }
 }
 
-/// A header pins the registry as it was when the round was opened. Until it is live, strangers can change the registry as
-/// often as they like.
+/// A header pins the registry as it was when the round was opened. Clients can change the registry any number of times
+/// before the header is live.
 #[test]
 fn changes_of_the_registry_do_not_push_out_the_version_that_a_header_pins() {
     let mut play = registered(Strict);
@@ -988,7 +989,8 @@ fn changes_of_the_registry_do_not_push_out_the_version_that_a_header_pins() {
     assert!(changes > 3);
 }
 
-/// Whoever relays a change of a registry that somebody else has made up looks like a liar, and may be the only one who helps.
+/// An honest server that relays a change on top of a forged registry looks Byzantine, but may be the only source of the
+/// genuine registry.
 #[test]
 fn an_honest_server_is_heard_again_when_nobody_else_helps() {
     let mut play = registered(Strict);

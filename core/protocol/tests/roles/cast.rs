@@ -1,5 +1,6 @@
-//! Who plays in the tests of the roles: servers, clients and an aggregator with real keys, of whom one is the machine
-//! under test and the others say what a test has them say.
+//! Fixtures for the tests of the roles. One member of the cast is the machine under test, and the test scripts the
+//! others. Headers and records are built directly from a `Plan`, without a committee, so they may break the committee's
+//! rules.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -38,7 +39,7 @@ pub(crate) struct Cast {
     pub(crate) instance: UniqueId,
 }
 
-/// A round as a test wants it.
+/// The description of a round. `roster` and `clients` are indices into the cast, and `refused` into the registry.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
     pub(crate) log: LogId,
@@ -174,7 +175,7 @@ impl Cast {
         LiveHeader { header, signatures }
     }
 
-    /// An envelope of a client that is not the one under test.
+    /// A cover envelope from a client other than the one under test.
     pub(crate) fn envelope(&mut self, client: usize, live: &LiveHeader) -> Envelope {
         self.clients[client].envelope(live.header.clone().into(), Payload::blank(&live.header.params), true)
     }
@@ -232,7 +233,7 @@ impl Cast {
         Message::Record { record: record.clone(), signatures: self.sign_record(record, servers) }
     }
 
-    /// What these servers say of a header.
+    /// These servers' disclaimers of `header`.
     pub(crate) fn disclaim(&mut self, header: &Header, servers: &[usize]) -> Vec<Disclaimer> {
         let Header { log, round, .. } = *header;
         let job = Job::Disclaim { key_epoch: Epoch(1), log, round, header: header.digest() };
@@ -243,7 +244,7 @@ impl Cast {
         self.servers[server].announce(2, standing)
     }
 
-    /// Of the first server.
+    /// The configuration of the first server.
     pub(crate) fn server_config(&self) -> server::Config {
         server::Config {
             committee: committee::Config { instance: self.instance, group: GROUP, params: self.params },
@@ -278,7 +279,7 @@ impl Cast {
         }
     }
 
-    /// Of the first client.
+    /// The configuration of the first client.
     pub(crate) fn client_config(&self) -> client::Config {
         client::Config {
             me: self.client(0),
@@ -296,7 +297,7 @@ impl Cast {
         }
     }
 
-    /// Of a reader that pins nobody and takes the oldest records that it gets.
+    /// The configuration of a reader without pins, which starts at the oldest record that it receives.
     pub(crate) fn reader_config(&self) -> reader::Config {
         reader::Config { pins: vec![], min_servers: None, from: None, params: self.params, resend: RESEND }
     }
@@ -307,7 +308,7 @@ pub(crate) trait Machine {
     type Input: From<Input>;
     fn handle(&mut self, now: Time, input: Self::Input, out: &mut Outbox);
     fn deadline(&self) -> Deadline;
-    /// Its secrets.
+    /// The member whose keyring performs the machine's jobs.
     fn member(cast: &mut Cast) -> &mut Member;
 }
 
@@ -345,7 +346,7 @@ impl<M: Machine> Play<M> {
         Self { cast, machine, now: Time::default() }
     }
 
-    /// Feeds an input, and what its jobs give; returns all effects in order.
+    /// Feeds an input and the results of the jobs that it causes. Returns all effects in order.
     pub(crate) fn feed(&mut self, input: impl Into<M::Input>) -> Vec<Effect> {
         let mut inputs = VecDeque::from([input.into()]);
         let (mut effects, mut out) = (Vec::new(), Outbox::new());

@@ -1,3 +1,5 @@
+//! The client against a scripted aggregator: its header policy, its keys, and the outcomes of its messages.
+
 use std::time::{Duration, Instant};
 
 use zipnet_core::checks::{Check, Checks, Strict};
@@ -36,7 +38,7 @@ fn place<C>(play: &Play<Client<C>>, plan: &Plan) -> Option<Proof> {
     play.cast.registry(plan.version, &plan.clients).proof(&play.cast.client(0))
 }
 
-/// What the aggregator says.
+/// Delivers a message from the aggregator.
 fn hear<C: Checks>(play: &mut Play<Client<C>>, message: &Message) -> Vec<Effect> {
     play.hear(aggregator(play), message)
 }
@@ -128,7 +130,7 @@ fn a_client_that_asks_servers_what_they_run_seals_for_no_others() {
     assert_eq!(untrusted(&judge(&mut play, servers[0], false)), [Refused::UnfitServer]);
     assert_eq!(bodies(&judge(&mut play, servers[0], true)).len(), 1, "it has another quote by now");
     assert_eq!(envelopes_for(&mut play, &Plan::round(2)), 1, "they are known");
-    // Somebody has made up a roster. It costs the real one nothing.
+    // A forged roster does not discard the attestation verdicts on the genuine one.
     let (_, effects) = join(&mut play, &Plan { roster: vec![1, 2, 3], ..Plan::round(3) });
     assert!(nothing(&effects), "one of them is not judged yet");
     assert_eq!(play.machine.to_be_judged().count(), 4);
@@ -137,7 +139,7 @@ fn a_client_that_asks_servers_what_they_run_seals_for_no_others() {
     assert_eq!(play.machine.to_be_judged().count(), 3);
     assert_ne!(play.machine.rosters(), rosters, "one of them has to be judged anew if it comes back");
 
-    // The same if it seals under the roster later than it is shown.
+    // Verdicts on absent servers are also dropped if sealing had to wait for a verdict.
     let plan = Plan { roster: vec![1, 2, 3], ..Plan::round(5) };
     let (live, _) = join(&mut play, &plan);
     let rosters = play.machine.rosters();
@@ -190,7 +192,7 @@ fn header_that_gives_no_reason_to_trust_gets_no_envelope() {
         let effects = show(&mut play, live, place);
         assert_eq!(untrusted(&effects), [reason], "{what}");
         assert!(bodies(&effects).is_empty(), "{what}");
-        // The right one is still welcome.
+        // The valid header is still accepted.
         assert_eq!(envelopes_for(&mut play, &plan), 1, "{what}");
     }
 }
@@ -297,7 +299,7 @@ fn client_says_why_it_takes_no_part_each_time_it_is_shown_the_header() {
     assert_eq!(declined(&effects), []);
     assert_eq!(play.machine.untrusted(), None);
 
-    // Without pins it misses those of the largest roster that have not said farewell.
+    // Without pins, it reports the missing servers of the largest roster, unless they gave a retirement notice.
     let mut play = plain();
     join(&mut play, &Plan { roster: vec![0, 1, 2], ..Plan::round(1) });
     let (_, effects) = join(&mut play, &Plan { roster: vec![0, 1], ..Plan::round(2) });
@@ -311,7 +313,7 @@ fn farewell_counts_once_and_only_for_a_server_of_the_roster() {
     let mut play = plain();
     join(&mut play, &Plan { roster: vec![0, 1, 2], ..Plan::round(1) });
     assert_eq!(play.machine.roster_floor(), 3);
-    // Not of the roster, not leaving, not signed by the server itself.
+    // Notices are ignored if the server is not in the roster, is not leaving, or did not sign them.
     let stranger = play.cast.announce(3, AnnouncedState::Leaving);
     let departed = play.cast.announce(2, AnnouncedState::Departed);
     let mut forged = play.cast.announce(1, AnnouncedState::Leaving);
@@ -328,7 +330,7 @@ fn farewell_counts_once_and_only_for_a_server_of_the_roster() {
         hear(&mut play, &Message::Retired { announcements: vec![farewell] });
         assert_eq!(play.machine.roster_floor(), 2);
     }
-    // It leaves only later: a roster with it does not raise the floor again.
+    // The server stays for a while, but a roster that lists it does not raise the floor again.
     join(&mut play, &Plan { roster: vec![0, 1, 2], ..Plan::round(2) });
     assert_eq!(envelopes_for(&mut play, &Plan { roster: vec![0, 1], ..Plan::round(3) }), 1);
     let (_, effects) = join(&mut play, &Plan { roster: vec![0], ..Plan::round(4) });
@@ -341,7 +343,7 @@ fn message_lands_once_and_under_one_header() {
     publish(&mut play, 7, "hello");
     let record = finalized(&mut play, &Plan::round(1));
     let mut all = Vec::new();
-    // Duplicated, incomplete first, and late signatures once more.
+    // The signatures arrive incomplete at first, and are duplicated.
     for signers in [&[0, 1][..], &[0, 1], &[1, 2], &[0, 1, 2]] {
         all.extend(hear_record(&mut play, &record, signers));
     }
@@ -387,7 +389,7 @@ fn record_that_does_not_fit_its_header_is_refused() {
         let effects = hear_record(&mut play, &record, signers);
         assert_eq!(refusals(&effects), [reason], "{what}");
     }
-    // A round that the client has not seen, by servers that it does not know.
+    // A record of an unseen round, signed by an unknown server.
     let unseen = Record { round: Round(9), servers: vec![play.cast.server(3)], ..good };
     assert_eq!(refusals(&hear_record(&mut play, &unseen, &[3])), [Refused::WrongRoster]);
 }
@@ -444,7 +446,7 @@ fn disclaimers_that_are_not_the_whole_rosters_bring_nothing_back() {
             assert_eq!(refusals(&disclaim(&mut play, disclaimers)), [reason], "{what}");
             assert_eq!(play.machine.backlog(), (0, 1), "{what}");
         }
-        // Of a header under which nothing was sealed: not even looked at.
+        // Disclaimers of a header under which the client sealed nothing are ignored.
         let others = play.cast.disclaim(&header, &[0, 1, 2]);
         assert!(disclaim(&mut play, others).is_empty());
         assert_eq!(refusals(&disclaim(&mut play, vec![])), [Refused::Malformed]);
@@ -463,7 +465,7 @@ fn disclaimed_message_is_sealed_under_the_next_header_and_lands() {
     let (live, first) = join(&mut play, &Plan::round(1));
     let disclaimers = play.cast.disclaim(&live.header, &[0, 1, 2]);
     disclaim(&mut play, disclaimers);
-    // Its own header is not a next one.
+    // The client does not seal again under the disclaimed header.
     let proof = place(&play, &Plan::round(1));
     let again = show(&mut play, live, proof);
     assert!(again.is_empty(), "the envelope is not sent any more, and no other is made");
@@ -564,13 +566,13 @@ fn another_log_ends_what_was_under_way_and_an_old_one_does_not_come_back() {
     publish(&mut play, 1, "lost");
     join(&mut play, &Plan::round(8));
     let other = Plan { log: LogId([0x99; 32]), ..Plan::round(1) };
-    // Without a place, anybody could show a header of some log.
+    // A header without the client's registry proof could come from any log, so it does not make the client switch.
     let live = play.cast.live(&other);
     let effects = show(&mut play, live, None);
     assert_eq!((untrusted(&effects), outcomes(&effects)), (vec![Refused::WrongLog], vec![]));
     let (_, effects) = join(&mut play, &other);
     assert_eq!((bodies(&effects).len(), outcomes(&effects)), (1, vec![(1, Outcome::Unknown)]));
-    // Back in the first log, rounds are still above all sealed ones.
+    // Back in the first log, the client still seals only for rounds after the last one that it sealed there.
     let (_, effects) = join(&mut play, &Plan::round(8));
     assert_eq!((bodies(&effects).len(), untrusted(&effects)), (0, vec![Refused::AlreadyPromised]));
     assert_eq!(envelopes_for(&mut play, &Plan::round(9)), 1);
@@ -605,7 +607,7 @@ fn peers_that_are_no_aggregator_are_not_listened_to() {
     }
 }
 
-/// Every message of a conversation, in an order and number that the network chose: the publisher hears the same.
+/// The publisher gets the same outcome however the network reorders and duplicates the messages.
 #[test]
 fn repeats_and_reordering_change_no_outcome() {
     let orders: [&[usize]; 5] = [
@@ -641,7 +643,7 @@ fn repeats_and_reordering_change_no_outcome() {
             body = body.or(bodies(&effects).pop());
             all.extend(effects);
         }
-        // What was missed is asked for.
+        // The client requests the records that it missed.
         let effects = play.wait(Duration::from_secs(2));
         if outcomes(&all).is_empty() {
             let asked = |(_, message)| matches!(message, Message::RecordsWanted { .. });
@@ -662,7 +664,7 @@ fn bundles_to(effects: &[Effect]) -> Vec<PeerId> {
     receivers(effects, |message| matches!(message, Message::Bundle(_)))
 }
 
-/// Somebody who calls himself an aggregator.
+/// An impostor that claims to be an aggregator.
 const FALSE: PeerId = PeerId([0x66; 32]);
 
 #[test]
@@ -672,7 +674,7 @@ fn envelope_goes_to_the_aggregator_that_the_header_names_whoever_shows_it() {
     play.feed(machine::Input::Linked { peer: FALSE, role: Role::Aggregator });
     let shown = live_for(&mut play, &Plan::round(1));
     assert_eq!(envelopes_to(&play.hear(FALSE, &shown)), [named]);
-    // Repeats: only the one that is named may have lost it.
+    // The envelope is resent only if the named aggregator repeats the header, since only it can have lost it.
     assert_eq!(envelopes_to(&play.hear(FALSE, &shown)), []);
     assert_eq!(envelopes_to(&play.hear(named, &shown)), [named]);
     for (peer, expected) in [(FALSE, vec![]), (named, vec![named])] {
@@ -707,7 +709,7 @@ fn round_whose_aggregator_is_out_of_reach_is_not_sealed_and_not_lost() {
     let effects = play.hear(named, &message);
     assert_eq!(envelopes_to(&effects), [named]);
     let record = record(&mut play, &plan, &live, &bodies(&effects)[0]);
-    // A record proves itself, also from somebody else.
+    // A record is authenticated by its signatures, so any peer may deliver it.
     let signatures = play.cast.sign_record(&record, &[0, 1, 2]);
     let effects = play.hear(FALSE, &Message::Record { record, signatures });
     assert_eq!(outcomes(&effects), [(7, Outcome::Landed)]);
@@ -720,7 +722,7 @@ fn bundle_goes_to_all_aggregators_until_a_trusted_header_names_one() {
     let all: Vec<PeerId> = if named < FALSE { vec![named, FALSE] } else { vec![FALSE, named] };
     play.feed(machine::Input::Linked { peer: FALSE, role: Role::Aggregator });
     assert_eq!(bundles_to(&play.wait(RESEND)), all);
-    // A header that lists the client not, of no log that it knows, may be from the past.
+    // A header of an unknown log that does not list the client may be a replay.
     let without = Plan { clients: vec![1, 2], ..Plan::round(1) };
     join(&mut play, &without);
     assert_eq!(bundles_to(&play.wait(RESEND)), all);
@@ -763,8 +765,8 @@ fn aggregator_of_a_log_begun_anew_is_shown_the_bundle() {
     assert_eq!(play.machine.wanted_aggregator(), None, "the log of before is not forgotten by that");
 }
 
-/// An aggregator that folds nothing for a while, and then shows all live headers at once; or one server that has rounds opened
-/// and given up, one after the other.
+/// A Byzantine aggregator may withhold live headers and then show them all at once. A Byzantine server may likewise
+/// have many rounds opened and abandoned in a row.
 #[test]
 fn rounds_that_are_shown_all_at_once_cost_the_oldest_message_and_not_the_client() {
     let mut play = plain();
@@ -787,7 +789,7 @@ fn a_key_that_is_nearly_due_is_replaced_when_a_round_ends_and_not_just_before_th
     }
 }
 
-/// The aggregator keeps old bundles of a client, and can show them one after the other.
+/// A Byzantine aggregator can replay a client's old bundles one after another.
 #[test]
 fn a_key_ends_at_its_age_under_whatever_epochs_it_is_announced() {
     let mut play = plain();
@@ -804,7 +806,8 @@ fn a_key_ends_at_its_age_under_whatever_epochs_it_is_announced() {
     assert_ne!(play.cast.clients[0].keyring.round_key(), key);
 }
 
-/// The aggregator chooses when a client gets a record, and sees when the client does the next thing.
+/// The aggregator controls when a client gets a record and can time its next action, so processing time must not reveal
+/// whether the client sent a message.
 #[test]
 fn a_record_takes_no_longer_for_whoever_has_written() {
     let mut cast = Cast::new();
@@ -841,7 +844,7 @@ fn a_record_takes_no_longer_for_whoever_has_written() {
         all.sort_unstable();
         all[all.len() / 2]
     });
-    // It was thirty times as long when the slots were read one after the other.
+    // Reading the slots one by one would make one case about thirty times slower.
     assert!(message < cover * 4 && cover < message * 4, "{cover:?} under cover, {message:?} with a message");
 }
 
@@ -862,7 +865,7 @@ fn farewells_to_made_up_logs_leave_room_for_a_true_one() {
 
 #[test]
 fn the_moment_of_a_message_moves_no_request() {
-    // It asks three times for a record that it has no part in, and then rests until another one is late.
+    // The client requests a record of a round without it three times, and then waits until another one is overdue.
     let requests = |writes: bool| {
         let mut play = plain();
         let mut effects = Vec::new();

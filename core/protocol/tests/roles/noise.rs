@@ -1,4 +1,4 @@
-//! Whatever bytes come, from whomever: no panic, and the machine still works.
+//! Arbitrary bytes from any peer must neither panic a state machine nor stop it from working.
 
 use proptest::prelude::*;
 use zipnet_core::aggregator::Aggregator;
@@ -14,7 +14,7 @@ use zipnet_core::wire::message::{AnnouncedState, Message};
 use super::cast::{Cast, Machine, Plan, Play};
 use crate::fixture::LOG;
 
-/// One of everything that the machines know what to do with, signed by whom it must be.
+/// Correctly signed samples of the messages that the machines handle.
 fn valid(cast: &mut Cast) -> Vec<Vec<u8>> {
     let mut messages = Vec::new();
     for round in 1..4 {

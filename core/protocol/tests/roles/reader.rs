@@ -1,4 +1,4 @@
-//! What a reader believes, and for which reason it refuses everything else.
+//! Which records a reader accepts, and its reasons for refusing the others.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ fn linked(change: impl Fn(&Cast, &mut Config)) -> Stage {
     play
 }
 
-/// The record of a round behind another one, of these servers.
+/// A record of `round` with this roster, which names `previous` as its predecessor.
 fn record(cast: &mut Cast, round: u64, previous: Digest, roster: &[usize]) -> Record {
     let plan = Plan { roster: roster.to_vec(), previous: (round - 1, previous), ..Plan::round(round) };
     cast.covered_round(&plan).1
@@ -58,7 +58,7 @@ fn hear(play: &mut Stage, record: &Record, signatures: Vec<RecordSignature>) -> 
     play.hear(from, &Message::Record { record: record.clone(), signatures })
 }
 
-/// With the signatures of the whole roster.
+/// Delivers a record with the signatures of its whole roster.
 fn hear_signed(play: &mut Stage, record: &Record) -> Vec<Effect> {
     hear_signed_by(play, record, &[0, 1, 2])
 }
@@ -130,7 +130,7 @@ fn each_forged_record_is_refused_for_its_own_reason() {
         forge(&mut play.cast, &mut forged, &mut signatures);
         let effects = hear(&mut play, &forged, signatures);
         assert_eq!((seen(&effects), refusals(&effects)), (vec![], vec![reason]), "{what}");
-        // The right one is still welcome.
+        // The valid record is still accepted.
         assert_eq!(seen(&hear_signed(&mut play, &records[1])), [(2, true)], "{what}");
     }
 }
@@ -201,7 +201,7 @@ fn a_gap_is_reported_and_never_bridged() {
     let effects = play.wait(RESEND);
     assert_eq!(missing(&effects), [(2, 4)]);
     assert_eq!(seen(&effects), [(4, true), (5, true)]);
-    // What was missing comes after all: too late to stand where it belongs.
+    // The missing record arrives too late to be delivered in order, and is ignored.
     let effects = hear_signed(&mut play, &records[2]);
     assert_eq!((seen(&effects), refusals(&effects)), (vec![], vec![]));
     assert_eq!(seen(&hear_signed(&mut play, &records[5])), [(6, true)]);
@@ -223,7 +223,7 @@ fn two_records_of_a_round_are_reported_with_who_signed_both() {
     let (mut play, records) = with_chain(1);
     hear_signed(&mut play, &records[0]);
     let other = changed(&records[0], |it| it.broadcast[0] ^= 1);
-    // Unsigned, it is nobody's fault but the sender's.
+    // An unsigned conflicting record proves no equivocation.
     assert_eq!(refusals(&hear(&mut play, &other, vec![])), [Refused::BadSignature]);
     let signatures = play.cast.sign_record(&other, &[1]);
     let effects = hear(&mut play, &other, signatures.clone());
@@ -240,7 +240,7 @@ fn two_records_of_a_round_are_reported_with_who_signed_both() {
     assert_eq!((pair.verify(), pair.server(), pair.other), (Ok(()), server, signatures[0]));
     assert_eq!(pair.one.record, records[0].digest());
     assert_eq!(refusals(&effects), [Refused::Equivocation]);
-    // It is told once, and a signature alone is evidence as well.
+    // The conflict is reported once. A signature without its record also proves it.
     let effects = hear(&mut play, &other, signatures.clone());
     assert!(!effects.iter().any(|it| matches!(it, Effect::Report(Report::RecordContradicted { .. }))));
     let mut play = linked(|_, _| ());
@@ -250,7 +250,7 @@ fn two_records_of_a_round_are_reported_with_who_signed_both() {
     assert!(effects.iter().any(|it| matches!(it, Effect::Report(Report::RecordContradicted { .. }))));
 }
 
-/// Pairs of signatures that convict a server.
+/// The equivocation proofs among the effects.
 fn convicted(effects: &[Effect]) -> Vec<Contradiction> {
     let pairs = effects.iter().filter_map(|effect| match effect {
         Effect::Report(Report::RecordContradicted { evidence, .. }) => Some(evidence.clone()),
@@ -268,7 +268,7 @@ fn who_signed_both_is_convicted_once_whichever_came_first() {
     hear_signed_by(&mut play, &records[0], &[0, 1]);
     let pairs = convicted(&hear(&mut play, &other, theirs.clone()));
     assert_eq!(pairs.iter().map(Contradiction::server).collect::<Vec<_>>(), [play.cast.server(1)]);
-    // The third one signs the record that was believed after the other one.
+    // The third server signs the accepted record after it has signed the conflicting one.
     let from = aggregator(&play);
     let signed = Message::RecordSigned { signatures: late };
     let pairs = convicted(&play.hear(from, &signed));
@@ -306,7 +306,7 @@ fn two_signatures_convict_only_their_server_and_only_under_two_records_of_one_ro
 
 #[test]
 fn pins_and_floor_hold_for_every_roster() {
-    /// Pins, floor, roster, and what becomes of it.
+    /// The pins, the floor, the roster, and the expected result.
     type Row = (&'static [usize], Option<u32>, &'static [usize], Result<(), Refused>);
     let table: [Row; 6] = [
         (&[0, 1], None, &[0, 1, 2], Ok(())),

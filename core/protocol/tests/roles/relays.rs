@@ -162,7 +162,8 @@ fn a_relayed_envelope_that_is_resent_after_the_fold_is_no_equivocation() {
     assert_eq!(refusals(&hand_in(&mut play, 0, &live)), [Refused::NotAggregator]);
 }
 
-/// Clients 0 and 1 move while the round is open, and their envelopes arrive twice. Returns whether the aggregate is correct.
+/// Clients 0 and 1 move while the round is open, and their envelopes arrive twice. Returns whether the aggregate is
+/// correct.
 fn folds_each_envelope_once(checks: impl Checks, is_direct: bool) -> bool {
     let mut play = root(checks);
     let (live, _) = open(&mut play, &Plan::round(1));
@@ -308,8 +309,8 @@ fn a_client_uses_a_relay_only_under_a_delegation_for_the_header() {
     }
 }
 
-/// A relay with clients 0 and 1, and its first assignment, which it has not received yet. Client 2 is linked, and has not
-/// asked for a relay.
+/// A relay with clients 0 and 1, and its first assignment, which it has not received yet. Client 2 is linked, and has
+/// not asked for a relay.
 fn relay() -> (Play<Relay<Strict>>, LiveHeader, Assignment) {
     let mut root = root(Strict);
     let (live, effects) = open(&mut root, &Plan::round(1));

@@ -83,8 +83,8 @@ impl World {
         self.records.iter().filter(|record| self.status(record).is_repeat).collect()
     }
 
-    /// Shows a client a header that its whole roster has signed, as colluding servers could. Returns whether it sealed, and
-    /// if so, whether a message.
+    /// Shows a client a header that its whole roster has signed, as colluding servers could. Returns whether it sealed,
+    /// and if so, whether a message.
     fn show(&mut self, client: usize, header: &Header) -> Option<bool> {
         let sign = |server: &PeerId| {
             let secret = secret(&format!("node {} of the rounds", self.place(server)));

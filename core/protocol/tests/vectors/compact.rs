@@ -1,4 +1,4 @@
-//! The vector of a compact record.
+//! The test vector of a compact record.
 
 use serde_json::json;
 use zipnet_core::wire::compact::compress;

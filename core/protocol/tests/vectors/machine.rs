@@ -1,4 +1,5 @@
-//! A short log with every kind of command: what the machine makes of it, entry by entry, and the parts of its records.
+//! Test vectors of the committee's state machine: a short log with every kind of command, the result of each entry, and
+//! the commands behind each record.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -93,7 +94,7 @@ impl Actor {
     }
 }
 
-/// A change that makes a command refused for this reason.
+/// A mutation of a command, and the reason for which the result is refused.
 type Change<T> = (Refused, fn(&mut T));
 
 struct Story {
@@ -122,8 +123,8 @@ impl Story {
         judged
     }
 
-    /// A command that is accepted. Before the first of its kind come some like it that are refused, the last one for its
-    /// signature; after it comes the same again.
+    /// Appends a command that must be accepted. The first of each kind is preceded by refused variants, the last of
+    /// which has a bad signature, and is followed by its replay.
     fn enter(&mut self, command: &Command) {
         let bytes = encode_command(command);
         let is_first = self.kinds.insert(bytes[1]);
@@ -179,7 +180,7 @@ impl Story {
         Command::SignHeader(done!(server, job, HeaderSigned))
     }
 
-    /// These servers sign the header; the last one refuses the clients in these places.
+    /// These servers sign the header. The last one refuses the clients at these indices.
     fn sign(&mut self, servers: &mut [Actor], refused: &[u32]) {
         let (last, others) = servers.split_last_mut().expect("there are servers");
         for server in others {
@@ -200,7 +201,7 @@ impl Story {
         *done!(aggregator, job, AggregateSigned)
     }
 
-    /// The clients in these places take part, the first one with a message; then these servers give their partials.
+    /// The clients at these indices take part, the first with a message. These servers then submit their partials.
     fn mix(&mut self, clients: &mut [Actor], places: &[u32], aggregator: &mut Actor, servers: &mut [Actor]) {
         let open = self.committee.open().expect("a round is open").clone();
         let mut fold = Fold::new(self.params.vector_bytes());
@@ -248,7 +249,7 @@ impl Story {
         }));
     }
 
-    /// Commands that differ from this one in a field, which is a reason against them.
+    /// Appends variants of `command` that are each refused because of one field.
     fn refuse_similar(&mut self, command: &Command) {
         match command {
             Command::OpenRound(it) => self.refuse_changed(
@@ -412,8 +413,8 @@ fn machine() {
     story.mix(&mut clients, &[0, 2], &mut first, &mut servers);
     story.confirm(&mut servers);
 
-    // A server departs during a round and comes back. That ends its refusal, and what was testified against it. The header
-    // names another past: nobody would sign it, but the machine opens the round.
+    // A server departs during a round and returns, which ends its refusal and voids the testimony against it. The
+    // header names a wrong history: no honest server would sign it, but the state machine opens the round.
     story.refuse(&servers[2].refuse(1, &bundles[3], true), Refused::NotInRegistry);
     let renewed = Bundle { epoch: Epoch(2), ..bundles[1].clone() };
     story.refuse(&servers[2].refuse(1, &renewed, true), Refused::StaleEpoch);
@@ -433,12 +434,12 @@ fn machine() {
     story.refuse(&testimony, Refused::StaleEpoch);
     story.refuse(&servers[2].refuse(1, &bundles[0], true), Refused::StaleCounter);
 
-    // Another one takes new keys during a round.
+    // Another server changes its keys during a round.
     story.open();
     servers[0].renew();
     story.enter(&servers[0].announce(2, AnnouncedState::Registered));
 
-    // One departs and then says farewell; another one is dead, by the word of two of the other three.
+    // One server departs and then retires. Another is retired by the testimonies of two of the other three.
     let mut gone = servers.remove(3);
     story.enter(&gone.announce(2, AnnouncedState::Departed));
     story.enter(&gone.announce(3, AnnouncedState::Leaving));
@@ -449,15 +450,15 @@ fn machine() {
         story.enter(&witness.testify(&dead.bundle));
     }
 
-    // While one client is left, the other may return as soon as nobody refuses it.
+    // With only one client left, a barred client may return as soon as its refusal is withdrawn.
     story.enter(&servers[1].refuse(1, &bundles[2], true));
     let back = first.change(2, [&bundles[2]], &[]);
     story.refuse(&back, Refused::Barred);
     story.enter(&servers[1].refuse(2, &bundles[2], false));
     story.enter(&back);
 
-    // Another aggregator during a round, and more candidates than there may be. The later bundle of one of them voids the
-    // approval of the one before.
+    // The aggregator is replaced during a round, and a server exceeds its limit of candidates. A candidate's later
+    // bundle voids the approval of its earlier one.
     story.open();
     story.enter(&servers[0].approve(&second.bundle));
     for rival in &rivals[..7] {
@@ -470,7 +471,7 @@ fn machine() {
     story.refuse(&servers[2].approve(&before), Refused::StaleEpoch);
     story.enter(&servers[2].approve(&second.bundle));
 
-    // One that has said farewell serves until it departs.
+    // A server that has announced its retirement serves until it departs.
     story.enter(&servers[1].announce(2, AnnouncedState::Leaving));
     story.open();
     story.sign(&mut servers, &[]);
@@ -495,7 +496,7 @@ fn machine() {
     story.refuse(&servers[0].approve(&before), Refused::StaleEpoch);
     story.enter(&servers[0].approve(&rivals[0].bundle));
 
-    // The client that was refused before the second round waits for its time. An expiry of another epoch changes nothing.
+    // The client that was refused before the second round waits out its bar. An expiry for another epoch is ignored.
     let expire = [(bundles[0].peer, Epoch(1)), (bundles[2].peer, Epoch(2))];
     let back = first.change(3, [&bundles[1], &bundles[3]], &expire);
     while story.committee.opened() < Round(BARRED_ROUNDS) {
@@ -505,7 +506,7 @@ fn machine() {
     story.open();
     story.enter(&back);
 
-    // A server refuses as many clients as it may, and the first refusal forgets the wait that is over.
+    // A server uses up its refusal quota. Its first refusal prunes the expired bar.
     story.enter(&first.change(4, &bundles[4..], &[]));
     story.open();
     let places: Vec<u32> = (0..17).collect();

@@ -1,4 +1,4 @@
-//! One of every message and command, what has to be refused, and the paths of the registry's tree.
+//! Test vectors of every message and command, of invalid encodings, and of the registry's Merkle paths.
 
 use serde_json::{Value, json};
 use zipnet_core::signatures::signed::Signed;
@@ -9,7 +9,7 @@ use zipnet_core::wire::{decode, decode_command, encode, encode_command, kind, na
 
 use super::{check, hex, sample};
 
-/// What is digested in a value, in the order in which the parts of the value end.
+/// The digests of a message's parts, in the order in which those parts end.
 fn digests(message: &Message) -> Vec<Digest> {
     let bundles = |bundles: &[Bundle]| bundles.iter().map(Bundle::digest).collect::<Vec<_>>();
     match message {
@@ -76,10 +76,10 @@ fn texts(digests: &[Digest]) -> Vec<String> {
     digests.iter().map(ToString::to_string).collect()
 }
 
-/// What a receiver refuses, and why.
+/// Encodings that a receiver must refuse, each with the reason.
 fn refused() -> Vec<Value> {
     let wanted = |number: &[u8]| [&[1, 13], number].concat();
-    // Signature of a header: log, round 1, header, server, then the bitmap.
+    // A header signature: log, round 1, header, server, and then the bitmap.
     let signature = |bitmap: &[u8]| [&[1, 2][..], &[0; 32], &[1], &[0; 64], bitmap, &[0; 64]].concat();
     let testify = |server: &[u8]| [&[1, 14], server].concat();
     // A bundle of a client, up to its floors.

@@ -15,7 +15,7 @@ fn retired_voters_have_no_word_in_approvals_and_testimonies() {
     let witness = stage.cast.server(0);
     let testimony = stage.cast.servers[2].testify(witness, 1);
     stage.refuses("its testimony", Refused::NotVoter, &Command::TestifyDead(testimony));
-    // Nor does it count for what is a majority: of the two that are left, both must approve.
+    // The retired server does not count toward the majority either, so both remaining voters must approve.
     stage.approve(0, &bundle);
     assert!(stage.machine.aggregator().is_none());
     stage.approve(1, &bundle);
@@ -91,7 +91,7 @@ fn candidates_for_aggregator_are_few() {
     }
 }
 
-/// A server that approves whatever it can think of is in nobody's way, and its word ends with its vote.
+/// A voter that approves as many candidates as it can does not block others, and its approvals lapse with its vote.
 #[test]
 fn one_voter_does_not_keep_an_aggregator_out() {
     let mut stage = Stage::at(Step::Enrolled);

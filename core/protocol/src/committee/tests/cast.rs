@@ -1,4 +1,4 @@
-//! Servers, clients and aggregators with real keys, who say what a test has them say.
+//! Fixtures for unit tests: peers with real keys, and a driver that takes a real `Committee` through an honest run.
 
 use std::string::String;
 
@@ -15,7 +15,7 @@ use crate::wire::message::Floors;
 
 pub(crate) const OTHER_LOG: LogId = LogId([0x11; 32]);
 
-/// What the assertion says that fails here.
+/// Runs `check`, which must panic, and returns the panic message.
 pub(crate) fn complaint(check: impl FnOnce()) -> String {
     let panicked = std::panic::catch_unwind(core::panic::AssertUnwindSafe(check));
     let said = panicked.expect_err("the flaw is noticed");
@@ -23,7 +23,6 @@ pub(crate) fn complaint(check: impl FnOnce()) -> String {
     text.or_else(|| said.downcast_ref::<String>().cloned()).expect("an assertion has a sentence")
 }
 
-/// Breaks a signature.
 pub(crate) fn break_signature(signature: &mut Signature) {
     signature.0[7] ^= 1;
 }
@@ -33,7 +32,7 @@ impl Member {
         Self::with(name, role, Cast::INSTANCE, floors, Binding { bound: false })
     }
 
-    /// The same with a key that keeps its promises, as the node under test has it.
+    /// Recreates the member with a keyring that keeps its promises, as the node under test needs.
     pub(crate) fn bind(&mut self) {
         let Bundle { role, floors, .. } = self.bundle;
         *self = Self::with(&self.name, role, Cast::INSTANCE, floors, Binding { bound: true });
@@ -104,7 +103,7 @@ impl Member {
     }
 }
 
-/// Everybody, servers and clients each in PeerId order, with bundles of epoch 1.
+/// All peers of a test, with bundles of epoch 1. Servers and clients are each in peer id order.
 pub(crate) struct Cast {
     /// The first three are voters.
     pub(crate) servers: Vec<Member>,
@@ -113,7 +112,7 @@ pub(crate) struct Cast {
     pub(crate) rival: Member,
 }
 
-/// How far a story goes.
+/// The milestones of an honest run, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Step {
     Started,
@@ -176,7 +175,7 @@ impl Cast {
         self.servers[..3].iter().map(Member::peer).collect()
     }
 
-    /// What an honest leader opens next.
+    /// The header that an honest leader would propose next.
     pub(crate) fn header<C: Checks>(&self, committee: &Committee<C>) -> Header {
         let servers = committee.roster();
         let min_participants = committee.participant_floor(servers.iter().map(|server| &server.peer));
@@ -196,7 +195,7 @@ impl Cast {
         }
     }
 
-    /// The fold of envelopes of these clients, of whom the first writes `payload` and the others nothing.
+    /// The aggregate of these clients' envelopes. The first client sends `payload`, and the others send cover traffic.
     pub(crate) fn fold(&mut self, open: &OpenRound, clients: &[usize], payload: &[u8]) -> Aggregate {
         let params = open.header.params;
         let mut fold = Fold::new(params.vector_bytes());
@@ -210,7 +209,7 @@ impl Cast {
         self.aggregator.aggregate(&open.header, participants, fold.into_body())
     }
 
-    /// The next command of an honest run towards `step`; `None` if it is there.
+    /// The next command of an honest run toward `step`, or `None` once that step is complete.
     pub(crate) fn next<C: Checks>(&mut self, committee: &Committee<C>, step: Step) -> Option<Command> {
         let listed = |cast: &Self, open: &OpenRound| {
             let all = 0..cast.servers.len();
@@ -267,7 +266,7 @@ impl Cast {
     }
 }
 
-/// A machine with its cast and everything that it has applied.
+/// A state machine, its peers, and the commands that it has accepted.
 pub(crate) struct Stage<C = Strict> {
     pub(crate) cast: Cast,
     pub(crate) machine: Committee<C>,
@@ -281,7 +280,7 @@ impl Stage<Strict> {
         Self::with(Cast::new(), Strict)
     }
 
-    /// After an honest run of one round, up to this step.
+    /// The state after an honest run up to and including `step`.
     pub(crate) fn at(step: Step) -> Self {
         let mut stage = Self::new();
         stage.go(step);
@@ -296,13 +295,13 @@ impl<C: Checks> Stage<C> {
         Self { cast, machine, applied: Vec::new(), twice: true }
     }
 
-    /// Goes on up to this step.
+    /// Runs every step up to and including `step`.
     pub(crate) fn go(&mut self, step: Step) -> Vec<Transition> {
         let steps = Step::ALL.into_iter().filter(|each| *each <= step);
         steps.flat_map(|step| self.take(step)).collect()
     }
 
-    /// Takes this step alone.
+    /// Runs only `step`.
     pub(crate) fn take(&mut self, step: Step) -> Vec<Transition> {
         let mut reports = Vec::new();
         while let Some(command) = self.cast.next(&self.machine, step) {
@@ -311,12 +310,12 @@ impl<C: Checks> Stage<C> {
         reports
     }
 
-    /// The open round, which is given.
+    /// A copy of the open round, which must exist.
     pub(crate) fn open(&self) -> OpenRound {
         self.machine.open().expect("a round is open").clone()
     }
 
-    /// Applies a command that must be accepted, and then once more: nothing may change.
+    /// Asserts that a command is accepted and, if `twice` is set, that its replay is refused and changes nothing.
     #[track_caller]
     pub(crate) fn accepts(&mut self, command: &Command) -> Vec<Transition> {
         let mut reports = Vec::new();

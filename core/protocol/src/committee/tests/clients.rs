@@ -155,7 +155,7 @@ fn bars_that_are_over_are_forgotten() {
     assert_eq!(stage.machine.state.barred.keys().collect::<Vec<_>>(), [&second.peer]);
 }
 
-/// A registry of so many clients, the first of which are those of the cast.
+/// Fills the registry up to `count` clients, keeping those already in it.
 fn crowd(stage: &mut Stage, count: u32) {
     let mut bundles: Vec<_> = stage.machine.clients().iter().map(|(_, bundle)| bundle.clone()).collect();
     let numbered = |number: u32| {
@@ -195,7 +195,7 @@ fn one_server_refuses_a_quarter_of_the_registry_or_sixteen() {
     let one_more = stage.cast.servers[0].refuse(17, &seventeenth, true);
     stage.refuses("one more", Refused::TooMany, &Command::RefuseClient(one_more));
 
-    // Neither withdrawals nor new keys make room at once: whoever was refused may not come back yet.
+    // Neither a withdrawal nor a key change frees the quota at once, because the refused clients are still barred.
     let first = stage.machine.refused_by(&me).next().copied().expect("there are some");
     let reports = stage.refuse_client(0, 17, &Bundle { peer: first, ..seventeenth }, false);
     assert!(
@@ -208,7 +208,7 @@ fn one_server_refuses_a_quarter_of_the_registry_or_sixteen() {
     assert_eq!(stage.machine.refused_by(&me).count(), 0);
     stage.refuses("after new keys", Refused::TooMany, &Command::RefuseClient(one_more));
 
-    // Another server has its own room, and that of the first one comes back with the end of the bars.
+    // Each server has its own quota, and the first server's is freed when the bars expire.
     stage.refuse_client(1, 1, &seventeenth, true);
     for _ in 0..BARRED_ROUNDS {
         stage.open_next();
@@ -247,7 +247,7 @@ fn what_is_left_of_refusals_does_not_keep_rounds_from_being_opened() {
     for (client, counter) in all.iter().zip(4..) {
         stage.refuse_client(0, counter, client, false);
     }
-    // No round can be opened, so none would ever end a bar.
+    // Too few clients are left to open a round, so the bars would never expire.
     stage.accepts(&Command::ChangeClients(batch));
     let batch = stage.cast.aggregator.batch(3, vec![all[1].clone()], vec![]);
     stage.accepts(&Command::ChangeClients(batch));
@@ -264,7 +264,7 @@ fn a_signature_leaves_out_no_more_than_a_server_may_refuse() {
     let all: Vec<u32> = (0..17).collect();
     let greedy = stage.cast.servers[0].sign_header(&header, &all);
     stage.refuses("seventeen of twenty", Refused::TooMany, &Command::SignHeader(greedy));
-    // Whom the server refuses since the opening counts as well, and only once.
+    // Clients that the server has refused since the opening count toward the quota too, but only once.
     for (client, counter) in registered(&stage)[..2].iter().zip(1..) {
         stage.refuse_client(0, counter, client, true);
     }

@@ -170,7 +170,7 @@ fn a_header_names_the_aggregator_of_the_log_and_only_that_one_folds() {
     let by_rival = stage.cast.rival.aggregate(&open.header, participants, body);
     stage.refuses("the rival's", Refused::BadSignature, &Command::SubmitAggregate(by_rival));
 
-    // The approval of another one gives up the round that names the one before, unless that one has folded it.
+    // Electing another aggregator abandons the open round, unless its aggregate is already applied.
     let rival = stage.cast.rival.bundle.clone();
     stage.elect(&rival);
     assert!(stage.machine.open().is_none());
@@ -268,7 +268,7 @@ fn a_record_is_signed_once_by_each_server_of_its_roster() {
     stage.refuses("a second one", Refused::Duplicate, &Command::SignRecord(again));
 }
 
-/// The names of reports, in order.
+/// The names of the transitions, in order.
 fn names(reports: &[Transition]) -> Vec<&'static str> {
     let name = |report: &Transition| match report {
         Transition::LogStarted { .. } => "log started",
@@ -322,7 +322,7 @@ fn a_log_goes_from_its_start_to_a_confirmed_record() {
     assert_eq!(written(&kept), [b"words of r1".to_vec()]);
 }
 
-/// The messages of a record, without their zeros.
+/// The messages of a record, without their zero padding.
 fn written(kept: &SignedRecord) -> Vec<Vec<u8>> {
     let params = Cast::config().params;
     let slots = crate::layout::slot::read_slots(&params, &kept.record.header, &kept.record.broadcast);
@@ -366,7 +366,7 @@ fn a_majority_of_signatures_makes_a_record_provisional() {
     }
 }
 
-/// Abandonments among the reports.
+/// The reason and the missing servers of each abandonment.
 fn abandoned(reports: &[Transition]) -> Vec<(Abandonment, Vec<PeerId>)> {
     reports
         .iter()

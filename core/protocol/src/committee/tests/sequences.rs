@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::wire;
 
-/// A long honest run with everything that can happen in it.
+/// A long honest run, which the tests replay with faults.
 static STORY: LazyLock<Vec<Command>> = LazyLock::new(|| {
     let mut stage = Stage::at(Step::Confirmed);
     let client = stage.cast.clients[2].bundle.clone();
@@ -38,15 +38,15 @@ static STORY: LazyLock<Vec<Command>> = LazyLock::new(|| {
 
 #[derive(Clone, Debug)]
 enum Deed {
-    /// The next command of the story.
+    /// Applies the next command of the run.
     Next,
-    /// Any of its commands, early or late.
+    /// Applies any command of the run, early or late.
     Any(prop::sample::Index),
-    /// The next one with a changed byte.
+    /// Applies the next command with one byte changed.
     Corrupt(prop::sample::Index, u8),
-    /// Voters come and go.
+    /// Changes the number of voters.
     Voters(usize),
-    /// The third machine is made anew from a snapshot of the first.
+    /// Restores the third machine from a snapshot of the first.
     Restore,
 }
 

@@ -52,7 +52,7 @@ fn who_leaves_for_good_does_not_register_again() {
     stage.refuses("after that", Refused::Retired, &again);
 }
 
-/// What every announcement of a registered server is refused for, but for its own kind's reasons.
+/// Mutations that are refused in both a departure and a retirement notice.
 const WRONG_WORDS: &[Wrong<Announcement>] = &[
     ("another log", Refused::WrongLog, |word| word.log = OTHER_LOG),
     ("a registration", Refused::Malformed, |word| word.standing = AnnouncedState::Registered),

@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// What a peer's snapshot may not do to a machine.
+/// Each forged snapshot is refused for the expected reason.
 #[test]
 fn a_snapshot_of_a_peer_is_examined() {
     type Change = (BadSnapshot, &'static str, fn(&mut State));
@@ -108,7 +108,7 @@ fn a_snapshot_of_a_peer_is_examined() {
         change(&mut other.state);
         assert_eq!(stage.machine.examine(&other.snapshot(), &me).err(), Some(reason), "{what}");
     }
-    // Whoever has seen nothing takes what is whole; a later state takes the place of an earlier one.
+    // A fresh machine accepts a consistent snapshot, and a later state may replace an earlier one.
     let fresh = Committee::new(Cast::config(), Strict);
     assert!(fresh.examine(&good, &me).is_ok());
     let early = Stage::at(Step::Finalized);
@@ -116,7 +116,7 @@ fn a_snapshot_of_a_peer_is_examined() {
     assert!(early.machine.examine(&stage.machine.snapshot(), &me).is_ok());
 }
 
-/// Each clause of the assertion is broken by one change.
+/// Each invariant is broken by one mutation.
 #[test]
 fn every_flaw_of_a_state_is_noticed() {
     type Change = (&'static str, fn(&mut State));
@@ -217,7 +217,7 @@ fn every_flaw_of_a_state_is_noticed() {
     }
 }
 
-/// The whole state as if it were of another log.
+/// Moves the state to another log, and drops the parts that name the original one.
 fn move_to(state: &mut State, log: LogId) {
     state.log = Some(log);
     state.open = None;

@@ -1,4 +1,4 @@
-//! What the machine lets through when one rule is switched off: the simulator's properties must notice exactly that.
+//! What the state machine accepts when one check is disabled. The simulator's properties must detect exactly this.
 
 use super::cast::Without;
 use super::*;
@@ -10,7 +10,7 @@ fn apply<C: Checks>(stage: &mut Stage<C>, command: &Command) -> Result<Vec<Trans
     Ok(reports)
 }
 
-/// After an honest run up to a step, without one rule.
+/// The state after an honest run up to `step`, with `check` disabled.
 fn at(step: Step, check: Check) -> Stage<Without> {
     let mut stage = Stage::with(Cast::new(), Without(check));
     stage.twice = false;

@@ -21,7 +21,8 @@ fn open(play: &mut Play<Aggregator<Strict>>, round: u64, finalized: u64) -> Live
     live(play, &Plan { clients, previous, ..Plan::round(round) })
 }
 
-/// Delivers one envelope at each of these milliseconds, with punctual ticks. Returns when the fold ends, and with how many.
+/// Delivers one envelope at each of these milliseconds, with punctual ticks. Returns when the fold ends, and with how
+/// many.
 fn fold(
     play: &mut Play<Aggregator<Strict>>,
     live: &LiveHeader,
