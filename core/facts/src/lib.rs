@@ -20,6 +20,7 @@ pub mod line;
 pub mod refusal;
 #[cfg(test)]
 mod schema;
+pub mod untrusted;
 pub mod variable;
 
 pub use change::Change;

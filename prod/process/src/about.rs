@@ -1,4 +1,4 @@
-//! What a binary was built as: what must match across an instance, and what may differ.
+//! The output of `build-info`: the versions and formats of a binary, which decide whether two can serve one instance.
 
 use std::collections::BTreeMap;
 
@@ -8,18 +8,18 @@ use zipnet_node::config::Build;
 
 const _: () = assert!(formats::MANIFEST.version == zipnet_tdx::manifest::FORMAT);
 
-/// What a binary was built as. Field names are an interface: `zipnet compat` compares two of them.
+/// The versions and formats of a binary. The field names are an interface: `zipnet compat` reads those of other builds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct About {
-    /// Of the package.
+    /// The package version.
     pub version: String,
-    /// How messages are encoded.
+    /// The version of the message encoding.
     pub wire_version: u8,
-    /// How the committee machine applies commands.
+    /// The version of the committee's replicated state machine.
     pub machine_version: u32,
     /// The round parameters that apply unless settings or a descriptor choose others.
     pub params: Params,
-    /// The digest that distinguishes committee machines, with those parameters.
+    /// The digest that identifies the committee's state machine with those parameters.
     pub machine_signature: String,
     /// The commit that it was built from, if known. Uncommitted changes are not reflected.
     #[serde(default)]
@@ -32,14 +32,14 @@ pub struct About {
     pub oldest_formats: BTreeMap<String, u32>,
 }
 
-/// The shape of a round.
+/// The round parameters of the slot layout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Params {
-    /// Slots of a vector.
+    /// The number of slots in a vector.
     pub num_slots: u32,
-    /// Bytes of a slot.
+    /// The size of a slot, including its tag.
     pub slot_bytes: usize,
-    /// Bytes of a slot's tag.
+    /// The size of a slot's tag, in bytes.
     pub tag_len: usize,
 }
 
@@ -51,7 +51,7 @@ impl About {
         [self.version.clone()].into_iter().chain(commit).collect()
     }
 
-    /// This binary.
+    /// Describes the running binary.
     #[must_use]
     pub fn this() -> Self {
         Self::of(&Build::CURRENT)

@@ -1,8 +1,9 @@
-//! Orders to a running node: HTTP over a socket in its state folder, which only its user can open.
+//! The admin socket: HTTP over a Unix socket in the state folder, which only the node's user can open.
 //!
-//! `GET` pages are those of [`crate::observation`] and, on a server, `/refused` and `/parts/<round>`. `POST /stop`, `/retire`, `/retire/<peer id>`,
-//! `/leave`, `/transfer-leadership[/<peer id>]`, `/approve/<peer id>`, `/refuse/<client>`, `/unrefuse/<client>` and, on a client,
-//! `/publish` give orders. `curl --unix-socket` speaks it as well as [`ask`] does.
+//! It serves the pages of [`crate::observation`] and, on a server, `/refused` and `/parts/<round>`. `POST` requests
+//! control the node: `/stop`, `/retire[/<peer id>]`, `/leave`, `/transfer-leadership[/<peer id>]`, `/approve/<peer
+//! id>`, `/refuse/<client>`, `/unrefuse/<client>` and, on a client, `/publish`. [`ask`] is the client side, and `curl
+//! --unix-socket` works too.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -43,23 +44,22 @@ use crate::refusals::Refusals;
 
 mod publishing;
 
-/// The socket.
 const SOCKET: &str = "admin.sock";
 
 /// How long a node may take to answer. A retirement takes [`DEAD_AFTER`].
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// The same for the pages of a remote node, and the longest of them.
+/// How long a remote node may take to answer.
 const REMOTE_PATIENCE: Duration = Duration::from_secs(5);
 const REMOTE_BYTES_MAX: usize = 4 << 20;
 
-/// How often a leaving server looks whether the log has its announcement.
+/// How often a leaving server checks whether the log has its announcement.
 const LEAVE_LOOK: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Debug)]
 struct AdminState {
     observed: Observed,
-    /// Of a server.
+    /// Only a server has these.
     refusals: Option<Refusals>,
 }
 
@@ -76,15 +76,15 @@ impl Listening {
     }
 }
 
-/// Opens the socket.
+/// Binds the socket in a state folder, which the caller must have locked.
 ///
 /// # Errors
-/// What the file system says.
+/// If the socket cannot be created.
 pub fn open(folder: &Path) -> io::Result<UnixListener> {
     let directory = File::open(folder)?;
     let path = reach(&directory);
     match std::fs::remove_file(&path) {
-        // Of a process that was killed: the folder is locked, so nobody listens there.
+        // A killed process left this socket. The folder is locked, so no other process listens on it.
         Ok(()) => {}
         Err(reason) if reason.kind() == io::ErrorKind::NotFound => {}
         Err(reason) => return Err(reason),
@@ -94,7 +94,7 @@ pub fn open(folder: &Path) -> io::Result<UnixListener> {
     Ok(listener)
 }
 
-/// Closes the socket for those who come later.
+/// Removes the socket file, so that no further connection can be made.
 pub fn close(folder: &Path) {
     // A socket that is left behind is replaced at the next start.
     drop(std::fs::remove_file(folder.join(SOCKET)));
@@ -106,7 +106,7 @@ pub async fn is_answered(folder: &Path) -> bool {
     UnixStream::connect(reach(&directory)).await.is_ok()
 }
 
-/// The path of the socket through its open folder: paths of sockets may have about a hundred bytes, folders more.
+/// The path of the socket through the folder's file descriptor, because a socket path is limited to about 100 bytes.
 fn reach(directory: &File) -> PathBuf {
     PathBuf::from(format!("/proc/self/fd/{}/{SOCKET}", directory.as_raw_fd()))
 }
@@ -166,7 +166,7 @@ async fn retired(state: &AdminState, dead: Option<PeerId>) -> Response {
     }
 }
 
-/// Retires this server, and stops it one gossip cycle after the log has that.
+/// Retires this server, and stops it one gossip cycle after the log has the announcement.
 async fn leave(State(state): State<AdminState>) -> Response {
     let answer = retired(&state, None).await;
     if answer.status().is_success() {
@@ -207,7 +207,7 @@ fn no_peer(written: &str) -> Response {
     wrong(&format!("{written} is not a peer id: expected 64 hexadecimal digits"))
 }
 
-/// The aggregator may be known by rumour only, or not yet: whoever is named is waited for.
+/// Approves an aggregator. It need not be linked or known yet: the server waits for it.
 async fn approve(State(state): State<AdminState>, Segment(peer): Segment<String>) -> Response {
     let Some(peer): Option<PeerId> = parse_peer(&peer) else {
         return no_peer(&peer);
@@ -228,7 +228,7 @@ async fn approve(State(state): State<AdminState>, Segment(peer): Segment<String>
     }))
 }
 
-/// A record and what it was made of: what the reference in Python audits.
+/// Streams a record and its inputs, which the Python reference implementation audits.
 async fn record_parts(State(state): State<AdminState>, Segment(round): Segment<u64>) -> Response {
     let Some(made) = state.observed.handle.parts(Round(round)).await else {
         return (StatusCode::NOT_FOUND, "this node does not hold the parts of that round\n").into_response();
@@ -237,7 +237,7 @@ async fn record_parts(State(state): State<AdminState>, Segment(round): Segment<u
     ([(header::CONTENT_TYPE, "application/json")], Body::from_stream(pieces)).into_response()
 }
 
-/// Whom the operator of this server refuses, and what has become of that.
+/// Lists the clients that this server's operator refuses, and whether each refusal is in the log.
 async fn refused_clients(State(state): State<AdminState>) -> Response {
     let Some(refusals) = &state.refusals else { return wrong(NO_SERVER) };
     let clients = match refusals.clients() {
@@ -260,8 +260,7 @@ async fn refused_clients(State(state): State<AdminState>) -> Response {
     json(&serde_json::json!({ "clients": clients, "most": view.refused_max }))
 }
 
-/// Refuses a client, or withdraws that. It is named by its peer id, or by the beginning of it if it is registered or
-/// stands on the list.
+/// Refuses a client, or withdraws the refusal. A prefix of its peer id suffices if it is registered or on the list.
 async fn change_refusal(
     State(state): State<AdminState>,
     Segment(written): Segment<String>,
@@ -281,7 +280,7 @@ async fn change_refusal(
     }
 }
 
-/// The client whose peer id begins so.
+/// The only registered or refused client whose peer id has this prefix.
 async fn find(refusals: &Refusals, handle: &Handle, written: &str) -> Result<PeerId, String> {
     let begins = |client: &PeerId| client.to_string().starts_with(&written.to_lowercase());
     let mut fits: BTreeSet<PeerId> = refusals.clients()?.into_iter().filter(begins).collect();
@@ -298,10 +297,10 @@ async fn find(refusals: &Refusals, handle: &Handle, written: &str) -> Result<Pee
     }
 }
 
-/// What other roles answer about refusals.
+/// The answer of other roles to a request about refusals.
 const NO_SERVER: &str = "only a server can refuse clients";
 
-/// A removal that is not safe, with the stable name of the reason.
+/// The response to an unsafe removal, with the stable name of the reason.
 fn not_removed(refusal: NoRemoval) -> Response {
     let said = serde_json::json!({ "refused": refusal.to_string(), "reason": refusal.why.name() });
     (StatusCode::CONFLICT, json(&said)).into_response()
@@ -315,19 +314,19 @@ fn wrong(sentence: &str) -> Response {
     (StatusCode::BAD_REQUEST, json(&serde_json::json!({ "error": sentence }))).into_response()
 }
 
-/// What a node answered.
+/// A node's HTTP response.
 #[derive(Clone, Debug)]
 pub struct Answer {
-    /// 200 and so on.
+    /// The HTTP status code.
     pub status: u16,
-    /// The text.
+    /// The body, decoded lossily as UTF-8.
     pub body: String,
 }
 
-/// Asks the node that uses a state folder. `payload` makes it an order.
+/// Sends a request to the node that uses a state folder: a `POST` with a `payload`, and a `GET` without.
 ///
 /// # Errors
-/// The sentence that says that nobody answers there.
+/// If no node answers in time.
 pub async fn ask(folder: &Path, path: &str, payload: Option<Vec<u8>>) -> Result<Answer, String> {
     in_time(folder, async {
         let response = send(folder, path, payload).await?;
@@ -350,10 +349,10 @@ pub async fn ask_remote(endpoint: &str, path: &str) -> Result<Answer, String> {
     within(REMOTE_PATIENCE, asking).await.map_err(|reason| format!("no node answers at {endpoint}: {reason}"))
 }
 
-/// Reads a long page piece by piece, as long as `take` wants more.
+/// Streams a long page to `take`, until that returns `false`.
 ///
 /// # Errors
-/// What was answered instead, or that the answer ended too early: then what was taken is not all.
+/// If the node answers with an error, or the response ends early. `take` has then seen at most a part of the page.
 pub async fn read(folder: &Path, path: &str, mut take: impl FnMut(&str) -> bool) -> Result<(), String> {
     let response = in_time(folder, send(folder, path, None)).await?;
     let is_page = response.status() == StatusCode::OK;
@@ -373,7 +372,7 @@ pub async fn read(folder: &Path, path: &str, mut take: impl FnMut(&str) -> bool)
     Ok(())
 }
 
-/// Waits no longer for a node than one may take.
+/// Applies [`PATIENCE`] to a request, and names the folder in the error.
 async fn in_time<T>(folder: &Path, asking: impl Future<Output = io::Result<T>>) -> Result<T, String> {
     within(PATIENCE, asking)
         .await
@@ -400,7 +399,7 @@ async fn request(
 ) -> io::Result<hyper::Response<Incoming>> {
     let (mut sender, connection) =
         hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-    // Ends with the request.
+    // This task ends with the request.
     drop(tokio::spawn(connection));
     let method = if payload.is_some() { "POST" } else { "GET" };
     let request = Request::builder()

@@ -95,8 +95,8 @@ pub(crate) async fn watch(
     }
 }
 
-/// Holds back new content until two consecutive reads agree. A file that is being written can look like a valid, shorter
-/// list.
+/// Holds back new content until two consecutive reads agree. A file that is being written can look like a valid,
+/// shorter list.
 #[derive(Debug, Default)]
 struct Debouncer {
     last: Option<Content>,

@@ -1,7 +1,7 @@
-//! The audit log: everything that a process tells, in files of [`zipnet_reports_format::audit_log`], whatever the filter of its lines
-//! says.
+//! Writes every fact that a process logs to files in the format of [`zipnet_reports_format::audit_log`], regardless of
+//! the log filter.
 //!
-//! A disk that fails or is full never stops the node. What it does not take is missing in the log, and the log shows that.
+//! A failing or full disk never stops the node. The entries that it loses leave a visible gap in the log.
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, OpenOptions};
@@ -23,40 +23,40 @@ use zipnet_node::config::{Config, Part, parameter_settings};
 use zipnet_node::node::Handle;
 use zipnet_reports_format::audit_log::{Entry, Header, MAGIC, SUFFIX, Writer};
 
-/// Entries that wait to be written.
+/// The most entries that wait to be written.
 const WAITING_MAX: usize = 8_192;
-/// What a process that is killed may not have written yet.
+/// The interval between flushes. A killed process loses the entries since the last one.
 const FLUSH_AFTER: Duration = Duration::from_secs(5);
-/// After so long, or with so many bytes, another file begins.
+/// A file is rotated at this age, or at [`FILE_BYTES`].
 const FILE_TIME: Duration = Duration::from_secs(24 * 60 * 60);
 const FILE_BYTES: u64 = 8 << 20;
-/// Old files are deleted beyond this, or when they are this old.
+/// The oldest files are deleted beyond this total size, or at the age of [`FOLDER_TIME`].
 const FOLDER_BYTES: u64 = 1 << 30;
 const FOLDER_TIME: Duration = Duration::from_secs(30 * 24 * 60 * 60);
-/// How long a disk that failed is left alone.
+/// How long writing pauses after a disk error.
 const RETRY_AFTER: Duration = Duration::from_secs(10);
-/// What the last entries get at the end.
+/// How long closing the log waits for the last entries.
 const CLOSE_MAX: Duration = Duration::from_millis(400);
 
-/// Takes entries for the thread that writes them.
+/// Queues entries for the writer thread.
 #[derive(Debug)]
 pub(crate) struct AuditLog {
     header: Header,
     next: Mutex<Next>,
-    /// Ends with the writer.
+    /// Disconnects when the writer thread ends.
     writer: Mutex<Receiver<()>>,
 }
 
 #[derive(Debug)]
 struct Next {
-    /// The number of the next entry: one that is lost leaves a gap.
+    /// The number of the next entry. A lost entry leaves a gap.
     seq: u64,
     entries: Option<SyncSender<Entry>>,
 }
 
 impl AuditLog {
-    /// Begins a log in a folder, which is made if it is missing. `node` has its checkpoints witnessed. `warn` is told when
-    /// the disk fails.
+    /// Starts a log in a folder, which is created if necessary. `node` has the log's checkpoints witnessed, and `warn`
+    /// is called when the disk fails.
     pub(crate) fn start(
         folder: &Path,
         header: Header,
@@ -75,29 +75,29 @@ impl AuditLog {
         Self { header, next, writer: Mutex::new(writer) }
     }
 
-    /// Takes note of a fact.
+    /// Queues a fact, without waiting for the disk.
     pub(crate) fn tell(&self, fact: &Fact) {
         let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
         let (process, node) = (self.header.process.clone(), Some(self.header.node));
         let account = Account { process, seq: next.seq, node, fact: fact.clone() };
         next.seq = next.seq.saturating_add(1);
         let entry = Entry { at: micros(SystemTime::now()), account };
-        // What there is no room for leaves a gap.
+        // If the queue is full, the entry is lost and leaves a gap.
         if let Some(entries) = &next.entries {
             drop(entries.try_send(entry));
         }
     }
 
-    /// Waits for a moment until everything is written. What comes later is lost.
+    /// Waits up to [`CLOSE_MAX`] for the queued entries to be written. Later entries are lost.
     pub(crate) fn close(&self) {
         drop(self.next.lock().unwrap_or_else(PoisonError::into_inner).entries.take());
         let writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
-        // It ends by itself, or with the process.
+        // After a timeout, the writer ends with the process.
         writer.recv_timeout(CLOSE_MAX).unwrap_or_default();
     }
 }
 
-/// For [`Header::settings`].
+/// The numeric settings that go into [`Header::settings`].
 pub(crate) fn settings(config: &Config) -> BTreeMap<String, u64> {
     let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     let mut settings = vec![(ANNOUNCE_INTERVAL, millis(config.announce_interval))];
@@ -125,17 +125,17 @@ fn micros(time: SystemTime) -> u64 {
     u64::try_from(since.as_micros()).unwrap_or(u64::MAX)
 }
 
-/// The files of one process.
+/// The state of the writer thread, which rotates the files of one process.
 struct Keeper {
     folder: PathBuf,
-    /// Of the next file.
+    /// The header of the next file.
     header: Header,
     identity: Identity,
     node: Handle,
     open: Option<Open>,
 }
 
-/// The file that is written.
+/// The current file.
 struct Open {
     path: PathBuf,
     writer: Writer<File>,
@@ -168,7 +168,7 @@ impl Keeper {
                              and the log has a gap"
                         ));
                     }
-                    // Whatever was written of a block ends the file.
+                    // A partly written block ends the file.
                     (self.open, failed) = (None, Some(Instant::now()));
                 }
             }
@@ -183,12 +183,12 @@ impl Keeper {
         if let Some(entry) = entry {
             open.writer.tell(entry)?;
         }
-        // Even a process that is killed at once has told when it began.
+        // The first entry is flushed at once, so that even a process that is killed early records its start.
         if entry.is_some_and(|entry| entry.account.seq == 0) || open.flushed.elapsed() >= FLUSH_AFTER {
             let (checkpoint, signature) = open.writer.flush()?;
             self.node.show_checkpoint(checkpoint, signature);
             open.flushed = Instant::now();
-            // Asked for each entry, the file system would have more to do than the writer.
+            // This is checked only at a flush, because it costs a system call.
             if open.is_full() {
                 self.begin()?;
             }
@@ -196,7 +196,7 @@ impl Keeper {
         Ok(())
     }
 
-    /// Ends the file that is open, and begins the next one.
+    /// Closes the current file, and starts the next one.
     fn begin(&mut self) -> io::Result<()> {
         if let Some(mut last) = self.open.take() {
             last.writer.flush()?;
@@ -212,7 +212,7 @@ impl Keeper {
         let begun = Writer::new(file, &header, self.identity.clone())
             .and_then(|mut writer| writer.flush().map(|_| writer));
         let writer = begun.inspect_err(|_| {
-            // A disk that is full leaves a file without a word.
+            // A full disk would leave an empty file behind.
             drop(fs::remove_file(&path));
         })?;
         let now = Instant::now();
@@ -223,7 +223,7 @@ impl Keeper {
 
 impl Open {
     fn is_full(&self) -> bool {
-        // A file that somebody has deleted takes no more.
+        // A deleted file counts as full.
         let bytes = fs::metadata(&self.path).map_or(u64::MAX, |file| file.len());
         self.since.elapsed() >= FILE_TIME || bytes >= FILE_BYTES
     }
@@ -242,8 +242,8 @@ fn is_ours(file: &fs::DirEntry) -> bool {
         && first == MAGIC
 }
 
-/// Deletes the oldest audit logs, as far as they are too many or too old. Their names begin with the time. What another process
-/// deletes at the same moment, or what cannot be deleted, is no reason to write nothing.
+/// Deletes the oldest audit logs that exceed the limits on total size and age. Their names begin with the time. A file
+/// that cannot be deleted, or that another process deletes first, is no error.
 pub fn tidy(folder: &Path) -> io::Result<()> {
     let mut files = Vec::new();
     for entry in fs::read_dir(folder)?.flatten() {

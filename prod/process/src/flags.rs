@@ -1,24 +1,24 @@
-//! The command line of a node: a flag for every variable of its role.
+//! The command line of a node, with a flag for every variable of its role, and the parsing that all programs share.
 
-use std::borrow::Cow;
-use std::io::{self, Write as _};
-use std::os::fd::AsFd as _;
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use clap::builder::PossibleValuesParser;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgAction, ArgMatches, Command};
-use console::Term;
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use textwrap::{Options, WordSplitter};
 use zipnet_core::types::id::Role;
 use zipnet_facts::variable::Holds;
 use zipnet_facts::{ExitCode, VARIABLES, Variable};
-use zipnet_node::config::{PeerAddress, is_harmless, is_hidden, is_plain_name, parse_peer_addresses};
+use zipnet_node::config::{PeerAddress, is_harmless, is_plain_name, parse_peer_addresses};
 
-/// What is printed behind the flags.
+use crate::terminal;
+#[doc(hidden)]
+pub use crate::terminal::{
+    cut_off, escape as tame, finish, fitted, is_cut_off, to_stderr as say, to_stdout as print,
+    to_stdout_async as print_patiently,
+};
+
+/// The end of the help text.
 fn after_help() -> String {
     let code = |code: &ExitCode| format!("\n  {:>2}  {}", code.number(), code.sentence());
     format!(
@@ -39,7 +39,7 @@ fn flag(variable: &Variable) -> String {
     name.to_ascii_lowercase().replace('_', "-")
 }
 
-/// A flag for a variable, without what it says of itself.
+/// The flag for a variable, without a help text.
 #[must_use]
 pub fn argument(variable: &Variable) -> Arg {
     Arg::new(variable.name).long(flag(variable)).value_name(variable.holds.placeholder())
@@ -88,7 +88,7 @@ pub fn command(role: Role) -> Command {
                         .about("Print the peer id derived from the secret and the instance name; needs the same secrets as a start"),
                 ),
         )
-        // Its format is that of the lines.
+        // It takes its format from the flag that sets the log format.
         .subcommand(Command::new("build-info").about(ABOUT_BUILD))
         .subcommand(completions_command())
         .subcommand(man_command());
@@ -126,10 +126,10 @@ pub fn command(role: Role) -> Command {
     command
 }
 
-/// What `build-info` does, which every binary has.
+/// The help text of `build-info`, which every binary has.
 const ABOUT_BUILD: &str = "Print the versions and parameters of this binary";
 
-/// `build-info` of a command without a format of its own.
+/// `build-info` for a program that has no global `--format`.
 #[must_use]
 pub fn about_command() -> Command {
     Command::new("build-info").about(ABOUT_BUILD).arg(format_argument())
@@ -184,7 +184,7 @@ pub fn completions_command() -> Command {
     )
 }
 
-/// Prints completions or the manual page, if that was asked for.
+/// Prints completions or the manual page if the subcommand asks for them, and returns whether it did.
 #[must_use]
 pub fn print_generated(mut command: Command, matches: &ArgMatches) -> bool {
     let mut text = Vec::new();
@@ -197,7 +197,9 @@ pub fn print_generated(mut command: Command, matches: &ArgMatches) -> bool {
         Some(("man", matches)) if matches.contains_id("into") => {
             let folder = matches.get_one::<String>("into").expect("it is there");
             if let Err(reason) = clap_mangen::generate_to(command, folder) {
-                say(&format!("error: failed to write the manual pages into {folder}: {reason}"));
+                terminal::to_stderr(&format!(
+                    "error: failed to write the manual pages into {folder}: {reason}"
+                ));
                 std::process::exit(ExitCode::Failed.number().into());
             }
         }
@@ -206,29 +208,29 @@ pub fn print_generated(mut command: Command, matches: &ArgMatches) -> bool {
         }
         _ => return false,
     }
-    print(&String::from_utf8_lossy(&text));
+    terminal::to_stdout(&String::from_utf8_lossy(&text));
     true
 }
 
-/// Reads the command line.
+/// Parses the command line, without echoing an argument that may be a secret.
 ///
 /// # Errors
-/// The code to exit with, which is [`ExitCode::Stopped`] if help was asked for. What there is to say has been said.
+/// The exit code, after the error or the help has been printed. It is [`ExitCode::Stopped`] for help.
 pub fn parse(command: Command) -> Result<ArgMatches, ExitCode> {
     command.try_get_matches().map_err(|mut refusal| {
         hide_stray(&mut refusal);
         let asked_for_help = !refusal.use_stderr();
         if !asked_for_help && std::env::args_os().any(|argument| is_confidential(&argument)) {
-            // Whatever is not understood may be a part of it.
-            say(&format!(
+            // Any argument that was not understood may be a part of the secret or message.
+            terminal::to_stderr(&format!(
                 "error: {}. The arguments are not shown, because one is a secret or a message: quote a value that has \
                  spaces, write flags like --secret, or use --secret-file",
                 refusal.kind()
             ));
         } else if asked_for_help || refusal.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand {
-            note(refusal.print());
+            terminal::record_failure(refusal.print());
         } else {
-            say(refusal.to_string().trim_end());
+            terminal::to_stderr(refusal.to_string().trim_end());
         }
         match refusal.kind() {
             _ if asked_for_help => ExitCode::Stopped,
@@ -245,13 +247,13 @@ pub fn parse(command: Command) -> Result<ArgMatches, ExitCode> {
     })
 }
 
-/// Whether an argument is the flag or the variable of what is printed nowhere, with its value or before it.
+/// Whether an argument is the flag or variable of a secret or a message, with or without its value.
 fn is_confidential(argument: &std::ffi::OsStr) -> bool {
     let argument = argument.to_string_lossy();
     let (name, has_value) = argument.split_once('=').map_or((&*argument, false), |(name, _)| (name, true));
     let upper = name.to_ascii_uppercase();
     let holds = upper.contains("SECRET") || upper.contains("MESSAGE");
-    // What looks like a variable belongs in front of the command.
+    // A variable that was meant to precede the command counts too.
     let is_named = if name.starts_with("--") {
         !["-file", "-derivation", "-bytes"].iter().any(|end| name.ends_with(end))
     } else {
@@ -260,7 +262,7 @@ fn is_confidential(argument: &std::ffi::OsStr) -> bool {
     holds && is_named
 }
 
-/// Takes what may be a secret in the wrong place out of a refusal: what is no flag and no word, and long values.
+/// Removes a possibly misplaced secret from an error: an argument that is neither a flag nor a word, or a long value.
 fn hide_stray(refusal: &mut clap::Error) {
     let kind = match refusal.kind() {
         ErrorKind::UnknownArgument => ContextKind::InvalidArg,
@@ -271,7 +273,7 @@ fn hide_stray(refusal: &mut clap::Error) {
     let is_shown = if kind == ContextKind::InvalidValue { is_harmless(given) } else { is_word(given) };
     if !is_shown {
         refusal.insert(kind, ContextValue::String("(not shown)".to_owned()));
-        // It repeats the same.
+        // The suggestion would repeat the argument.
         refusal.remove(ContextKind::Suggested);
     }
 }
@@ -282,106 +284,13 @@ fn is_word(given: &str) -> bool {
     given.starts_with('-') || given.len() <= 16 && given.bytes().all(plain)
 }
 
-/// What has become of data that was to be printed: why it could not be, the first time.
-static FAILURE: Mutex<Option<io::Error>> = Mutex::new(None);
-
-fn failure() -> MutexGuard<'static, Option<io::Error>> {
-    FAILURE.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-fn note(printed: io::Result<()>) {
-    if let Err(reason) = printed {
-        failure().get_or_insert(reason);
-    }
-}
-
-/// Prints data. Whether it could be is asked for at the end, by [`finish`], and by whoever prints without one.
-pub fn print(text: &str) {
-    let mut to = io::stdout().lock();
-    note(to.write_all(text.as_bytes()).and_then(|()| to.flush()));
-}
-
-/// The same on a thread that may wait for its reader.
-pub async fn print_patiently(text: String) {
-    tokio::task::spawn_blocking(move || print(&text)).await.unwrap_or_default();
-}
-
-/// Whether nothing more can be printed: the reader went away, or has no room.
-#[must_use]
-pub fn is_cut_off() -> bool {
-    failure().is_some() || has_no_reader()
-}
-
-/// Waits until nothing more can be printed.
-pub async fn cut_off() {
-    while !is_cut_off() {
-        tokio::time::sleep(Duration::from_millis(250)).await;
-    }
-}
-
-/// Whether the other end of the pipe that standard output may be is closed.
-fn has_no_reader() -> bool {
-    let stdout = io::stdout();
-    let mut looked_at = [PollFd::new(stdout.as_fd(), PollFlags::empty())];
-    let looked = poll(&mut looked_at, PollTimeout::ZERO);
-    looked.is_ok() && looked_at[0].revents().is_some_and(|seen| seen.contains(PollFlags::POLLERR))
-}
-
-/// The exit code of a command that would have ended with `code`. A reader that went away has seen enough; if data could
-/// not be printed for another reason, that is said, and it is an error.
-#[must_use]
-pub fn finish(code: u8) -> u8 {
-    match &*failure() {
-        Some(reason) if reason.kind() != io::ErrorKind::BrokenPipe => {
-            say(&format!("error: failed to print: {reason}"));
-            if code == 0 { 1 } else { code }
-        }
-        Some(_) | None => code,
-    }
-}
-
-/// Says what is wrong, or worth knowing.
-pub fn say(text: &str) {
-    let text = fitted(&Term::stderr(), &tame(text));
-    let mut to = io::stderr().lock();
-    // Nobody is left to tell that nothing can be said.
-    drop(to.write_all(format!("{text}\n").as_bytes()).and_then(|()| to.flush()));
-}
-
-/// Wraps long lines at spaces if `stream` is a terminal. Pipes and files get whole lines.
-#[must_use]
-pub fn fitted(stream: &Term, text: &str) -> String {
-    stream.size_checked().map_or_else(|| text.to_owned(), |(_, columns)| wrapped(text, columns.into()))
-}
-
-fn wrapped(text: &str, columns: usize) -> String {
-    // Peer ids, paths and names such as `server-1` stay in one piece.
-    let options = Options::new(columns).subsequent_indent("  ").break_words(false);
-    let options = options.word_splitter(WordSplitter::NoHyphenation);
-    Vec::from_iter(text.split('\n').map(|line| textwrap::fill(line, &options))).join("\n")
-}
-
-/// A text without what acts on a terminal: files and others that it quotes are not trusted with it.
-#[must_use]
-pub fn tame(text: &str) -> Cow<'_, str> {
-    let acts = |c: char| is_hidden(c) && !matches!(c, '\n' | '\t');
-    if !text.contains(acts) {
-        return Cow::Borrowed(text);
-    }
-    let mut tamed = String::with_capacity(text.len());
-    for c in text.chars() {
-        if acts(c) { tamed.extend(c.escape_unicode()) } else { tamed.push(c) }
-    }
-    Cow::Owned(tamed)
-}
-
-/// The name of the command of a role.
+/// The name of a role's program.
 #[must_use]
 pub fn binary(role: Role) -> String {
     format!("zipnet-{}", role.name())
 }
 
-/// Reads the value of a flag that takes a time.
+/// Parses the value of a duration flag.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     let time = zipnet_node::config::parse_duration(text).filter(|time| *time <= TIME_MAX);
     time.ok_or_else(|| "expected a duration like 500ms, 60s or 2m, up to a year (525600m)".to_owned())
@@ -409,18 +318,12 @@ pub fn listed<'a>(matches: &'a ArgMatches, name: &str) -> impl Iterator<Item = &
     matches.get_many::<Vec<PeerAddress>>(name).into_iter().flatten().flatten()
 }
 
-/// The longest time that is waited for anything.
+/// The largest value of a duration flag.
 const TIME_MAX: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn long_lines_are_wrapped_between_words() {
-        let text = "a   b\nnote: stop server-1 0123456789abcdef\n";
-        assert_eq!(wrapped(text, 12), "a   b\nnote: stop\n  server-1\n  0123456789abcdef\n");
-    }
 
     #[test]
     fn times_are_limited_to_a_year() {
@@ -455,12 +358,6 @@ mod tests {
             command.build();
             look(&command, &binary(role));
         }
-    }
-
-    #[test]
-    fn terminals_are_not_acted_on() {
-        assert_eq!(tame("a\tb\nc"), "a\tb\nc");
-        assert_eq!(tame("a\x1b[2J\r\u{202e}b"), "a\\u{1b}[2J\\u{d}\\u{202e}b");
     }
 
     #[test]

@@ -1,7 +1,7 @@
-//! Lines for people and for machines, on standard error.
+//! The node's log, as text or JSON lines on standard error.
 //!
-//! A node must never wait for whoever reads its lines: they are handed to a thread of their own, and if that falls far
-//! behind, lines are dropped and counted.
+//! A node must never block on the consumer of its log. A separate thread writes the lines, and if it falls far behind,
+//! lines are dropped and counted.
 
 use std::fs::File;
 use std::io::{self, Write as _};
@@ -24,21 +24,21 @@ use zipnet_world::world::random;
 
 use self::repeats::Repeats;
 use crate::audit_log::{self, AuditLog};
-use crate::flags;
+use crate::terminal;
 
 mod libraries;
 mod repeats;
 
-/// Lines that wait to be written.
+/// The most lines that wait to be written.
 const WAITING_MAX: usize = 8_192;
-/// A reader that takes no line for so long is waited for no longer at the end.
+/// At exit, a consumer that takes no line for this long is given up on.
 const STUCK_AFTER: Duration = Duration::from_millis(400);
 /// How long the last lines may take, however slowly they are read.
 const CLOSE_MAX: Duration = Duration::from_secs(2);
-/// The end of the year 9999, since 1970: timestamps go no further.
+/// The latest time that a timestamp can show: the end of the year 9999, counted from 1970.
 pub const LATEST: Duration = Duration::from_secs(253_402_300_799);
 
-/// Where a process writes its lines. Clones write to the same place.
+/// The log of a process. Clones share one writer.
 #[derive(Clone, Debug)]
 pub struct Journal(Arc<Inner>);
 
@@ -48,29 +48,29 @@ struct Inner {
     filter: Filter,
     /// As [`Account::process`].
     process: String,
-    /// Whose process this is, once that is known.
+    /// The node's peer id, once it is known.
     node: OnceLock<PeerId>,
     next: Mutex<Next>,
     dropped: AtomicU64,
-    /// How many lines were.
+    /// How many lines have been written.
     written: Arc<AtomicU64>,
-    /// Ends with the writer.
+    /// Disconnects when the writer thread ends.
     writer: Mutex<Option<Receiver<()>>>,
-    /// Where everything is kept, if the operator wants that.
+    /// The audit log, if the operator has configured one.
     audit_log: OnceLock<AuditLog>,
 }
 
-/// What is written next.
+/// The state that numbers and queues lines, under one lock.
 #[derive(Debug)]
 struct Next {
     /// The number of the next fact.
     seq: u64,
-    /// To the writer, as long as there is one.
+    /// The queue of the writer thread, until the journal is closed.
     lines: Option<SyncSender<String>>,
     repeats: Repeats,
 }
 
-/// Reads `RUST_LOG`.
+/// Parses `RUST_LOG`.
 pub(crate) fn parse_filter(filter: &str) -> Result<Filter, String> {
     env_filter::Builder::new().try_parse(filter).map(env_filter::Builder::build).map_err(|reason| {
         format!("RUST_LOG={filter} is invalid: expected a filter like info,zipnet_node=debug ({reason})")
@@ -78,7 +78,7 @@ pub(crate) fn parse_filter(filter: &str) -> Result<Filter, String> {
 }
 
 impl Journal {
-    /// Starts the thread that writes.
+    /// Starts the writer thread.
     ///
     /// # Errors
     /// If `filter` is not in the syntax of `RUST_LOG`.
@@ -91,7 +91,7 @@ impl Journal {
             .as_fd()
             .try_clone_to_owned()
             .map_err(|reason| format!("failed to use standard error: {reason}"))?;
-        // Without the lock of standard error, which whoever else has something to say would wait for.
+        // The writer bypasses the lock of standard error, so that it cannot block other threads while it is stuck.
         let count = Arc::clone(&written);
         drop(std::thread::spawn(move || {
             write(&waiting, File::from(to), &count);
@@ -112,7 +112,7 @@ impl Journal {
         Ok(journal)
     }
 
-    /// Keeps whatever is told from here on in audit logs as well, also what the filter does not want.
+    /// Also writes all later facts to an audit log in `folder`, including those that the filter drops.
     pub fn keep(&self, folder: &Path, config: &Config, identity: Identity, node: Handle) {
         let header = Header {
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -129,13 +129,13 @@ impl Journal {
         self.0.audit_log.get_or_init(|| AuditLog::start(folder, header, identity, node, warn));
     }
 
-    /// Whatever is told from here on is of this node.
+    /// Adds the node's peer id to all later lines.
     pub fn identify(&self, node: PeerId) {
         self.0.node.get_or_init(|| node);
     }
 
-    /// Writes what is told of an event, if anything is and the filter wants it. Every fact takes a number, so that whoever
-    /// reads the lines of everything knows whether one is missing.
+    /// Logs a fact if the filter wants it. Every fact takes a sequence number, so a consumer of the unfiltered log can
+    /// detect a missing line.
     pub fn tell(&self, fact: Fact) {
         let wanted = self.wants(&fact);
         let Some(mut next) = self.next() else { return };
@@ -158,12 +158,13 @@ impl Journal {
         next.seq = next.seq.saturating_add(1);
     }
 
-    /// What is written next. None while this thread is at it already: a panic there has to end the process all the same.
+    /// Takes the lock. A panicking thread may hold it already and must still end the process, so it gives up with
+    /// `None`.
     fn next(&self) -> Option<MutexGuard<'_, Next>> {
         if !std::thread::panicking() {
             return Some(self.0.next.lock().unwrap_or_else(PoisonError::into_inner));
         }
-        // Another thread needs it for a moment only.
+        // Another thread holds the lock only briefly.
         let until = Instant::now() + STUCK_AFTER;
         loop {
             match self.0.next.try_lock() {
@@ -193,7 +194,7 @@ impl Journal {
         self.0.filter.enabled(&log::Metadata::builder().level(level).target(target).build())
     }
 
-    /// Writes a line of a library. It is no fact, so it has no number and is in no audit log.
+    /// Writes a library's log line. It is not a fact, so it has no sequence number and is in no audit log.
     fn pass_on(&self, level: &str, target: &str, message: &str) {
         let timestamp = timestamp(SystemTime::now());
         let text = match self.0.format {
@@ -210,7 +211,7 @@ impl Journal {
         }
     }
 
-    /// Gives a fact to the writer: whether that is not too slow. After the last line nothing is lost any more.
+    /// Queues a fact for the writer. Returns `false` if the queue is full. After closing, no line counts as dropped.
     fn hand_over(&self, next: &Next, fact: Fact) -> bool {
         let account = Account {
             process: self.0.process.clone(),
@@ -222,7 +223,7 @@ impl Journal {
         next.lines.as_ref().is_none_or(|lines| lines.try_send(text).is_ok())
     }
 
-    /// Waits until everything is written, or nothing was for a while: whether it is. Lines that come later are lost.
+    /// Waits until all lines are written or the writer is stuck, and returns whether all were. Later lines are lost.
     #[must_use]
     pub fn close(&self) -> bool {
         drop(self.next().and_then(|mut next| next.lines.take()));
@@ -236,7 +237,7 @@ impl Journal {
     }
 }
 
-/// Whether the writer came to the end.
+/// Waits for the writer while it makes progress, up to [`CLOSE_MAX`]. Returns whether it has finished.
 fn drain(writer: &Receiver<()>, written: &AtomicU64) -> bool {
     let begun = Instant::now();
     let mut before = written.load(Ordering::Relaxed);
@@ -255,13 +256,13 @@ fn drain(writer: &Receiver<()>, written: &AtomicU64) -> bool {
 
 fn write(waiting: &Receiver<String>, mut to: File, written: &AtomicU64) {
     while let Ok(text) = waiting.recv() {
-        // Nobody is left to tell that nobody reads.
+        // There is no other stream on which to report a failure.
         drop(to.write_all(text.as_bytes()));
         written.fetch_add(1, Ordering::Relaxed);
     }
 }
 
-/// A line for programs.
+/// A line in the JSON format.
 #[derive(Serialize)]
 struct Printed<'a> {
     /// RFC 3339, in UTC.
@@ -270,21 +271,21 @@ struct Printed<'a> {
     target: &'static str,
     #[serde(flatten)]
     account: &'a Account,
-    /// The sentence that people read. Its words may change; the fields do not.
+    /// The text for human readers. Its wording may change, unlike the fields.
     message: String,
 }
 
-/// A clock that is beyond what can be written is shown as the nearest time that can.
+/// Formats a time, clamped to the years 1970 to 9999.
 fn timestamp(now: SystemTime) -> String {
     let since = now.duration_since(UNIX_EPOCH).unwrap_or_default().min(LATEST);
     humantime::format_rfc3339_micros(UNIX_EPOCH + since).to_string()
 }
 
 fn human(timestamp: &str, level: &str, target: &str, text: &str) -> String {
-    format!("{timestamp} {level:>5} {target}: {}\n", flags::tame(text).replace('\n', "\\n"))
+    format!("{timestamp} {level:>5} {target}: {}\n", terminal::escape(text).replace('\n', "\\n"))
 }
 
-/// One line with its end.
+/// Renders one line, including its newline.
 fn render(format: Format, now: SystemTime, account: &Account) -> String {
     let (line, timestamp) = (account.fact.line(), timestamp(now));
     match format {

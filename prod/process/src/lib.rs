@@ -1,19 +1,20 @@
-//! A node as a process: everything around [`zipnet_node::node::run`] in the world of [`zipnet_world`].
+//! Runs a node as a process: everything around [`zipnet_node::node::run`] in the world of [`zipnet_world`].
 //!
-//! Nothing here decides about the protocol. Operator commands are in `zipnet-prod`, so a node cannot use their properties,
+//! This crate has no protocol logic. Operator commands are in `zipnet-prod`, so a node cannot use their properties,
 //! audits or rendering.
 //!
-//! - [`process`]: a node from its flags to its exit code. Start here.
-//! - [`flags`] and [`settings`]: what an operator sets, and where it came from.
-//! - [`journal`]: lines for people and for machines.
+//! - [`process`]: a node's `main`, from its flags to its exit code. Start here.
+//! - [`flags`] and [`settings`]: the command line, and the settings with their origins.
+//! - [`terminal`]: standard output and standard error.
+//! - [`journal`] and [`audit_log`]: the log on standard error, and its signed copy on disk.
 //! - [`observation`]: metrics, readiness and status over HTTP.
-//! - [`usage`]: what the process takes of its machine.
-//! - [`admin`]: orders to a running node, over a socket in its state folder.
-//! - `lines`: standard input as messages.
-//! - `parts`: what a record was made of, piece by piece.
+//! - [`usage`]: the process's resource metrics.
+//! - [`admin`]: the socket through which `zipnet` controls a running node.
+//! - [`lines`]: standard input as messages.
+//! - `parts`: streams a record's inputs to auditors.
 //! - [`refusals`]: the file of clients that a server refuses.
-//! - `allow_list`: reloads the file of clients that may take part.
-//! - [`about`]: what a binary was built as.
+//! - `allow_list`: reloads the lists of admitted clients and servers.
+//! - [`about`]: the output of `build-info`.
 
 pub mod about;
 pub mod admin;
@@ -27,4 +28,5 @@ mod parts;
 pub mod process;
 pub mod refusals;
 pub mod settings;
+pub mod terminal;
 pub mod usage;

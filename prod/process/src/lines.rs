@@ -1,4 +1,4 @@
-//! Standard input as one message on each line, and what to say about input that an instance cannot carry.
+//! Reads standard input as one message per line, and explains why an instance cannot carry a message.
 
 use std::io::{BufRead, Read as _};
 
@@ -6,7 +6,7 @@ use tokio::sync::mpsc;
 use zipnet_core::layout::params::{Layout, RoundParams};
 use zipnet_facts::variable::{MAX_MESSAGE_BYTES, SLOT_BYTES};
 
-/// Why a message that is too long is refused.
+/// The error text for a message that is too long.
 pub fn too_long(params: &RoundParams) -> String {
     let variable = match params.layout() {
         Layout::Slots => SLOT_BYTES,
@@ -24,29 +24,28 @@ pub fn lost_zeros(params: &RoundParams, message: &[u8]) -> Option<&'static str> 
     )
 }
 
-/// Reads standard input on a thread of its own: reading blocks and cannot be given up, so that ends with the process.
+/// Reads standard input on its own thread. A blocking read cannot be cancelled, so that thread ends with the process.
 pub fn of_stdin(payload_bytes: usize) -> mpsc::Receiver<std::io::Result<Line>> {
     let (sender, lines) = mpsc::channel(1);
     drop(std::thread::spawn(move || read_lines(&mut std::io::stdin().lock(), payload_bytes, &sender)));
     lines
 }
 
-/// A line without its end; nothing in its place if it is longer than a message.
+/// A line without its line ending, or `None` if it is longer than a message.
 type Line = Option<Vec<u8>>;
 
-/// Hands over the lines of a text until it ends or cannot be read.
+/// Sends each line to `lines`, until the input ends or fails.
 fn read_lines(from: &mut impl BufRead, payload_bytes: usize, lines: &mpsc::Sender<std::io::Result<Line>>) {
     while let Some(line) = read_line(from, payload_bytes).transpose() {
         let last = line.is_err();
-        // Nobody waits for lines any more if this is lost.
+        // Sending fails once the receiver is gone.
         if lines.blocking_send(line).is_err() || last {
             return;
         }
     }
 }
 
-/// The next line, if there is one. A message is bytes: it need not be UTF-8. Of a line that never ends, no more is kept than a
-/// message holds.
+/// The next line, if there is one. It need not be UTF-8. Only a message's worth of an overlong line is held in memory.
 fn read_line(from: &mut impl BufRead, payload_bytes: usize) -> std::io::Result<Option<Line>> {
     const END: &[u8] = b"\r\n";
     let most = payload_bytes.saturating_add(END.len());
@@ -70,7 +69,7 @@ mod tests {
 
     use super::*;
 
-    /// A text that ends with an error.
+    /// Input that ends with an error.
     struct Broken<'a>(&'a [u8]);
 
     impl Read for Broken<'_> {

@@ -1,4 +1,4 @@
-//! Metrics, readiness and status over HTTP: the same on the address of `ZIPNET_METRICS` and on the admin socket.
+//! Serves metrics, readiness and status over HTTP, both at the address of `ZIPNET_METRICS` and on the admin socket.
 
 use std::collections::VecDeque;
 use std::io;
@@ -30,11 +30,12 @@ use crate::usage;
 pub mod archive;
 mod page;
 
-/// How long the table of nodes waits for their answers, and how often it looks.
+/// How long `/nodes` waits for the answers of other nodes.
 const SURVEY: Duration = Duration::from_millis(800);
 const SURVEY_LOOK: Duration = Duration::from_millis(20);
 
-/// Listens for HTTP requests. On a kernel without IPv6, `[::]` means every IPv4 interface, as it does for `ZIPNET_LISTEN`.
+/// Listens for HTTP requests. On a kernel without IPv6, `[::]` means every IPv4 interface, as it does for
+/// `ZIPNET_LISTEN`.
 ///
 /// # Errors
 /// If the address cannot be resolved or bound.
@@ -47,10 +48,10 @@ pub async fn listen(address: &str) -> io::Result<TcpListener> {
     }
 }
 
-/// What a process knows of its node. Clones are the same.
+/// The state behind the pages: a node's handle and its metrics. Clones share it.
 #[derive(Clone)]
 pub struct Observed {
-    /// Talks to the node.
+    /// Sends requests to the node.
     pub handle: Handle,
     metrics: Arc<Mutex<Metrics>>,
     now: Arc<dyn Fn() -> Time + Send + Sync>,
@@ -64,18 +65,18 @@ impl core::fmt::Debug for Observed {
 }
 
 impl Observed {
-    /// Counts from zero. `now` is the node's monotonic time.
+    /// Wraps a node's handle and metrics. `now` returns the node's monotonic time.
     #[must_use]
     pub fn new(handle: Handle, metrics: Metrics, now: impl Fn() -> Time + Send + Sync + 'static) -> Self {
         Self { handle, metrics: Arc::new(Mutex::new(metrics)), now: Arc::new(now), started: usage::started() }
     }
 
-    /// Takes in an event.
+    /// Updates the metrics with an event.
     pub fn observe(&self, event: &Event) {
         self.metrics.lock().unwrap_or_else(PoisonError::into_inner).observe((self.now)(), event);
     }
 
-    /// How the node stands.
+    /// The node's view and status, or `None` if it has stopped.
     async fn status(&self) -> Option<(View, Status)> {
         let view = self.handle.view().await?;
         let status = Status::of(&view);
@@ -95,7 +96,7 @@ impl Observed {
     }
 }
 
-/// The pages.
+/// The routes of all read-only pages.
 pub fn pages() -> Router<Observed> {
     Router::new()
         .route("/", get(status_page))
@@ -108,14 +109,14 @@ pub fn pages() -> Router<Observed> {
         .route("/plan/{step}/{peer}", get(plan))
 }
 
-/// The most connections at one door; whoever comes then takes the place of the one that came first.
+/// The most connections per listener. A further one evicts the oldest.
 const CONNECTIONS_MAX: usize = 64;
 /// How long a request may take to arrive.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a connection may last, with its answer.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Answers whoever comes, one request for each connection, until the process ends. Those that are slow hold up nobody.
+/// Serves one request per connection until the process ends. Slow clients cannot block others: the oldest is evicted.
 pub async fn serve<L: Listener>(mut listener: L, pages: Router) {
     let mut guests: VecDeque<AbortHandle> = VecDeque::new();
     loop {
@@ -133,7 +134,7 @@ pub async fn serve<L: Listener>(mut listener: L, pages: Router) {
             .keep_alive(false)
             .serve_connection(TokioIo::new(stream), service);
         let guest = tokio::spawn(async move {
-            // Nobody is left to tell that an answer did not arrive.
+            // A failed or timed-out connection concerns only its client.
             drop(tokio::time::timeout(CONNECTION_TIMEOUT, answering).await);
         });
         guests.push_back(guest.abort_handle());
@@ -163,7 +164,7 @@ fn with_usage(mut text: String, started: Duration) -> Response {
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text).into_response()
 }
 
-/// Without `?verbose` the answer is one word, as the systems that ask expect.
+/// Without `?verbose` the body is only `ready` or `not ready`, as health probes expect.
 async fn readiness(State(observed): State<Observed>, RawQuery(query): RawQuery) -> Response {
     observed.status().await.map_or_else(gone, |(_, status)| readiness_of(&status, query))
 }
@@ -183,7 +184,7 @@ fn readiness_of(status: &Status, query: Option<String>) -> Response {
     (code, text).into_response()
 }
 
-/// Data, or with `?table` what people read.
+/// JSON, or text with `?table`.
 async fn status(State(observed): State<Observed>, RawQuery(query): RawQuery) -> Response {
     observed.status().await.map_or_else(gone, |(_, status)| status_of(&status, query))
 }
@@ -198,7 +199,7 @@ async fn plan(
     RawQuery(query): RawQuery,
 ) -> Response {
     let Some((view, _)) = observed.status().await else { return gone() };
-    // The status page shows the beginning of the aggregator's.
+    // The status page shows only a prefix of the aggregator's peer id.
     let aggregator = view.aggregator.filter(|known| peer.len() >= 10 && known.to_string().starts_with(&peer));
     let Some(peer) = parse_peer(&peer).or(aggregator) else {
         return (StatusCode::BAD_REQUEST, "invalid peer id\n").into_response();
@@ -248,13 +249,13 @@ async fn records(State(observed): State<Observed>) -> Response {
     json(&records)
 }
 
-/// Data as JSON.
+/// A JSON response.
 pub(crate) fn json(value: &impl serde::Serialize) -> Response {
     let text = serde_json::to_string(value).expect("what is shown is plain data");
     ([(header::CONTENT_TYPE, "application/json")], text + "\n").into_response()
 }
 
-/// The node has ended, and the process is about to.
+/// The response between the end of the node and that of the process.
 pub(crate) fn gone() -> Response {
     (StatusCode::SERVICE_UNAVAILABLE, "the node has stopped\n").into_response()
 }
@@ -287,11 +288,11 @@ mod tests {
         let answer =
             tokio::time::timeout(REQUEST_TIMEOUT / 2, asking).await.expect("not behind the slow ones");
         assert!(answer.starts_with("HTTP/1.1 200") && answer.ends_with("ok\n"), "{answer}");
-        // The first of them were sent away.
+        // The oldest connections were evicted.
         let mut rest = Vec::new();
         let left = tokio::time::timeout(REQUEST_TIMEOUT / 2, slow[0].read_to_end(&mut rest)).await;
         assert!(left.is_ok(), "the first one still has its place");
-        // The last one is, once its time is over.
+        // The newest one is closed when its request times out.
         let last = slow.last_mut().unwrap();
         let left = tokio::time::timeout(REQUEST_TIMEOUT * 2, last.read_to_end(&mut rest)).await;
         assert!(left.is_ok(), "a request may take as long as it likes");

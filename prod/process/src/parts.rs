@@ -1,7 +1,7 @@
-//! A record and what it was made of, as the text that the reference in Python audits.
+//! Streams a record and its inputs as the JSON that the Python reference implementation audits.
 //!
-//! It is twice as long as all the vectors of a round, so nobody ever holds the whole of it: it is made piece by piece, as fast as
-//! whoever asked reads it.
+//! The text is twice as long as all vectors of a round, so it is never held in memory. It is generated in pieces, as
+//! fast as the consumer reads it.
 
 use bytes::Bytes;
 use zipnet_core::wire::encode;

@@ -1,4 +1,4 @@
-//! A node from its flags to its exit code.
+//! The `main` of a node: reads the settings, answers subcommands, runs the node and returns its exit code.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -35,34 +35,34 @@ use crate::journal::Journal;
 use crate::observation::{self, Observed, pages};
 use crate::refusals::Refusals;
 use crate::settings::Settings;
-use crate::{admin, allow_list, flags};
+use crate::{admin, allow_list, flags, terminal};
 
 mod check;
 mod stdin;
 mod supervisor;
 
-/// How often the node looks whether its state folder is still there.
+/// How often the node checks that its state folder is still there.
 const FOLDER_LOOK: Duration = Duration::from_secs(2);
 
-/// How long an orderly stop may take up to its last words, so that it is over in less than the documented 5 s.
+/// How long a graceful stop may take, including closing the links. It keeps the total under the documented 5 s.
 const EXIT_BUDGET: Duration = Duration::from_millis(4_500);
-/// What last words get in any case.
+/// The least time that closing the links gets.
 const EXIT_RESERVE: Duration = Duration::from_millis(200);
 
-/// How long it may take to print what became of the last lines.
+/// How long printing the outcomes of the last `--stdin` lines may take.
 const LAST_FATES: Duration = Duration::from_millis(200);
 
-/// What `main` of a node's binary is.
+/// The entry point of a node's binary.
 #[must_use]
 pub fn main(role: Role) -> process::ExitCode {
     let code = match flags::parse(flags::command(role)) {
         Ok(matches) => act(role, &matches, &platform::trust()),
-        Err(code) => flags::finish(code.number()),
+        Err(code) => terminal::finish(code.number()),
     };
     process::ExitCode::from(code)
 }
 
-/// Does what the command line asks for, and returns the exit code. Everything that ships trusts [`platform::trust`].
+/// Does what the command line asks for, and returns the exit code. The shipped binaries pass [`platform::trust`].
 pub fn act(role: Role, matches: &ArgMatches, trust: &Trust) -> u8 {
     let signals = Signals::default();
     let mut builder = Builder::new_multi_thread();
@@ -84,12 +84,12 @@ pub fn act(role: Role, matches: &ArgMatches, trust: &Trust) -> u8 {
         }
     };
     match answer(role, matches, trust, &runtime) {
-        Ok(code) => flags::finish(code.number()),
+        Ok(code) => terminal::finish(code.number()),
         Err(task) => run(*task, trust, runtime, &signals),
     }
 }
 
-/// A node that is to run.
+/// The settings of a node that is about to run.
 struct Task {
     config: Config,
     warnings: Vec<String>,
@@ -98,7 +98,7 @@ struct Task {
     server_list: Option<Source>,
 }
 
-/// Answers what can be answered without a running node; otherwise, the node that is to run.
+/// Handles subcommands and invalid settings. If a node should run instead, returns it as the error.
 fn answer(role: Role, matches: &ArgMatches, trust: &Trust, runtime: &Runtime) -> Result<ExitCode, Box<Task>> {
     if flags::print_generated(flags::command(role), matches) {
         return Ok(ExitCode::Stopped);
@@ -118,10 +118,11 @@ fn answer(role: Role, matches: &ArgMatches, trust: &Trust, runtime: &Runtime) ->
     if let Some(("config", matches)) = matches.subcommand()
         && let Some(("show", matches)) = matches.subcommand()
     {
-        flags::print(&settings.show(role, matches.get_flag("origin")));
+        terminal::to_stdout(&settings.show(role, matches.get_flag("origin")));
         return Ok(ExitCode::Stopped);
     }
-    let warn_of_folder = || settings.other_folder().inspect(|text| flags::say(&format!("warning: {text}")));
+    let warn_of_folder =
+        || settings.other_folder().inspect(|text| terminal::to_stderr(&format!("warning: {text}")));
     let (mut config, warnings) = match settings.config(role) {
         Ok(config) => config,
         Err(mistakes) => {
@@ -138,7 +139,7 @@ fn answer(role: Role, matches: &ArgMatches, trust: &Trust, runtime: &Runtime) ->
             derivation::choose(&mut config, &environment);
             match &config.secret {
                 Some(secret) => {
-                    flags::print(&format!("{}\n", Identity::from_secret(secret).peer()));
+                    terminal::to_stdout(&format!("{}\n", Identity::from_secret(secret).peer()));
                     ExitCode::Stopped
                 }
                 None => {
@@ -162,26 +163,26 @@ fn answer(role: Role, matches: &ArgMatches, trust: &Trust, runtime: &Runtime) ->
     })
 }
 
-/// Prints what this binary was built as.
+/// Prints the output of `build-info`.
 pub fn print_about(matches: &ArgMatches) {
     let about = About::this();
-    // Nodes have one format for everything.
+    // A node has no separate `--format` for this, and uses its log format.
     let format = |name| matches.try_get_one::<String>(name).ok().flatten();
     let text = match format("format").or_else(|| format("ZIPNET_FORMAT")).map(String::as_str) {
         Some("json") => serde_json::to_string(&about).expect("it is plain data") + "\n",
         _ => about.to_string(),
     };
-    flags::print(&text);
+    terminal::to_stdout(&text);
 }
 
 fn refuse<T: ToString>(mistakes: &[T]) -> ExitCode {
     for mistake in mistakes {
-        flags::say(&format!("error: {}", mistake.to_string()));
+        terminal::to_stderr(&format!("error: {}", mistake.to_string()));
     }
     ExitCode::Config
 }
 
-/// Why a process ends before its node begins.
+/// Why a process ends before its node starts.
 struct NoStart {
     code: ExitCode,
     sentence: String,
@@ -211,7 +212,7 @@ impl From<MigrationError> for NoStart {
 }
 
 fn fail(refusal: &NoStart) -> ExitCode {
-    flags::say(&format!("error: {}", refusal.sentence));
+    terminal::to_stderr(&format!("error: {}", refusal.sentence));
     refusal.code
 }
 
@@ -228,18 +229,18 @@ fn run(task: Task, trust: &Trust, runtime: Runtime, signals: &Signals) -> u8 {
         serve(ground, &warnings, &journal, signals, stdin, server_list).await
     });
     let written = journal.close();
-    // Blocking work that is under way must not hold up the end: what it was for is over.
+    // Blocking tasks that are still running must not delay the exit.
     runtime.shutdown_background();
     match code {
-        // Whoever does not read lines would hold up this one as well.
+        // If the consumer of the log is stuck, printing an error would block too.
         Ok(code) if !written => code.number(),
         Err(refusal) if !written => refusal.code.number(),
-        Ok(code) => flags::finish(code.number()),
+        Ok(code) => terminal::finish(code.number()),
         Err(refusal) => fail(&refusal).number(),
     }
 }
 
-/// A panic anywhere is a broken invariant: the process says so and ends, rather than going on with half of its tasks.
+/// Makes any panic log the broken invariant and end the process, which must not continue with half of its tasks.
 pub fn stop_on_panic(journal: &Journal) {
     let journal = journal.clone();
     std::panic::set_hook(Box::new(move |panic| {
@@ -250,7 +251,7 @@ pub fn stop_on_panic(journal: &Journal) {
         let text = format!("{}{}", panic.payload_as_str().unwrap_or("a panic"), place.unwrap_or_default());
         journal.tell(Fact::Fatal { text: text.clone() });
         journal.tell(Fact::Exiting { code: ExitCode::Broken, reason: text });
-        // Whoever does not read them does not keep a broken process.
+        // A stuck consumer of the log must not keep a broken process alive.
         let _written = journal.close();
         process::exit(ExitCode::Broken.number().into());
     }));
@@ -313,7 +314,7 @@ async fn serve(
         let unanswered = Unanswered::new(link.clone(), &config.bootstrap);
         move |event: Event| {
             if matches!(event, Event::Departing) {
-                // A stop begins once.
+                // Only the first event counts.
                 departed.set(Instant::now()).unwrap_or_default();
             }
             observed.observe(&event);
@@ -374,8 +375,8 @@ async fn serve(
     let publishing =
         stdin.map(|stdin| tokio::spawn(publish_lines(stdin, handle.clone(), journal.clone(), params, end)));
 
-    // On a worker, the event loop exchanges messages with its connections without waking another thread. A server's steps
-    // can be long, so it keeps this thread.
+    // On a worker, the event loop exchanges messages with its connections without waking another thread. A server's
+    // steps can be long, so it keeps this thread.
     let exit = if config.role() == Role::Server {
         run_node(world, config, controls).await
     } else {
@@ -386,9 +387,9 @@ async fn serve(
     admin::close(folder.path());
     let unpublished = match publishing {
         Some(publishing) => {
-            // It may have ended before.
+            // The task may have ended already.
             ended.send(()).unwrap_or_default();
-            // Whoever does not read what became of lines does not hold up the end.
+            // A stuck consumer of the outcomes must not delay the exit.
             !matches!(tokio::time::timeout(LAST_FATES, publishing).await, Ok(Ok(true)))
         }
         None => false,

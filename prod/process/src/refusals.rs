@@ -1,5 +1,5 @@
-//! The clients that the operator of a server refuses: a file in the state folder, which is the truth. The command edits
-//! it, and so may a person.
+//! The list of clients that a server's operator refuses. A file in the state folder is the source of truth, and both
+//! `zipnet refuse` and the operator may edit it.
 
 use core::fmt::Write as _;
 use std::collections::BTreeSet;
@@ -13,16 +13,16 @@ use zipnet_node::config::{list_lines, parse_peer_line, parse_peer_list};
 use zipnet_node::node::Handle;
 use zipnet_world::disk::Folder;
 
-/// The file: a peer id of 64 hexadecimal digits on each line, and `#` begins a comment.
+/// The name of the file. Each line has a peer id of 64 hexadecimal digits, and `#` begins a comment.
 pub const FILE: &str = "refused-clients";
 
-/// How often the file is looked at.
+/// How often the file is read.
 const LOOK: Duration = Duration::from_secs(2);
 
-/// The clients of a file's text.
+/// Parses the text of the file.
 ///
 /// # Errors
-/// The numbers of the lines that are wrong, from one, and what stands there.
+/// The number, counted from 1, and the content of each invalid line.
 pub fn parse(text: &str) -> Result<BTreeSet<PeerId>, Vec<(usize, String)>> {
     parse_peer_list(text)
 }
@@ -38,20 +38,20 @@ fn without(text: &str, client: &PeerId) -> String {
     list_lines(text).filter(|line| parse_peer_line(line) != Ok(Some(*client))).collect()
 }
 
-/// The list of a server that runs. Clones are the same.
+/// The list of a running server. Clones share it.
 #[derive(Clone, Debug)]
 pub struct Refusals {
     folder: Folder,
     handle: Handle,
-    /// The clients that the node was told.
+    /// The clients that were last passed to the node.
     told: Arc<Mutex<BTreeSet<PeerId>>>,
 }
 
 impl Refusals {
-    /// Reads the file and tells the node.
+    /// Reads the file, and passes its clients to the node.
     ///
     /// # Errors
-    /// The sentence that says what is wrong with the file.
+    /// If the file is unreadable or invalid.
     pub fn start(folder: Folder, handle: Handle) -> Result<Self, String> {
         let refusals = Self { folder, handle, told: Arc::default() };
         let clients = refusals.clients()?;
@@ -61,15 +61,15 @@ impl Refusals {
         Ok(refusals)
     }
 
-    /// The clients of the file in a state folder.
+    /// Reads the file in a state folder.
     ///
     /// # Errors
-    /// The sentence that says what is wrong with it.
+    /// If the file is unreadable or invalid.
     pub fn check(folder: &Folder) -> Result<BTreeSet<PeerId>, String> {
         Self::check_in(folder.path())
     }
 
-    /// The same for a folder that this process does not hold, and that need not exist.
+    /// Like [`Self::check`], for a folder that this process has not locked, and that need not exist.
     pub(crate) fn check_in(folder: &Path) -> Result<BTreeSet<PeerId>, String> {
         let path = folder.join(FILE);
         match zipnet_input::verbatim(&path) {
@@ -79,8 +79,8 @@ impl Refusals {
         }
     }
 
-    /// Looks at the file again and again, for as long as the process runs. What is wrong with it is warned about once,
-    /// and until it is right the node keeps what it was told before.
+    /// Polls the file for as long as the process runs. An invalid file causes one warning, and the previous list stays
+    /// in effect.
     pub async fn watch(self, warn: impl Fn(String)) {
         let mut warned = None;
         loop {
@@ -100,19 +100,19 @@ impl Refusals {
     fn look(&self) -> Result<(), String> {
         let mut told = self.told();
         let clients = self.clients()?;
-        // A node that gave up its log and joined another one has forgotten what it was told.
+        // An unchanged list is passed again, because a node forgets it when it gives up its log and joins another.
         if !clients.is_empty() || !told.is_empty() {
             self.tell(&mut told, clients);
         }
         Ok(())
     }
 
-    /// Puts a client on the list, or takes it off. False if nothing had to be changed.
+    /// Adds a client to the list, or removes it. Returns whether the list has changed.
     ///
     /// # Errors
-    /// The sentence that says why the file could not be changed.
+    /// If the file is invalid, or cannot be read or written.
     pub fn change(&self, client: &PeerId, refuse: bool) -> Result<bool, String> {
-        // One change at a time.
+        // The lock serializes changes.
         let mut told = self.told();
         let text = self.text()?;
         let mut clients = self.read(&text)?;
@@ -125,10 +125,10 @@ impl Refusals {
         Ok(changed)
     }
 
-    /// The clients of the file.
+    /// Reads the clients from the file.
     ///
     /// # Errors
-    /// The sentence that says what is wrong with it.
+    /// If the file is unreadable or invalid.
     pub fn clients(&self) -> Result<BTreeSet<PeerId>, String> {
         self.read(&self.text()?)
     }

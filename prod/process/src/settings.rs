@@ -1,5 +1,5 @@
-//! What an operator set, and where: a flag wins over a variable, a variable over the file of `--config`, that over a systemd
-//! credential.
+//! A node's settings, each with its origin. In order of precedence, those are flags, variables, the file of `--config`
+//! and systemd credentials.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -21,10 +21,10 @@ use crate::flags::variables;
 pub struct Settings(Sources);
 
 impl Settings {
-    /// Collects what was set. `environment` is that of the process.
+    /// Collects the settings from all sources. `environment` is that of the process.
     ///
     /// # Errors
-    /// Sentences that say which file cannot be read, and why.
+    /// One message for each reason why the configuration file cannot be read.
     pub fn collect(
         role: Role,
         matches: &ArgMatches,
@@ -45,10 +45,10 @@ impl Settings {
         Ok(Self(sources))
     }
 
-    /// The configuration.
+    /// Validates the settings, and returns the configuration with its warnings.
     ///
     /// # Errors
-    /// Every mistake.
+    /// One message for each mistake.
     pub fn config(&self, role: Role) -> Result<(Config, Vec<String>), Vec<String>> {
         let mut values = self.0.variables();
         let (config, warnings) = read_named_files(role, &mut values)
@@ -75,7 +75,7 @@ impl Settings {
         }
     }
 
-    /// What is wrong, and where it was set.
+    /// The message for a mistake, with the origin of the setting.
     fn sentence(&self, mistake: ConfigError) -> String {
         match self.0.locate(mistake) {
             (Some(origin), mistake) => format!("{origin}: {mistake}"),
@@ -83,13 +83,13 @@ impl Settings {
         }
     }
 
-    /// The variables whose values are not understood: a secret may have slipped into them.
+    /// The variables with invalid values. Those are not shown, because they may be misplaced secrets.
     fn wrong(&self, role: Role) -> BTreeSet<&'static str> {
         // No file is read here, and an unread descriptor would hide all other mistakes.
         let values =
             self.0.values.iter().filter(|(name, _)| !name.ends_with("_FILE") && *name != DESCRIPTOR).map(
                 |(name, (value, _))| {
-                    // Nothing is said of secrets, and stretching them takes long.
+                    // Secrets are never shown anyway, and stretching them is slow.
                     (name.clone(), if is_secret(name) { "0".repeat(64) } else { value.clone() })
                 },
             );
@@ -110,7 +110,7 @@ impl Settings {
             && self.0.values.get(DESCRIPTOR).is_some_and(|(path, _)| !path.is_empty())
     }
 
-    /// The configuration as lines, secrets left out.
+    /// The output of `config show`, which omits secrets.
     #[must_use]
     pub fn show(&self, role: Role, origins: bool) -> String {
         let mut text = String::new();
@@ -119,7 +119,7 @@ impl Settings {
             let variable = known.name;
             let line = match self.0.values.get(variable) {
                 Some((value, origin)) => {
-                    // Where a file belongs, the secret itself may stand.
+                    // The secret itself may have been given in place of its file.
                     let hidden =
                         known.holds.is_confidential() || known.holds == Holds::SecretFile && !is_path(value);
                     let value = if wrong.contains(variable) {

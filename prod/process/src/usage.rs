@@ -1,19 +1,19 @@
-//! What the process takes of its machine, as metrics of the names that Prometheus has for it.
+//! The process's CPU time, memory and open files, under Prometheus's standard metric names.
 
 use std::fmt::Write as _;
 use std::fs;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// Ticks of processor time in a second, as Linux shows them to processes.
+/// Clock ticks per second, as Linux reports CPU time to processes.
 const TICKS: u64 = 100;
 
-/// When the process started. Take it once: a restart is seen by it.
+/// The current time, to be used as the process's start time. Call it once, because a change signals a restart.
 #[must_use]
 pub fn started() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
-/// The metrics. What the system does not say is left out.
+/// Renders the metrics, without those that the system does not report.
 #[must_use]
 pub fn render(started: Duration) -> String {
     let read = |file: &str| fs::read_to_string(format!("/proc/self/{file}")).unwrap_or_default();
@@ -50,7 +50,7 @@ pub fn render(started: Duration) -> String {
     text
 }
 
-/// Of `/proc/self/stat`, behind the name in brackets, which may hold anything.
+/// The CPU time in `/proc/self/stat`. The fields follow the name in parentheses, which may contain any character.
 fn processor_time(stat: &str) -> Option<String> {
     let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11);
     let (user, system): (u64, u64) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);

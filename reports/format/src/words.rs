@@ -1,4 +1,6 @@
-//! Numbers, times and other people's text, as they are shown.
+//! Formats numbers, durations and untrusted text for reports and terminals.
+
+pub use zipnet_facts::untrusted::replace as printable;
 
 use crate::Seconds;
 
@@ -29,19 +31,12 @@ pub fn time(seconds: Seconds) -> String {
     }
 }
 
-/// A count, or milliseconds.
+/// Formats a count, or a duration in milliseconds if `is_time`.
 pub fn amount(value: u64, is_time: bool) -> String {
     if is_time { time(Seconds::from_millis(value)) } else { value.to_string() }
 }
 
-/// Text from a file, without what would command a terminal, end the line or change the direction of writing.
-#[must_use]
-pub fn printable(text: &str) -> String {
-    let commands = |c: char| c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    text.replace(commands, "\u{fffd}")
-}
-
-/// The first so many letters of a text, [`printable`], and an ellipsis if there are more.
+/// The first `letters` characters of a text, made [`printable`], with an ellipsis if there are more.
 #[must_use]
 pub fn shortened(text: &str, letters: usize) -> String {
     text.char_indices().nth(letters).map_or_else(|| printable(text), |(end, _)| printable(&text[..end]) + "…")
@@ -54,7 +49,7 @@ pub fn shortened_at_word(text: &str, letters: usize) -> String {
     end.map_or_else(|| shortened(text, letters), |end| printable(&text[..end]) + " …")
 }
 
-/// A text in which nodes have their names. `name` is asked for each word, and for the first ten digits of a whole peer id.
+/// Replaces peer ids with node names. `name` is called with each word, or with the first ten digits of a full peer id.
 #[must_use]
 pub fn with_names<'n>(text: &str, name: impl Fn(&str) -> Option<&'n str>) -> String {
     let is_gap = |letter: char| !letter.is_ascii_alphanumeric();
@@ -74,7 +69,7 @@ pub fn with_names<'n>(text: &str, name: impl Fn(&str) -> Option<&'n str>) -> Str
     named
 }
 
-/// Text that stays text in a line of GitHub's Markdown, also in a table.
+/// Escapes text for one line of GitHub's Markdown, which may be in a table.
 pub fn markdown(text: &str) -> String {
     let mut escaped = String::new();
     for letter in printable(&one_line(text)).chars() {
@@ -84,7 +79,7 @@ pub fn markdown(text: &str) -> String {
     escaped
 }
 
-/// A command as code in Markdown, whatever backticks it has.
+/// Formats a command as a Markdown code span. The command may contain backticks.
 pub fn markdown_code(text: &str) -> String {
     let longest = text.split(|letter| letter != '`').map(str::len).max().unwrap_or(0);
     let (fence, space) = ("`".repeat(longest + 1), if longest > 0 { " " } else { "" });

@@ -1,30 +1,7 @@
 //! Checks for text that is ambiguous or unsafe to echo. A secret may have been pasted into any value.
 
 use zipnet_facts::VARIABLES;
-
-/// Whether a character is invisible or changes how its neighbours are displayed.
-#[must_use]
-pub fn is_hidden(c: char) -> bool {
-    c.is_control()
-        // Soft hyphens and fillers, line and paragraph separators, bidirectional controls and zero-width characters.
-        || matches!(
-            c,
-            '\u{ad}'
-                | '\u{34f}'
-                | '\u{61c}'
-                | '\u{115f}'..='\u{1160}'
-                | '\u{180b}'..='\u{180f}'
-                | '\u{200b}'..='\u{200f}'
-                | '\u{2028}'..='\u{202e}'
-                | '\u{2060}'..='\u{206f}'
-                | '\u{3164}'
-                | '\u{fe00}'..='\u{fe0f}'
-                | '\u{feff}'
-                | '\u{ffa0}'
-                | '\u{fff0}'..='\u{fffb}'
-                | '\u{e0000}'..='\u{e0fff}'
-        )
-}
+pub use zipnet_facts::untrusted::is_hidden;
 
 /// Whether a text has the form of a variable name, so that echoing it cannot leak a misplaced secret.
 #[must_use]

@@ -1,7 +1,7 @@
-//! Messages that a running client is given over its socket, and their outcomes.
+//! The admin routes through which `zipnet publish` gives messages to a running client, and learns their outcomes.
 //!
-//! `POST /publish[?within_ms=N]` queues its body and answers with a request number. `GET /publish/<request>` waits up to ten
-//! seconds for the outcome.
+//! `POST /publish[?within_ms=N]` queues its body and answers with a request number. `GET /publish/<request>` waits up
+//! to ten seconds for the outcome.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -25,19 +25,19 @@ use crate::observation::json;
 
 /// How long a request for an outcome waits before it answers `pending`.
 const POLL: Duration = Duration::from_secs(10);
-/// How long an outcome can be asked for. Afterwards the process no longer knows that it has written.
+/// How long an outcome is kept. Afterwards the process has no record that it has published.
 const KEPT: Duration = Duration::from_secs(600);
 /// The outcome of a message that has none yet.
 pub const PENDING: &str = "pending";
 
-/// What became of a message.
+/// The outcome of a message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Published {
     /// The name of an [`Outcome`], or [`PENDING`].
     pub outcome: String,
     /// The round that the outcome refers to.
     pub round: Option<u64>,
-    /// Of that round, if the message is in its record.
+    /// The number of participants in that round, if the message is in its record.
     pub participants: Option<u32>,
 }
 
@@ -51,7 +51,7 @@ impl Published {
 #[derive(Debug)]
 struct Requests {
     handle: Handle,
-    /// `ZIPNET_MESSAGE` has the number 0.
+    /// The last request number. `ZIPNET_MESSAGE` has the number 0.
     last: AtomicU64,
     outcomes: Mutex<BTreeMap<u64, watch::Receiver<Published>>>,
 }

@@ -1,4 +1,4 @@
-//! What openraft and quinn log through `tracing`. It is off unless `RUST_LOG` names one of them.
+//! Forwards what openraft and quinn log through `tracing` to the journal, if `RUST_LOG` names one of them.
 
 use tracing::{Event, Metadata, Subscriber};
 use tracing_subscriber::Layer;

@@ -1,4 +1,4 @@
-//! Keeps a peer that dials again and again from flooding the log with one refusal. Metrics and audit logs get them all.
+//! Keeps a peer that redials repeatedly from flooding the log with one refusal. Metrics and audit logs get them all.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -8,7 +8,7 @@ use zipnet_facts::Fact;
 
 /// How long the same line is held back.
 const PAUSE: Duration = Duration::from_secs(60);
-/// The most different lines in that time, for peers that come under ever new identities.
+/// The most distinct lines in that time, which bounds peers that keep changing their identity.
 const LINES_MAX: usize = 64;
 
 /// When each refusal was printed last, by peer, reason, and whether this node was the one that refused.

@@ -13,7 +13,7 @@ use zipnet_node::status::{Diagnostic, Status};
 use super::{gone, readiness_of, status_of, with_usage};
 use crate::usage;
 
-/// What an archive's process has done.
+/// The counters behind the archive's metrics.
 #[derive(Debug, Default)]
 pub struct Counters {
     records: AtomicU64,

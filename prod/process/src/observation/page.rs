@@ -4,7 +4,7 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 use zipnet_core::types::id::Role;
 use zipnet_node::status::{Diagnostic, NodeStatus, Nodes, Status, View};
 
-/// The page loads nothing, and text that a peer has chosen could not make it.
+/// The content security policy. The page loads nothing, even if a peer managed to inject markup.
 pub(super) const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'";
 
 const REFRESH_S: u32 = 5;

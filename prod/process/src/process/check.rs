@@ -1,4 +1,4 @@
-//! The subcommand `check`: what a start would do. It changes nothing, and works beside a running node.
+//! The subcommand `check`, which predicts what a start would do. It changes nothing, and works beside a running node.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -21,10 +21,10 @@ use zipnet_world::{addresses, network};
 use super::NoStart;
 use crate::admin::{self, Listening};
 use crate::refusals::Refusals;
-use crate::{flags, journal, observation};
+use crate::{journal, observation, terminal};
 
 fn warn(text: impl std::fmt::Display) {
-    flags::say(&format!("warning: {text}"));
+    terminal::to_stderr(&format!("warning: {text}"));
 }
 
 /// Prints the warnings of a start, and `ok` if it would succeed.
@@ -67,31 +67,31 @@ pub(super) async fn run(
             "ZIPNET_MESSAGE is published in this client's first round, which identifies its author: use zipnet publish",
         );
     }
-    flags::print(&format!("ok: {me}@{address} with its state in {}\n", path.display()));
+    terminal::to_stdout(&format!("ok: {me}@{address} with its state in {}\n", path.display()));
     Ok(())
 }
 
-/// Whether this user could make the folder if needed, and files in it.
+/// Whether this user could create the folder if needed, and files in it.
 fn can_write(folder: &Path) -> std::io::Result<()> {
     let folder = std::path::absolute(folder)?;
     let nearest = folder.ancestors().find(|path| path.symlink_metadata().is_ok()).unwrap_or(&folder);
     if !nearest.metadata()?.is_dir() {
         return Err(ErrorKind::NotADirectory.into());
     }
-    // Permissions promise root everything, but nothing can be made in these file systems.
+    // `access` grants root everything, but no folder can be created in these file systems.
     if nearest.starts_with("/proc") || nearest.starts_with("/sys") {
         return Err(ErrorKind::ReadOnlyFilesystem.into());
     }
     Ok(access(nearest, AccessFlags::W_OK | AccessFlags::X_OK)?)
 }
 
-/// The addresses of the node that runs in the folder, if one does. Release 8f9bb1c does not tell them.
+/// The ports of the node that runs in the folder, if one does. Release 8f9bb1c does not report them.
 async fn running_node(folder: &Path) -> Result<Option<Option<Listening>>, NoStart> {
     if !admin::is_answered(folder).await {
         Folder::check_free(folder).map_err(GroundError::Folder)?;
         return Ok(None);
     }
-    flags::say(
+    terminal::to_stderr(
         "note: a node is running in this state folder; checking what a start would do after it has stopped",
     );
     let answer = admin::ask(folder, "/listening", None).await.ok();

@@ -13,7 +13,7 @@ use zipnet_node::node::{Fate, Handle, Receipt};
 use zipnet_world::world::expire_after;
 
 use crate::journal::Journal;
-use crate::{flags, lines};
+use crate::{lines, terminal};
 
 /// What is logged at the end of the input, whether or not there was a line.
 const ONE_SHOT: &str = "standard input has ended, so this client will leave: a client that joins, publishes and leaves is \
@@ -26,11 +26,11 @@ pub(super) struct Stdin {
     pub(super) within: Option<Duration>,
 }
 
-/// Requests of lines are numbered from here, apart from those of the admin socket.
+/// The first request number for lines, far from those of the admin socket.
 const LINES_FROM: u64 = 1 << 32;
 
-/// Publishes every line of standard input, prints what became of each, and stops the node after the last one. Once the node
-/// has ended, nothing becomes of those that are under way. True if all of them landed.
+/// Publishes every line of standard input, prints each outcome, and stops the node after the last one. Lines that are
+/// pending when the node ends are reported as unknown. Returns whether all lines landed.
 pub(super) async fn publish_lines(
     Stdin { within }: Stdin,
     handle: Handle,
@@ -44,7 +44,7 @@ pub(super) async fn publish_lines(
     let (mut number, mut more, mut all_landed, mut goes_on) = (0, true, true, true);
     while goes_on && (more || !waiting.is_empty()) {
         tokio::select! {
-            // What was known before the end comes before it.
+            // Outcomes that are already known are printed before the end is handled.
             biased;
             Some((number, known)) = known.next() => match known {
                 None => goes_on = false,
@@ -52,7 +52,7 @@ pub(super) async fn publish_lines(
                     waiting.remove(&number);
                     all_landed &= outcome == Outcome::Landed;
                     let round = fate.sealed_for().map(|round| format!(" round={round}")).unwrap_or_default();
-                    flags::print_patiently(format!("{} line={number}{round}\n", outcome.name())).await;
+                    terminal::to_stdout_async(format!("{} line={number}{round}\n", outcome.name())).await;
                 }
             },
             line = lines.recv(), if more => match line {
@@ -61,19 +61,19 @@ pub(super) async fn publish_lines(
                     more = false;
                 }
                 Some(Err(reason)) => {
-                    flags::say(&format!("error: failed to read line {} of standard input: {reason}", number + 1));
+                    terminal::to_stderr(&format!("error: failed to read line {} of standard input: {reason}", number + 1));
                     (more, all_landed) = (false, false);
                 }
                 Some(Ok(None)) => {
                     number += 1;
                     let reason = lines::too_long(&params);
-                    flags::print_patiently(format!("refused line={number}: {reason}\n")).await;
+                    terminal::to_stdout_async(format!("refused line={number}: {reason}\n")).await;
                     all_landed = false;
                 }
                 Some(Ok(Some(line))) => {
                     number += 1;
-                    lines::lost_zeros(&params, &line).into_iter().for_each(flags::say);
-                    // A full queue empties by a message a round.
+                    lines::lost_zeros(&params, &line).into_iter().for_each(terminal::to_stderr);
+                    // A full queue drains by one message per round.
                     let request = RequestId(LINES_FROM + number);
                     match submit(&handle, request, line).await {
                         Some(Ok(receipt)) => {
@@ -84,7 +84,7 @@ pub(super) async fn publish_lines(
                             known.push(async move { (number, receipt.await) });
                         }
                         Some(Err(reason)) => {
-                            flags::print_patiently(format!("refused line={number}: {reason}\n")).await;
+                            terminal::to_stdout_async(format!("refused line={number}: {reason}\n")).await;
                             all_landed = false;
                         }
                         None => {
@@ -98,14 +98,14 @@ pub(super) async fn publish_lines(
         }
     }
     for number in &waiting {
-        flags::print_patiently(format!("unknown line={number}: this client has stopped\n")).await;
+        terminal::to_stdout_async(format!("unknown line={number}: this client has stopped\n")).await;
     }
     handle.stop();
     // Lines that were not read were not published.
     all_landed && waiting.is_empty() && !more
 }
 
-/// Waits for a place in the queue.
+/// Submits a line, and retries while the queue is full.
 async fn submit(
     handle: &Handle,
     request: RequestId,

@@ -1,4 +1,4 @@
-//! Whatever has started this process: its signals, and what systemd is told.
+//! The interface to the process's supervisor: signals, and notifications to systemd.
 
 use std::sync::{Arc, OnceLock};
 
@@ -15,7 +15,7 @@ use zipnet_node::node::Handle;
 pub(super) struct Signals(Arc<OnceLock<Handle>>);
 
 impl Signals {
-    /// From now on a signal ends the process at once, until there is a node [to stop](Self::stop). Call it within a runtime.
+    /// Makes a signal end the process at once, until there is a node [to stop](Self::stop). Call it within a runtime.
     pub(super) fn catch(&self) -> std::io::Result<()> {
         for kind in [SignalKind::terminate(), SignalKind::interrupt()] {
             let (mut signals, node) = (signal(kind)?, Arc::clone(&self.0));
@@ -31,13 +31,13 @@ impl Signals {
         Ok(())
     }
 
-    /// From now on a signal asks this node for an orderly stop; asking again changes nothing.
+    /// Makes a signal stop this node gracefully. A repeated signal changes nothing.
     pub(super) fn stop(&self, handle: &Handle) {
         self.0.get_or_init(|| handle.clone());
     }
 }
 
-/// Tells systemd how the node stands, if `NOTIFY_SOCKET` is set. A node is ready once it has opened its state and listens:
+/// Tells systemd the node's state, if `NOTIFY_SOCKET` is set. A node is ready once it has opened its state and listens:
 /// rounds depend on other machines, so they only show in the status text.
 pub(super) fn notify(role: Role, event: &Event) {
     let send = |states: &[NotifyState<'_>]| {

@@ -1,4 +1,5 @@
-//! Console output: results on standard output, everything else on standard error.
+//! Console output: results on standard output, everything else on standard error. Text passes through the filter
+//! in [`zipnet_facts::untrusted`], which the node programs use too.
 
 use core::fmt::Display;
 use std::borrow::Cow;
@@ -6,10 +7,11 @@ use std::io::{self, Write};
 use std::sync::Mutex;
 
 use clap::ValueEnum;
+use zipnet_facts::untrusted;
 use zipnet_reports::Exit;
-use zipnet_reports::words::printable;
 use zipnet_sim_world::util::lock;
 
+pub(crate) use self::{to_stderr as warn, to_stdout as say};
 use super::terminal::is_set;
 
 /// How results are printed.
@@ -32,20 +34,20 @@ pub(crate) fn note(printed: io::Result<()>) {
     }
 }
 
-/// The exit code of a command that would have ended with `exit`. A broken pipe is no error, since output may be piped into
-/// `head`. Any other failure to print results is reported, and the command does not succeed.
+/// The exit code of a command that would have ended with `exit`. A broken pipe is no error, since output may be piped
+/// into `head`. Any other failure to print results is reported, and the command does not succeed.
 pub(crate) fn finish(exit: Exit) -> Exit {
     match &*lock(&FAILURE) {
         Some(reason) if reason.kind() != io::ErrorKind::BrokenPipe => {
-            warn(&format!("error: failed to print: {reason}"));
+            to_stderr(&format!("error: failed to print: {reason}"));
             if exit == Exit::Held { Exit::Violated } else { exit }
         }
         Some(_) | None => exit,
     }
 }
 
-/// Prints a line of results.
-pub(crate) fn say(line: &str) {
+/// Prints a line of results to standard output.
+pub(crate) fn to_stdout(line: &str) {
     say_coloured(&harmless(line));
 }
 
@@ -83,13 +85,13 @@ fn without_commands(text: &str) -> String {
 }
 
 /// Prints a diagnostic line to standard error.
-pub(crate) fn warn(line: &str) {
+pub(crate) fn to_stderr(line: &str) {
     warn_coloured(&harmless(line));
 }
 
 /// Prints an error, and returns the exit code that goes with it.
 pub(crate) fn fail(exit: Exit, reason: impl Display) -> Exit {
-    warn(&format!("error: {reason}"));
+    to_stderr(&format!("error: {reason}"));
     exit
 }
 
@@ -100,8 +102,9 @@ pub(crate) fn warn_coloured(line: &str) {
 
 /// Sanitizes output, much of which comes from untrusted traces and scenarios. Newlines and tabs are kept.
 fn harmless(text: &str) -> String {
-    let line =
-        |line: &str| line.trim_end_matches('\r').split('\t').map(printable).collect::<Vec<_>>().join("\t");
+    let line = |line: &str| {
+        line.trim_end_matches('\r').split('\t').map(untrusted::replace).collect::<Vec<_>>().join("\t")
+    };
     text.split('\n').map(line).collect::<Vec<_>>().join("\n")
 }
 
