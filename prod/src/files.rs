@@ -1,28 +1,28 @@
-//! Files that operators ask for: written whole or not at all, where the folder allows it.
+//! File helpers of both tools: atomic replacement, secret files, and decoding text.
 
 use std::fs::{self, File, Metadata, OpenOptions, Permissions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown};
 use std::path::Path;
 
-/// Readable to whom the user's mask lets.
+/// The permissions of an ordinary file, before the umask.
 const PUBLIC: u32 = 0o666;
 
-/// Writes a file, or replaces the one that is there: after a failure that one is still whole, unless nothing can be put
-/// beside it. What is there and no file, such as a pipe, is written to.
+/// Creates or replaces a file atomically. If the folder does not allow that, or the path is a pipe or a device, it is
+/// written in place.
 ///
 /// # Errors
-/// What the file system says.
+/// If the file cannot be written.
 pub(crate) fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
     let there = fs::metadata(path).ok();
     if there.as_ref().is_some_and(|there| !there.is_file()) {
         return OpenOptions::new().write(true).open(path)?.write_all(content);
     }
-    // A link stays one.
+    // A symbolic link is kept, and its target is replaced.
     let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     match put_beside(&path, content, there.as_ref()) {
-        // Some files can be written to, and their folders cannot, or they are mounted by themselves.
-        Err(reason) if is_fixed(&reason) => fs::write(&path, content),
+        // A writable file may be in a read-only folder, or be a mount point.
+        Err(reason) if needs_in_place_write(&reason) => fs::write(&path, content),
         written => written,
     }
 }
@@ -39,7 +39,12 @@ pub(crate) fn decode(content: &[u8]) -> String {
     }
 }
 
-fn is_fixed(reason: &io::Error) -> bool {
+/// Describes a JSON error by its line and kind, without quoting the file, which may hold a secret.
+pub(crate) fn json_mistake(reason: &serde_json::Error) -> String {
+    format!("line {}: {}", reason.line(), zipnet_reports::input::json_mistake(reason))
+}
+
+fn needs_in_place_write(reason: &io::Error) -> bool {
     use io::ErrorKind::{PermissionDenied, ReadOnlyFilesystem, ResourceBusy};
     matches!(reason.kind(), PermissionDenied | ReadOnlyFilesystem | ResourceBusy)
 }
@@ -58,14 +63,14 @@ fn put_beside(path: &Path, content: &[u8], earlier: Option<&Metadata>) -> io::Re
     File::open(folder)?.sync_all()
 }
 
-/// Writes a secret into a file that does not exist yet and that nobody else may read.
+/// Writes a secret to a new file that only its owner can read.
 ///
 /// # Errors
-/// What the file system says, or that there is one, which stays as it is. No half of a file is left.
+/// If the file exists, in which case it is kept, or cannot be written, in which case it is removed.
 pub(crate) fn create_secret(path: &Path, content: &[u8]) -> io::Result<()> {
     let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
     file.write_all(content).and_then(|()| file.sync_all()).inspect_err(|_| {
-        // What could not be written whole may not be removable either.
+        // The write error is the one to report.
         drop(fs::remove_file(path));
     })
 }

@@ -1,12 +1,17 @@
-//! The nodes that operators run, and the tools they run them with.
+//! The programs that operators run.
 //!
-//! - [`process`]: a node from its flags to its exit code. It is re-exported from [`zipnet_process`], with the modules around it.
-//! - [`tool`]: the command `zipnet`.
-//! - [`attestation`]: the command `zipnet-tdx`.
+//! - [`process`]: the three node programs. It is re-exported from [`zipnet_process`], with the modules around it.
+//! - [`tool`]: the program `zipnet`.
+//! - [`tdx`]: the program `zipnet-tdx`.
+//!
+//! The two tools share `error`, the error type of their commands, and `files`.
 
-pub mod attestation;
+mod error;
 mod files;
+pub mod tdx;
 pub mod tool;
 
+#[doc(hidden)]
+pub use tdx as attestation;
 pub use zipnet_process::{about, admin, flags, journal, observation, process, refusals, settings, usage};
-use zipnet_process::{audit_log, lines};
+use zipnet_process::{audit_log, lines, terminal};

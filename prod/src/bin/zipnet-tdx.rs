@@ -1,7 +1,7 @@
-//! The command `zipnet-tdx`; see [`zipnet_prod::attestation`].
+//! The command `zipnet-tdx`; see [`zipnet_prod::tdx`].
 
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    zipnet_prod::attestation::main()
+    zipnet_prod::tdx::main()
 }

@@ -1,11 +1,11 @@
-//! `zipnet audit`: what the audit logs of an instance show.
+//! `zipnet audit`: checks offline that the audit logs of an instance are intact and show no violated property.
 
 mod inputs;
 mod text;
 
 use std::fs::File;
 use std::io::Write as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use serde_json::json;
@@ -13,9 +13,9 @@ use zipnet_reports::Exit;
 use zipnet_reports::audit::{Audit, Expected, Input, extract, need_simulation};
 
 use self::inputs::Inputs;
-use crate::flags;
+use crate::error::{CliError, Context as _, Outcome};
+use crate::{flags, terminal};
 
-/// The command line.
 pub(super) fn command() -> Command {
     let file = |name: &'static str| flags::option(name, "FILE").value_parser(value_parser!(PathBuf));
     Command::new("audit")
@@ -68,16 +68,8 @@ pub(super) fn command() -> Command {
         )
 }
 
-/// Reads the logs, and says what they show. Only a violation ends with 1.
-pub(super) fn run(matches: &ArgMatches) -> u8 {
-    let audited = audit(matches).unwrap_or_else(|(exit, reason)| {
-        flags::say(&format!("error: {reason}"));
-        exit
-    });
-    audited.code()
-}
-
-fn audit(matches: &ArgMatches) -> Result<Exit, (Exit, String)> {
+/// Audits the logs, and prints the report. Only a violation gives the exit code 1.
+pub(super) fn run(matches: &ArgMatches) -> Outcome {
     let Inputs { logs, skipped, unreadable } = Inputs::find(matches.get_many("log").expect("it is required"));
     let peers = |name| flags::listed(matches, name).map(|node| node.peer).collect();
     let expected = Expected {
@@ -87,26 +79,25 @@ fn audit(matches: &ArgMatches) -> Result<Exit, (Exit, String)> {
         relay_logs: !matches.get_flag("no-relay-logs"),
     };
     let broadcasts = matches.get_one::<PathBuf>("broadcasts").map(PathBuf::as_path);
-    let audit =
-        Audit::of(&logs, unreadable, &expected, broadcasts).map_err(|reason| (Exit::Inconclusive, reason))?;
+    let audit = Audit::of(&logs, unreadable, &expected, broadcasts).exit_code(Exit::Inconclusive.code())?;
     if flags::is_json(matches) {
         let mut object = json!(audit);
         object["exit"] = json!(audit.exit().code());
         object["skipped"] = json!(skipped);
         object["need_simulation"] = json!(need_simulation());
-        flags::print(&format!("{object}\n"));
+        terminal::to_stdout(&format!("{object}\n"));
     } else {
-        flags::print(&text::of(&audit, &skipped));
+        terminal::to_stdout(&text::of(&audit, &skipped));
     }
-    let written = matches.get_one("extract").map_or(Ok(()), |path| write_scenario(&logs, path));
-    // A violation outranks it.
+    let written = matches.get_one::<PathBuf>("extract").map_or(Ok(()), |path| write_scenario(&logs, path));
+    // A violation takes precedence over a failure to write the scenario.
     let exit = if audit.exit() == Exit::Violated { Exit::Violated } else { Exit::Configuration };
-    written.map(|()| audit.exit()).map_err(|reason| (exit, reason))
+    written.map(|()| audit.exit().code()).exit_code(exit.code())
 }
 
-fn write_scenario(logs: &[Input], path: &PathBuf) -> Result<(), String> {
-    let text = extract(logs).map_err(|reason| format!("failed to extract a scenario: {reason}"))?;
-    // If the name before a list of logs is forgotten, the first of them must not be lost.
+fn write_scenario(logs: &[Input], path: &Path) -> Result<(), CliError> {
+    let text = extract(logs).context("failed to extract a scenario")?;
+    // The file must be new: if the operator omits its name, the first log takes its place and must not be overwritten.
     let written = File::create_new(path).and_then(|mut file| file.write_all(text.as_bytes()));
-    written.map_err(|reason| format!("failed to write {}: {reason}", path.display()))
+    written.path_context("failed to write", path)
 }

@@ -1,29 +1,49 @@
-//! `zipnet compat`: how an instance gets from one build to another.
+//! `zipnet compat`: tells how an instance can be upgraded from one build to another.
 
 use std::path::Path;
 
-use clap::ArgMatches;
+use clap::{Arg, ArgMatches, Command};
 use zipnet_facts::formats::{LINK, MACHINE, NETWORK, SECRETS, STATE, STORED, WIRE};
 
-use super::Outcome;
 use crate::about::About;
-use crate::flags;
+use crate::error::Outcome;
+use crate::terminal;
 
 mod source;
 
-/// The end of the command's help.
-pub(super) const EXIT_CODES: &str =
+const EXIT_CODES: &str =
     "Exit codes: 0 a rolling upgrade works; 1 it does not work, or compatibility is unknown.";
+
+pub(super) fn command() -> Command {
+    Command::new("compat")
+        .about(
+            "Check whether two builds can run in the same instance, given their binaries or saved \
+             build-info",
+        )
+        .after_help(EXIT_CODES)
+        .arg(
+            Arg::new("old")
+                .required(true)
+                .value_name("OLD")
+                .help("Binary of the old version, or a file with its build-info as JSON"),
+        )
+        .arg(
+            Arg::new("new")
+                .required(true)
+                .value_name("NEW")
+                .help("Binary of the new version, or a file with its build-info as JSON"),
+        )
+}
 
 /// Compares two binaries, or their saved build-info.
 ///
 /// # Errors
 /// If the build-info of one of them cannot be read.
-pub(super) async fn compare(matches: &ArgMatches) -> Outcome {
+pub(super) async fn run(matches: &ArgMatches) -> Outcome {
     let path = |name: &str| Path::new(matches.get_one::<String>(name).expect("it is required"));
     let (old, new) = (source::candidates(path("old")).await?, source::candidates(path("new")).await?);
     let (lines, procedure) = report(&old, &new);
-    flags::print(&flags::tame(&(lines.join("\n") + "\n")));
+    terminal::to_stdout(&terminal::escape(&(lines.join("\n") + "\n")));
     Ok(u8::from(procedure != Some(Procedure::Roll)))
 }
 

@@ -1,11 +1,12 @@
 //! `zipnet init` and `zipnet deployment`: creating and changing a deployment folder.
 //!
-//! The folder has a descriptor and one subfolder per node, and no other record of the deployment. A command reads what is
-//! there, so edits by hand are kept, and secrets or other operators' nodes may be absent.
+//! The folder has a descriptor and one subfolder per node, and no other record of the deployment. A command reads what
+//! is there, so edits by hand are kept, and secrets or other operators' nodes may be absent.
 //!
-//! - `init`, `add`, `remove`, `apply`, `set`: the commands; `rotate` is part of `add`
+//! - `init`, `add`, `remove`, `rotate`, `apply`, `set`: the commands
 //! - `folder`: the deployment in memory; `node`: one node in it; `env_file`: a node's settings
-//! - `new_node`: the folder of a new node; `lists`: the settings that name other nodes; `statements`: the operators' statements
+//! - `new_node`: the folder of a new node; `lists`: the settings that name other nodes; `statements`: the operators'
+//!   statements
 //! - `writes`: changed files, written all or not at all; `steps`: what remains to be done; `report`: the output
 
 mod add;
@@ -18,6 +19,7 @@ mod new_node;
 mod node;
 mod remove;
 mod report;
+mod rotate;
 mod set;
 mod statements;
 mod steps;
@@ -28,11 +30,11 @@ use std::path::PathBuf;
 use clap::{Arg, ArgMatches, Command};
 
 use self::folder::Deployment;
-use super::Outcome;
 use super::descriptor::changes;
-use crate::flags;
+use super::parameters;
+use crate::error::Outcome;
+use crate::{flags, terminal};
 
-/// The command line.
 pub(super) fn command() -> Command {
     let changing = |command: Command| {
         command
@@ -46,24 +48,24 @@ pub(super) fn command() -> Command {
         .subcommand_required(true)
         .arg_required_else_help(true)
         .subcommands(
-            [add::command(), remove::command(), add::rotate_command(), apply::command(), set::command()]
+            [add::command(), remove::command(), rotate::command(), apply::command(), set::command()]
                 .map(changing),
         )
 }
 
-/// Runs a subcommand.
+/// Applies a subcommand to the deployment in memory, and saves it unless the change is refused or a dry run.
 pub(super) fn run(matches: &ArgMatches) -> Outcome {
     let (name, matches) = matches.subcommand().expect("clap requires it");
     let mut deployment = Deployment::open(matches.get_one::<PathBuf>("folder").expect("clap requires it"))?;
     match name {
         "add" => add::run(&mut deployment, matches)?,
-        "rotate" => add::rotate(&mut deployment, matches)?,
+        "rotate" => rotate::run(&mut deployment, matches)?,
         "remove" => remove::run(&mut deployment, matches)?,
         "apply" => apply::run(&mut deployment, matches)?,
-        "set" => match super::parameters::edit(matches, &deployment.descriptor.params) {
-            Ok(params) => set::run(&mut deployment, params, matches)?,
-            Err(code) => return Ok(code),
-        },
+        "set" => {
+            let params = parameters::edit(matches, &deployment.descriptor.params)?;
+            set::run(&mut deployment, params, matches)?;
+        }
         _ => unreachable!("clap requires one of the commands"),
     }
     changes::accept(&deployment.risks, matches)?;
@@ -71,7 +73,7 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
     if !is_dry {
         deployment.save()?;
     }
-    flags::print(&flags::tame(&deployment.report.text(deployment.files.root(), is_dry)));
+    terminal::to_stdout(&terminal::escape(&deployment.report.text(deployment.files.root(), is_dry)));
     Ok(0)
 }
 

@@ -1,16 +1,15 @@
-//! `zipnet descriptor`: instance descriptors and operator statements.
+//! `zipnet descriptor`: instance descriptors, and the signed statements in which operators name their servers.
 //!
-//! - `sign`: operator keys, and the statements that they sign
-//! - `create`: descriptors from statements
-//! - `changes`: what an edit changes, and which edits need `--force`
-//! - `show`: printing and verifying
-//! - `publish`: sending a statement to a running instance
+//! Each subcommand has a module of its name. `changes` tells what an edit changes, and which edits need `--force`. This
+//! file reads and writes both kinds of document.
 
 pub(super) mod changes;
 pub(super) mod create;
+mod keygen;
 mod publish;
 pub(super) mod show;
 pub(super) mod sign;
+mod verify;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
@@ -21,45 +20,45 @@ use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::PeerId;
 use zipnet_node::descriptor::{Descriptor, Unreadable, parse_statement};
 
+use crate::error::{CliError, Context as _, Outcome, bail};
+use crate::{files, terminal};
+
 pub(super) use self::create::with_defaults;
-pub(super) use self::sign::{identity, last_statement_path};
-use super::Outcome;
-use crate::{files, flags};
+pub(super) use self::sign::last_statement_path;
 
 /// The name of a descriptor in the folders that `zipnet init` and `zipnet local` write.
 pub(super) const FILE: &str = "descriptor.json";
 
-/// The command line.
 pub(super) fn command() -> Command {
     Command::new("descriptor")
         .about("Create and check instance descriptors, and sign and publish operator statements")
         .subcommand_required(true)
         .arg_required_else_help(true)
-        .subcommand(sign::keygen_command())
+        .subcommand(keygen::command())
         .subcommand(sign::command())
         .subcommand(create::command())
         .subcommand(show::command())
-        .subcommand(show::verify_command())
+        .subcommand(verify::command())
         .subcommand(publish::command())
 }
 
-/// Runs a subcommand.
 pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
     match matches.subcommand() {
-        Some(("keygen", matches)) => sign::keygen(matches),
+        Some(("keygen", matches)) => keygen::run(matches),
         Some(("sign", matches)) => sign::run(matches),
         Some(("create", matches)) => create::run(matches, environment),
         Some(("show", matches)) => show::run(matches),
-        Some(("verify", matches)) => show::verify(matches),
+        Some(("verify", matches)) => verify::run(matches),
         Some(("publish", matches)) => publish::run(matches).await,
         _ => unreachable!("clap requires one of the commands"),
     }
 }
 
 /// The servers that a descriptor pins.
-pub(super) fn pinned_servers(path: &Path) -> Result<Vec<PeerId>, String> {
+pub(super) fn pinned_servers(path: &Path) -> Result<Vec<PeerId>, CliError> {
     let descriptor = read(path, Descriptor::parse)?;
-    show::unusable(&descriptor).map_or_else(|| Ok(descriptor.operators.pins(&BTreeSet::new()).servers), Err)
+    show::unusable(&descriptor)
+        .map_or_else(|| Ok(descriptor.operators.pins(&BTreeSet::new()).servers), |reason| Err(reason.into()))
 }
 
 fn file_argument(name: &'static str, value_name: &'static str) -> Arg {
@@ -106,10 +105,9 @@ impl Document {
     }
 }
 
-pub(super) fn read<T>(path: &Path, parse: fn(&str) -> Result<T, Unreadable>) -> Result<T, String> {
-    let text = zipnet_input::text(path, zipnet_input::FILE_BYTES_MAX).map_err(|reason| reason.to_string());
-    text.and_then(|text| parse(&text).map_err(|reason| reason.to_string()))
-        .map_err(|reason| format!("failed to read {}: {reason}", path.display()))
+pub(super) fn read<T>(path: &Path, parse: fn(&str) -> Result<T, Unreadable>) -> Result<T, CliError> {
+    let text = zipnet_input::text(path, zipnet_input::FILE_BYTES_MAX).path_context("failed to read", path)?;
+    parse(&text).path_context("failed to read", path)
 }
 
 /// Where a result goes: the file of `--to`, or standard output.
@@ -117,37 +115,35 @@ struct Destination<'a>(Option<&'a Path>);
 
 impl<'a> Destination<'a> {
     /// Accepts an existing file only if it is an earlier version of the result, so that a typo cannot destroy a key.
-    fn new(matches: &'a ArgMatches, is_earlier: impl Fn(&Document) -> bool) -> Result<Self, String> {
+    fn new(matches: &'a ArgMatches, is_earlier: impl Fn(&Document) -> bool) -> Result<Self, CliError> {
         let Some(path) = matches.get_one::<PathBuf>("to") else { return Ok(Self(None)) };
         let has_content = match std::fs::metadata(path) {
             Ok(there) => there.is_file() && there.len() > 0,
             Err(reason) if reason.kind() == ErrorKind::NotFound => false,
-            Err(reason) => return Err(format!("failed to write {}: {reason}", path.display())),
+            Err(reason) => return Err(reason).path_context("failed to write", path),
         };
         if has_content && !read(path, Document::parse).is_ok_and(|there| is_earlier(&there)) {
-            return Err(format!(
+            bail!(
                 "{} exists and is not an earlier version of this file: choose another name",
                 path.display()
-            ));
+            );
         }
         Ok(Self(Some(path)))
     }
 
-    fn write(&self, text: &str) -> Result<(), String> {
+    fn write(&self, text: &str) -> Result<(), CliError> {
         let Some(path) = self.0 else {
-            flags::print(text);
+            terminal::to_stdout(text);
             return Ok(());
         };
-        files::replace(path, text.as_bytes())
-            .map_err(|reason| format!("failed to write {}: {reason}", path.display()))
+        files::replace(path, text.as_bytes()).path_context("failed to write", path)
     }
 }
 
 /// The error for two different statements with one sequence number. Nodes keep whichever they receive first.
-fn reused_sequence(statement: &Statement) -> String {
+fn reused_sequence(statement: &Statement) -> CliError {
     format!(
         "operator {} has signed a different statement with sequence number {}: sign again with a higher --sequence",
         statement.operator.short(),
-        statement.declares.sequence
-    )
+        statement.declares.sequence).into()
 }

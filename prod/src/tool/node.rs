@@ -1,4 +1,6 @@
-//! Which node is meant.
+//! Finds the running node that a command's flags select, and sends it requests.
+//!
+//! `arguments` defines those flags, and `status` interprets the node's status page.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -7,32 +9,35 @@ use clap::ArgMatches;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use zipnet_core::types::id::Role;
-use zipnet_node::config::parse_address;
-
-use crate::admin;
 use zipnet_world::addresses::instance_folder;
 
-/// Why the node that the flags mean is not found, as the sentence that says what to do.
+use crate::admin;
+use crate::error::{CliError, Context as _, bail};
+
+pub(super) mod arguments;
+pub(super) mod status;
+
+/// Why no node was found.
 pub(super) enum NotFound {
-    /// It does not answer. It may be starting.
-    Silent(String),
-    /// The flags mean none, another one, or several.
-    Wrong(String),
+    /// The node does not answer. It may be starting, so a retry can succeed.
+    Silent(CliError),
+    /// The flags select no node, a node of another instance, or several nodes.
+    Wrong(CliError),
 }
 
-impl From<NotFound> for String {
+impl From<NotFound> for CliError {
     fn from(reason: NotFound) -> Self {
         match reason {
-            NotFound::Silent(sentence) | NotFound::Wrong(sentence) => sentence,
+            NotFound::Silent(error) | NotFound::Wrong(error) => error,
         }
     }
 }
 
 /// A node whose pages are read.
 pub(super) enum Target {
-    /// On this machine, by its state folder.
+    /// A node on this machine, by its state folder.
     Folder(PathBuf),
-    /// By the `host:port` of its `ZIPNET_METRICS`.
+    /// A node at the `host:port` of its `ZIPNET_METRICS`.
     Endpoint(String),
 }
 
@@ -46,46 +51,37 @@ impl std::fmt::Display for Target {
 }
 
 impl Target {
-    pub(super) async fn ask(&self, path: &str) -> Result<admin::Answer, String> {
+    pub(super) async fn ask(&self, path: &str) -> Result<admin::Answer, CliError> {
         match self {
-            Self::Folder(folder) => admin::ask(folder, path, None).await,
-            Self::Endpoint(endpoint) => admin::ask_remote(endpoint, path).await,
+            Self::Folder(folder) => Ok(admin::ask(folder, path, None).await?),
+            Self::Endpoint(endpoint) => Ok(admin::ask_remote(endpoint, path).await?),
         }
     }
 
-    /// The text of a page, or the sentence that says why there is none.
-    pub(super) async fn text(&self, path: &str) -> Result<String, String> {
+    /// The body of a page. Any status other than 200 is an error.
+    pub(super) async fn text(&self, path: &str) -> Result<String, CliError> {
         match self.ask(path).await? {
             admin::Answer { status: 200, body } => Ok(body),
             admin::Answer { status: 404, body } if body.is_empty() || matches!(self, Self::Endpoint(_)) => {
                 Err(format!(
                     "{self} has no page {path}: it is not a zipnet node, or it runs an earlier release"
-                ))
+                )
+                .into())
             }
-            admin::Answer { body, .. } => Err(body.trim().chars().take(500).collect()),
+            admin::Answer { body, .. } => Err(body.trim().chars().take(500).collect::<String>().into()),
         }
     }
 
-    /// A page of data.
-    pub(super) async fn page<T: DeserializeOwned>(&self, path: &str) -> Result<T, String> {
-        serde_json::from_str(&self.text(path).await?)
-            .map_err(|reason| format!("failed to read the answer of the node: {reason}"))
+    /// A page, parsed as JSON.
+    pub(super) async fn page<T: DeserializeOwned>(&self, path: &str) -> Result<T, CliError> {
+        serde_json::from_str(&self.text(path).await?).context("failed to read the answer of the node")
     }
 }
 
-/// Reads `--endpoint`: `host:port`, or the same as a URL.
-pub(super) fn endpoint(text: &str) -> Result<String, String> {
-    let address = text.trim().strip_prefix("http://").unwrap_or(text.trim()).trim_end_matches('/');
-    let address = parse_address(address).filter(|_| !address.contains('/'));
-    address
-        .map(|address| address.0)
-        .ok_or_else(|| "expected the host:port of a node's ZIPNET_METRICS; it serves plain HTTP".to_owned())
-}
-
-/// The node that the flags of a reading command mean.
+/// The node that the flags of a read-only command select.
 ///
 /// # Errors
-/// As [`find`].
+/// As for [`find`].
 pub(super) async fn target(
     matches: &ArgMatches,
     environment: &BTreeMap<String, String>,
@@ -96,11 +92,10 @@ pub(super) async fn target(
     }
 }
 
-/// The state folder of the node that the flags mean. If they name an instance, the node that runs there has said that it
-/// is of it.
+/// The state folder of the node that the flags select. With `--instance`, the node must confirm that it belongs to it.
 ///
 /// # Errors
-/// If there is not exactly one.
+/// If there is not exactly one such node.
 pub(super) async fn find(
     matches: &ArgMatches,
     environment: &BTreeMap<String, String>,
@@ -108,23 +103,23 @@ pub(super) async fn find(
     find_role(matches, environment, None).await
 }
 
-/// The same. Among the nodes of an instance, only those of this role count.
+/// Like [`find`], but a search among an instance's nodes considers only this role.
 pub(super) async fn find_role(
     matches: &ArgMatches,
     environment: &BTreeMap<String, String>,
     role: Option<Role>,
 ) -> Result<PathBuf, NotFound> {
-    let Meant { folder, instance } = Meant::read(matches, environment);
+    let Selection { folder, instance } = Selection::read(matches, environment);
     if let Some(folder) = folder {
         if let Some(instance) = matches.get_one::<String>("instance") {
             belongs(&folder, instance).await?;
         }
         return Ok(folder);
     }
-    let (instance, parent) = beside(instance, environment).map_err(NotFound::Wrong)?;
+    let (instance, parent) = instance_parent(instance, environment).map_err(NotFound::Wrong)?;
     let mut running = Vec::new();
     for folder in folders(&parent) {
-        // One that was killed leaves its socket behind.
+        // A killed node leaves its socket behind.
         let fits = match role {
             Some(role) => {
                 page::<Value>(&folder, "/status").await.is_ok_and(|status| status["role"] == role.name())
@@ -141,30 +136,30 @@ pub(super) async fn find_role(
     Ok(folder)
 }
 
-/// The state folder that the flags mean, whether its node runs or not.
+/// The state folder that the flags select, whether or not its node runs.
 ///
 /// # Errors
-/// The sentence that says what to write.
+/// If there is not exactly one such folder.
 pub(super) fn folder(
     matches: &ArgMatches,
     environment: &BTreeMap<String, String>,
-) -> Result<PathBuf, String> {
-    let Meant { folder, instance } = Meant::read(matches, environment);
+) -> Result<PathBuf, CliError> {
+    let Selection { folder, instance } = Selection::read(matches, environment);
     if let Some(folder) = folder {
         return Ok(folder);
     }
-    let (instance, parent) = beside(instance, environment)?;
+    let (instance, parent) = instance_parent(instance, environment)?;
     Ok(only(folders(&parent), &format!("node of {instance} has its state in {}", parent.display()))?)
 }
 
-/// What flags and variables say.
-struct Meant {
+/// The folder and the instance that the flags and variables select.
+struct Selection {
     folder: Option<PathBuf>,
     instance: Option<String>,
 }
 
-impl Meant {
-    /// A flag for the instance is more than a variable for the folder.
+impl Selection {
+    /// `--instance` takes precedence over `ZIPNET_STATE_DIR`.
     fn read(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Self {
         let flag = |flag: &str| matches.get_one::<String>(flag).cloned();
         let variable = |name: &str| environment.get(name).filter(|value| !value.is_empty()).cloned();
@@ -176,11 +171,11 @@ impl Meant {
     }
 }
 
-/// An instance, and where the state folders of its nodes lie.
-fn beside(
+/// The instance's name, and the folder that holds its default state folders.
+fn instance_parent(
     instance: Option<String>,
     environment: &BTreeMap<String, String>,
-) -> Result<(String, PathBuf), String> {
+) -> Result<(String, PathBuf), CliError> {
     let instance =
         instance.ok_or_else(|| "select a node with --state-dir FOLDER or --instance NAME".to_owned())?;
     let parent = instance_folder(environment, &instance)?;
@@ -197,59 +192,62 @@ fn folders(parent: &Path) -> Vec<PathBuf> {
 
 fn only(mut found: Vec<PathBuf>, what: &str) -> Result<PathBuf, NotFound> {
     match found.len() {
-        0 => Err(NotFound::Silent(format!("no {what}; for another folder, pass --state-dir"))),
+        0 => Err(NotFound::Silent(format!("no {what}; for another folder, pass --state-dir").into())),
         1 => Ok(found.remove(0)),
         _ => {
             let found: Vec<_> = found.iter().map(|path| path.display().to_string()).collect();
             let found = found.join(", ");
-            Err(NotFound::Wrong(format!("more than one {what}: choose one with --state-dir: {found}")))
+            Err(NotFound::Wrong(format!("more than one {what}: choose one with --state-dir: {found}").into()))
         }
     }
 }
 
-/// Whether the node that runs there is of this instance, by its own word.
+/// Checks that the node in a folder reports this instance.
 async fn belongs(folder: &Path, instance: &str) -> Result<(), NotFound> {
     let status: Value = page(folder, "/status").await.map_err(NotFound::Silent)?;
     match status["instance"].as_str() {
         Some(said) if said == instance => Ok(()),
-        said => Err(NotFound::Wrong(format!(
-            "the node in {} belongs to instance {}, not to {instance}",
-            folder.display(),
-            said.unwrap_or("(unknown)")
-        ))),
+        said => Err(NotFound::Wrong(
+            format!(
+                "the node in {} belongs to instance {}, not to {instance}",
+                folder.display(),
+                said.unwrap_or("(unknown)")
+            )
+            .into(),
+        )),
     }
 }
 
-/// Asks for a page of data.
+/// Fetches a JSON page through the admin socket.
 ///
 /// # Errors
-/// The sentence that says that nobody answers, or what was answered.
-pub(super) async fn page<T: DeserializeOwned>(folder: &Path, path: &str) -> Result<T, String> {
+/// If the node does not answer, or answers with an error.
+pub(super) async fn page<T: DeserializeOwned>(folder: &Path, path: &str) -> Result<T, CliError> {
     Target::Folder(folder.to_owned()).page(path).await
 }
 
-/// Gives a node an order. What it says about it, or why it refuses.
+/// Sends a `POST` request through the admin socket. The inner result is the node's response or its refusal.
 ///
 /// # Errors
-/// The sentence that says that nobody answers.
-pub(super) async fn order(folder: &Path, path: &str) -> Result<Result<Value, String>, String> {
+/// If the node does not answer, or does not know the request.
+pub(super) async fn order(folder: &Path, path: &str) -> Result<Result<Value, CliError>, CliError> {
     order_with(folder, path, Vec::new()).await
 }
 
-/// The same with a body.
+/// Like [`order`], with a body.
 pub(super) async fn order_with(
     folder: &Path,
     path: &str,
     body: Vec<u8>,
-) -> Result<Result<Value, String>, String> {
+) -> Result<Result<Value, CliError>, CliError> {
     let answer = admin::ask(folder, path, Some(body)).await?;
     if answer.status == 404 {
-        return Err("the node does not support this command: it runs an earlier release".to_owned());
+        bail!("the node does not support this command: it runs an earlier release");
     }
     let page: Value = serde_json::from_str(&answer.body).unwrap_or_default();
     if !matches!(answer.status, 200 | 202) {
         let sentence = page["refused"].as_str().or(page["error"].as_str()).unwrap_or(answer.body.trim());
-        return Ok(Err(sentence.to_owned()));
+        return Ok(Err(sentence.into()));
     }
     Ok(Ok(page))
 }

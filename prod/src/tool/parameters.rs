@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use clap::{Arg, ArgMatches};
 use zipnet_core::layout::params::RoundParams;
-use zipnet_facts::{ExitCode, Variable};
+use zipnet_facts::Variable;
 use zipnet_node::config::{Build, PARAMETER_VARIABLES, read_parameters};
 
+use crate::error::CliError;
 use crate::flags;
 
 /// One flag for each variable.
@@ -26,13 +27,16 @@ pub(super) fn edit_arguments() -> impl Iterator<Item = Arg> {
 /// Reads the flags, and the variables that they leave unset.
 ///
 /// # Errors
-/// The exit code, after the mistakes have been printed.
-pub(super) fn read(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Result<RoundParams, u8> {
+/// If a value is invalid.
+pub(super) fn read(
+    matches: &ArgMatches,
+    environment: &BTreeMap<String, String>,
+) -> Result<RoundParams, CliError> {
     read_over(matches, environment, &Build::CURRENT.params)
 }
 
 /// Like [`read`], for an instance that exists: what no flag names stays as it is.
-pub(super) fn edit(matches: &ArgMatches, current: &RoundParams) -> Result<RoundParams, u8> {
+pub(super) fn edit(matches: &ArgMatches, current: &RoundParams) -> Result<RoundParams, CliError> {
     read_over(matches, &BTreeMap::new(), current)
 }
 
@@ -40,13 +44,10 @@ fn read_over(
     matches: &ArgMatches,
     environment: &BTreeMap<String, String>,
     defaults: &RoundParams,
-) -> Result<RoundParams, u8> {
+) -> Result<RoundParams, CliError> {
     let settings = PARAMETER_VARIABLES.into_iter().filter_map(|variable| {
         let value = matches.get_one::<String>(variable).or_else(|| environment.get(variable))?;
         Some((variable.to_owned(), value.clone()))
     });
-    read_parameters(&settings.collect(), defaults).map_err(|mistakes| {
-        mistakes.iter().for_each(|mistake| flags::say(&format!("error: {mistake}")));
-        ExitCode::Config.number()
-    })
+    read_parameters(&settings.collect(), defaults).map_err(CliError::config)
 }

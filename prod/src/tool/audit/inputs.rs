@@ -1,4 +1,4 @@
-//! Which files the paths of an audit stand for.
+//! Finds the audit logs among the files, folders and pipes that `zipnet audit` is given.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -10,7 +10,7 @@ use zipnet_reports::audit_log::SUFFIX;
 use zipnet_reports::input::MIB;
 use zipnet_reports::words::printable;
 
-/// The most that is taken from a pipe, which has to be kept in memory. A node begins a new file after 8 MiB.
+/// The most that is read from a pipe, whose content is held in memory. A node rotates its file at 8 MiB.
 const PIPED_BYTES_MAX: u64 = 64 * MIB;
 
 /// Everything that was found.
@@ -38,7 +38,7 @@ impl Inputs {
 
     fn add(&mut self, path: &Path, is_named: bool, visited: &mut BTreeSet<PathBuf>) -> io::Result<()> {
         let kind = fs::metadata(path)?.file_type();
-        // Links can lead in a circle.
+        // Symbolic links can form a cycle.
         if !visited.insert(path.canonicalize().unwrap_or_else(|_| path.to_owned())) {
             return Ok(());
         }

@@ -1,4 +1,4 @@
-//! An audit, for people.
+//! Renders the result of an audit as text.
 
 use std::time::{Duration, UNIX_EPOCH};
 

@@ -9,6 +9,8 @@ use std::time::Duration;
 use tokio::process::Command;
 
 use crate::about::About;
+use crate::error::{CliError, Context as _};
+use crate::files;
 
 /// The most that is read of a file. Saved build-info has less than a kilobyte.
 const BYTES_MAX: u64 = 1 << 20;
@@ -67,33 +69,30 @@ impl Release {
 ///
 /// # Errors
 /// If the path is neither a binary that prints build-info nor a file that holds it.
-pub(super) async fn candidates(path: &Path) -> Result<Vec<About>, String> {
-    let failed = |reason: String| format!("failed to read the build-info of {}: {reason}", path.display());
+pub(super) async fn candidates(path: &Path) -> Result<Vec<About>, CliError> {
+    let failed = || format!("failed to read the build-info of {}", path.display());
     let mut content = Vec::new();
     let read = File::open(path).and_then(|file| file.take(BYTES_MAX).read_to_end(&mut content));
-    read.map_err(|reason| failed(reason.to_string()))?;
+    read.with_context(failed)?;
     let executable = is_executable(&content);
     if executable {
-        let output = run(path, &["build-info", "--format", "json"]).await.map_err(failed)?;
+        let output = run(path, &["build-info", "--format", "json"]).await.with_context(failed)?;
         if !output.status.success() {
-            return Err(failed(format!(
-                "it exited with {}; pass the `zipnet` binary of the same build",
-                output.status
-            )));
+            let reason =
+                format!("it exited with {}; pass the `zipnet` binary of the same build", output.status);
+            return Err(reason).with_context(failed);
         }
         content = output.stdout;
     }
-    let about: About = serde_json::from_str(&crate::files::decode(&content)).map_err(|reason| {
-        failed(format!(
-            "{}; pass a node's binary, or the output of its `build-info --format json`",
-            crate::tool::misplaced(&reason)
-        ))
-    })?;
+    let about: About = serde_json::from_str(&files::decode(&content))
+        .map_err(|reason| files::json_mistake(&reason))
+        .advice("pass a node's binary, or the output of its `build-info --format json`")
+        .with_context(failed)?;
     if !about.formats.is_empty() {
         return Ok(vec![about]);
     }
     if executable {
-        let help = run(path, &["--help"]).await.map_err(failed)?.stdout;
+        let help = run(path, &["--help"]).await.with_context(failed)?.stdout;
         let help = String::from_utf8_lossy(&help).split_whitespace().collect::<Vec<_>>().join(" ");
         if let Some(release) = RELEASES.iter().find(|release| help.contains(release.help)) {
             return Ok(vec![release.complete(&about)]);
@@ -108,11 +107,11 @@ fn is_executable(content: &[u8]) -> bool {
     magics.iter().any(|magic| content.starts_with(magic))
 }
 
-async fn run(path: &Path, arguments: &[&str]) -> Result<Output, String> {
+async fn run(path: &Path, arguments: &[&str]) -> Result<Output, CliError> {
     // A bare file name would be looked up in PATH, where the other version may be installed.
     let mut command = Command::new(Path::new(".").join(path));
     let output = command.args(arguments).stdin(Stdio::null()).kill_on_drop(true).output();
     let output = tokio::time::timeout(TIMEOUT, output).await;
     let output = output.map_err(|_| format!("timed out after {} s", TIMEOUT.as_secs()))?;
-    output.map_err(|reason| format!("it cannot be run: {reason}"))
+    output.context("it cannot be run")
 }

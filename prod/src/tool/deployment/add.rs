@@ -1,4 +1,4 @@
-//! `zipnet deployment add` and `rotate`. A key is rotated by adding its successor first, so that rounds never wait.
+//! `zipnet deployment add`: adds a node to every list, and writes its folder.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -13,9 +13,9 @@ use zipnet_node::descriptor::Descriptor;
 use super::folder::Deployment;
 use super::new_node::{Neighbors, NewNode};
 use super::node::{self, Kind};
-use super::remove::{self, Member};
 use super::statements::key_flag;
-use super::{node_argument, set, subcommand};
+use super::{remove, set, subcommand};
+use crate::error::{CliError, bail};
 use crate::flags;
 
 pub(super) fn command() -> Command {
@@ -36,51 +36,30 @@ pub(super) fn command() -> Command {
         )
 }
 
-pub(super) fn rotate_command() -> Command {
-    subcommand("rotate", "Add a node with a fresh key and the settings of the node that it replaces")
-        .arg(node_argument())
-        .arg(address_argument(
-            "The successor's UDP address as HOST:PORT. Both run for a while, so it must be a new one",
-        ))
-        .arg(key_flag())
-}
-
-fn address_argument(help: &'static str) -> Arg {
+pub(super) fn address_argument(help: &'static str) -> Arg {
     Arg::new("address").value_name("ADDRESS").help(help)
 }
 
-pub(super) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), String> {
+pub(super) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {
     let kind =
         Kind::named(matches.get_one::<String>("kind").expect("clap requires it")).unwrap_or(Kind::Aggregator);
     add(deployment, kind, matches.get_one("id").copied(), None, matches)
 }
 
-pub(super) fn rotate(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), String> {
-    let old = remove::find(deployment, matches)?;
-    let peer = old.peer.ok_or_else(|| format!("{} has no key", old.name))?;
-    add(deployment, old.kind, None, Some(peer), matches)?;
-    // The successor cannot join unless it admits the old server, which may be the leader. So the lists shrink last.
-    let Member { name, kind, .. } = &old;
-    let then = if *kind == Kind::Server { "" } else { ", once its successor takes part" };
-    let text = format!("Remove {name}{then}, and follow the steps that this prints:");
-    deployment.report.step(&text, &[&format!("zipnet deployment remove . {name}")]);
-    Ok(())
-}
-
-fn add(
+pub(super) fn add(
     deployment: &mut Deployment,
     kind: Kind,
     id: Option<PeerId>,
     replaced: Option<PeerId>,
     matches: &ArgMatches,
-) -> Result<(), String> {
+) -> Result<(), CliError> {
     let mut new =
         NewNode::new(kind, next_number(deployment, kind)?, checked_address(deployment, kind, matches)?);
     if let Some(peer) = id {
         (new.peer, new.name) = (peer, peer.short());
         if kind == Kind::Archive || remove::all(deployment)?.iter().any(|it| it.peer == id && it.kind != kind)
         {
-            return Err(format!("--id {} cannot be that of a new {}", new.name, kind.name()));
+            bail!("--id {} cannot be that of a new {}", new.name, kind.name());
         }
     }
     let neighbors = Neighbors {
@@ -109,8 +88,8 @@ fn add(
     deployment.steps_to_add(&new, id.is_none(), statement.as_deref())
 }
 
-/// One more than any folder has, including those of removed nodes, and than there are nodes whose folders are elsewhere.
-fn next_number(deployment: &Deployment, kind: Kind) -> Result<usize, String> {
+/// The number of a new node. It exceeds that of every folder, including removed ones, and the count of known nodes.
+fn next_number(deployment: &Deployment, kind: Kind) -> Result<usize, CliError> {
     let names = deployment.files.names(Path::new(""))?;
     let number =
         |name: &Path| name.to_str()?.strip_prefix(kind.name())?.strip_prefix('-')?.parse::<u32>().ok();
@@ -122,14 +101,14 @@ fn checked_address(
     deployment: &Deployment,
     kind: Kind,
     matches: &ArgMatches,
-) -> Result<Option<String>, String> {
+) -> Result<Option<String>, CliError> {
     let (address, taken) = match (kind, matches.get_one::<String>("address")) {
         (Kind::Client, None) => return Ok(None),
-        (Kind::Client, Some(_)) => return Err("a client has no address: leave it out".to_owned()),
+        (Kind::Client, Some(_)) => bail!("a client has no address: leave it out"),
         (Kind::Archive, None) => {
-            return Err("pass the URL at which a web server will serve the archive".to_owned());
+            bail!("pass the URL at which a web server will serve the archive");
         }
-        (_, None) => return Err(format!("pass the new {}'s UDP address, as HOST:PORT", kind.name())),
+        (_, None) => bail!("pass the new {}'s UDP address, as HOST:PORT", kind.name()),
         (Kind::Archive, Some(url)) => (url.clone(), deployment.descriptor.archives.clone()),
         (_, Some(address)) => {
             let id = matches.try_get_one::<PeerId>("id").ok().flatten();
@@ -145,9 +124,7 @@ fn checked_address(
         .iter()
         .any(|other| other.trim_end_matches('/').eq_ignore_ascii_case(address.trim_end_matches('/')))
     {
-        return Err(
-            "another node has this address: choose another port, or remove that node first".to_owned()
-        );
+        bail!("another node has this address: choose another port, or remove that node first");
     }
     Ok(Some(address))
 }
@@ -157,7 +134,7 @@ fn create(
     new: &NewNode,
     replaced: Option<PeerId>,
     neighbors: &Neighbors,
-) -> Result<(), String> {
+) -> Result<(), CliError> {
     let template = replaced.and_then(|peer| deployment.node(peer)).or_else(|| deployment.template(new.kind));
     let template = template.cloned().ok_or(
         "a new node inherits its settings, but no server's folder is here: copy one into the deployment folder. Its \
@@ -165,9 +142,8 @@ fn create(
     )?;
     let is_located = |peers: &[PeerAddress]| !peers.is_empty() && peers.iter().all(|it| it.address.is_some());
     if new.kind == Kind::Relay && !is_located(&neighbors.aggregators) {
-        return Err(
+        bail!(
             "a relay needs the addresses of all aggregators: copy their folders into the deployment folder"
-                .to_owned(),
         );
     }
     let is_reader = matches!(new.kind, Kind::Client | Kind::Archive);
@@ -192,7 +168,7 @@ fn sign(
     new: &NewNode,
     replaced: Option<PeerId>,
     matches: &ArgMatches,
-) -> Result<Option<String>, String> {
+) -> Result<Option<String>, CliError> {
     let is_server = new.kind == Kind::Server;
     let (Some(address), Kind::Server | Kind::Aggregator) = (&new.address, new.kind) else { return Ok(None) };
     if deployment.planned.statements().any(|it| it.declares.addresses.contains_key(&new.peer)) {
@@ -201,14 +177,14 @@ fn sign(
     let replaced = replaced.filter(|_| is_server);
     let key = match replaced {
         Some(old) if !deployment.planned.pins(&BTreeSet::new()).servers.contains(&old) => {
-            return Err(format!("{} has a successor already: remove it", deployment.name(old)));
+            bail!("{} has a successor already: remove it", deployment.name(old));
         }
         Some(old) => deployment.key_of(matches, old)?,
         None => deployment.key(matches, |declares| is_server || !declares.servers.is_empty())?,
     };
     let Some(key) = key else {
         return if is_server {
-            Err("pass the offline key of the new server's operator as --key".to_owned())
+            Err("pass the offline key of the new server's operator as --key".into())
         } else {
             Ok(None)
         };

@@ -9,6 +9,7 @@ use zipnet_node::descriptor::parse_statement;
 use super::folder::Deployment;
 use super::node::Kind;
 use super::{remove, subcommand};
+use crate::error::CliError;
 use crate::tool::descriptor;
 
 pub(super) fn command() -> Command {
@@ -21,7 +22,7 @@ pub(super) fn command() -> Command {
     )
 }
 
-pub(super) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), String> {
+pub(super) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {
     let path = matches.get_one::<PathBuf>("statement").expect("clap requires it");
     let statement = descriptor::read(path, parse_statement)?;
     let pins =

@@ -3,6 +3,8 @@
 use zipnet_node::config::list_lines;
 use zipnet_transport::environment::{self, Setting};
 
+use crate::error::CliError;
+
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(super) struct EnvFile(Vec<Entry>);
 
@@ -21,7 +23,7 @@ impl Entry {
 
 impl EnvFile {
     /// Parses a file as the node does.
-    pub(super) fn parse(bytes: &[u8]) -> Result<Self, String> {
+    pub(super) fn parse(bytes: &[u8]) -> Result<Self, CliError> {
         let mistakes = |all: Vec<_>| Vec::from_iter(all.iter().map(ToString::to_string)).join("; ");
         let mut settings = environment::read(bytes).map_err(mistakes)?.into_iter().peekable();
         let (mut entries, mut text) = (Vec::new(), String::new());
@@ -35,7 +37,7 @@ impl EnvFile {
             };
             entries.push(Entry { text: std::mem::take(&mut text), setting });
         }
-        if text.is_empty() { Ok(Self(entries)) } else { Err("write each setting on one line".to_owned()) }
+        if text.is_empty() { Ok(Self(entries)) } else { Err("write each setting on one line".into()) }
     }
 
     pub(super) fn text(&self) -> String {

@@ -1,4 +1,4 @@
-//! A deployment folder in memory.
+//! A deployment folder in memory. The commands edit it, and `Deployment::save` writes all changes or none.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -16,6 +16,7 @@ use super::node::{Kind, Node, SETTINGS};
 use super::report::Report;
 use super::statements;
 use super::writes::{Files, Mode};
+use crate::error::{CliError, Context as _, bail};
 use crate::tool::descriptor::{self, changes};
 
 /// This file marks the folder of a removed node. The folder stays until the operator has wiped the node.
@@ -59,11 +60,10 @@ impl Deployment {
     }
 
     /// Reads a folder, and locks it against other commands.
-    pub(super) fn open(root: &Path) -> Result<Self, String> {
-        let folder =
-            File::open(root).map_err(|reason| format!("failed to open {}: {reason}", root.display()))?;
-        let lock = FileLock::exclusive(folder).map_err(|reason| {
-            format!("failed to lock {}, which another command may be changing: {reason}", root.display())
+    pub(super) fn open(root: &Path) -> Result<Self, CliError> {
+        let folder = File::open(root).path_context("failed to open", root)?;
+        let lock = FileLock::exclusive(folder).with_context(|| {
+            format!("failed to lock {}, which another command may be changing", root.display())
         })?;
         let descriptor = descriptor::read(&root.join(descriptor::FILE), Descriptor::parse)?;
         let mut this = Self { _lock: Some(lock), ..Self::new(Files::new(root), descriptor) };
@@ -80,10 +80,7 @@ impl Deployment {
             let node =
                 Node::read(&this.files, &folder.to_string_lossy(), &settings, this.planned.instance())?;
             if let Some(other) = node.peer.and_then(|peer| names.insert(peer, node.name.clone())) {
-                return Err(format!(
-                    "{other} and {} have the same identity: move the copy elsewhere",
-                    node.name
-                ));
+                bail!("{other} and {} have the same identity: move the copy elsewhere", node.name);
             }
             this.nodes.push(node);
         }
@@ -127,9 +124,9 @@ impl Deployment {
     }
 
     /// Replaces the descriptor, and the copies that these kinds of nodes have.
-    pub(super) fn replace_descriptor(&mut self, new: Descriptor, kinds: &[Kind]) -> Result<(), String> {
+    pub(super) fn replace_descriptor(&mut self, new: Descriptor, kinds: &[Kind]) -> Result<(), CliError> {
         let text = new.text();
-        Descriptor::parse(&text).map_err(|reason| reason.to_string())?;
+        Descriptor::parse(&text)?;
         self.risks.extend(changes::risks(&self.descriptor, &new));
         for change in changes::between(&self.descriptor, &new) {
             self.report.changed(descriptor::FILE, change.text);
@@ -158,7 +155,7 @@ impl Deployment {
     }
 
     /// Writes all changes.
-    pub(super) fn save(&mut self) -> Result<(), String> {
+    pub(super) fn save(&mut self) -> Result<(), CliError> {
         for node in &self.nodes {
             let folder = Path::new(&node.name);
             if node.is_edited {
@@ -169,7 +166,7 @@ impl Deployment {
             }
             let path = folder.join(REVISION);
             let revision = self.files.text(&path)?.map_or(Ok(0), |text| text.trim().parse::<u32>());
-            let revision = revision.map_err(|_| self.files.unreadable(&path, &"it must contain a number"))?;
+            let revision = revision.map_err(|_| self.files.unreadable(&path, "it must contain a number"))?;
             self.files.write(path, format!("{}\n", revision.saturating_add(1)), Mode::Public);
             // The script of release 07d5a64b cannot update an installed node.
             let path = folder.join("install");

@@ -23,10 +23,13 @@ use super::node::{Kind, Node, address};
 use super::statements::OFFLINE;
 use super::writes::{Files, Mode};
 use super::{folder_argument, set};
-use crate::flags;
+use crate::error::{CliError, Outcome, bail};
 use crate::tool::descriptor::show::announcement;
-use crate::tool::descriptor::{self, identity, last_statement_path};
-use crate::tool::{Outcome, fresh_secret, parameters, quoted};
+use crate::tool::descriptor::{self, last_statement_path};
+use crate::tool::parameters;
+use crate::tool::secret::{fresh_secret, identity};
+use crate::tool::shell::quoted;
+use crate::{flags, terminal};
 
 /// The default of `ZIPNET_FIRST_VOTERS`, and the smallest committee that survives the loss of a server.
 const SERVERS_MIN: usize = 3;
@@ -38,7 +41,6 @@ const LIFETIME: &str = "15m";
 const OFFLINE_NOTE: &str = "Move these operator keys to offline storage, and delete them here. No node needs them.\n\
      A key decides which servers the clients pin. Keep its .last file beside it.\n";
 
-/// The command line.
 pub(in crate::tool) fn command() -> Command {
     let addresses = |name| {
         flags::option(name, "HOST:PORT,...")
@@ -88,27 +90,24 @@ fn instance_name(text: &str) -> Result<String, String> {
 
 /// Writes the folder, or nothing.
 pub(in crate::tool) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    let params = match parameters::read(matches, environment) {
-        Ok(params) => params,
-        Err(code) => return Ok(code),
-    };
+    let params = parameters::read(matches, environment)?;
     let folder: &PathBuf = matches.get_one("folder").expect("clap requires it");
     let nodes = Nodes::new(matches)?;
     let exists = || format!("{} exists, and init never overwrites: choose a new folder", folder.display());
     if folder.exists() {
-        return Err(exists());
+        return Err(exists().into());
     }
     let mut deployment = nodes.deployment(folder, params, matches)?;
     let is_dry = matches.get_flag("dry-run");
     if !is_dry {
         DirBuilder::new().mode(0o700).create(folder).map_err(|reason| match reason.kind() {
-            ErrorKind::AlreadyExists => exists(),
-            _ => format!("failed to create {}: {reason}", folder.display()),
+            ErrorKind::AlreadyExists => exists().into(),
+            _ => CliError::from(reason).context(format!("failed to create {}", folder.display())),
         })?;
         // This call created the folder, so it holds nothing else.
         deployment.save().inspect_err(|_| drop(fs::remove_dir_all(folder)))?;
     }
-    flags::print(&flags::tame(&next_steps(&mut deployment, is_dry)));
+    terminal::to_stdout(&terminal::escape(&next_steps(&mut deployment, is_dry)));
     Ok(0)
 }
 
@@ -119,7 +118,7 @@ fn count(matches: &ArgMatches, name: &str) -> usize {
 struct Nodes(Vec<NewNode>);
 
 impl Nodes {
-    fn new(matches: &ArgMatches) -> Result<Self, String> {
+    fn new(matches: &ArgMatches) -> Result<Self, CliError> {
         let given =
             |name| Vec::from_iter(matches.get_many::<String>(name).into_iter().flatten().cloned().map(Some));
         let kinds = [
@@ -133,25 +132,21 @@ impl Nodes {
         let mut addresses = kinds.iter().flat_map(|(_, addresses)| addresses).flatten();
         if let Some(twice) = addresses.find(|it| !seen.insert(it.to_ascii_lowercase())) {
             let twice = zipnet_transport::http::redacted(twice);
-            return Err(format!("{twice} is given twice: each node needs its own address"));
+            bail!("{twice} is given twice: each node needs its own address");
         }
         let (servers, aggregators, operators) =
             (kinds[0].1.len(), kinds[1].1.len(), count(matches, "operators"));
         if servers < SERVERS_MIN {
-            return Err(format!(
-                "--servers needs at least {SERVERS_MIN} addresses, to survive the loss of a server"
-            ));
+            bail!("--servers needs at least {SERVERS_MIN} addresses, to survive the loss of a server");
         }
         if operators > servers {
-            return Err("--operators exceeds the number of servers: each operator needs one".to_owned());
+            bail!("--operators exceeds the number of servers: each operator needs one");
         }
         if servers.div_ceil(operators) + aggregators > ENTRIES_MAX {
-            return Err(format!(
-                "a statement holds at most {ENTRIES_MAX} addresses: use more --operators or fewer nodes"
-            ));
+            bail!("a statement holds at most {ENTRIES_MAX} addresses: use more --operators or fewer nodes");
         }
         if count(matches, "min-participants") > count(matches, "clients") {
-            return Err("--min-participants exceeds --clients, so no round could finish".to_owned());
+            bail!("--min-participants exceeds --clients, so no round could finish");
         }
         let numbered = |(kind, addresses): (Kind, Vec<_>)| {
             addresses.into_iter().zip(1..).map(move |(address, number)| NewNode::new(kind, number, address))
@@ -168,7 +163,7 @@ impl Nodes {
         folder: &Path,
         params: RoundParams,
         matches: &ArgMatches,
-    ) -> Result<Deployment, String> {
+    ) -> Result<Deployment, CliError> {
         let mut files = Files::new(folder);
         let floor = |name| matches.get_one::<u16>(name).copied().map(u32::from);
         let statements = self.operators(&mut files, matches);
@@ -178,7 +173,7 @@ impl Nodes {
             ..descriptor::with_defaults(statements, params, floor("min-operators"), min_participants)?
         };
         let text = descriptor.text();
-        Descriptor::parse(&text).map_err(|reason| reason.to_string())?;
+        Descriptor::parse(&text)?;
         files.write(descriptor::FILE, text, Mode::Public);
 
         let template = self.first_server(&mut files, matches);

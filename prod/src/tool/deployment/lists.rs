@@ -12,6 +12,7 @@ use super::env_file::line_end;
 use super::folder::Deployment;
 use super::node::{Kind, Node, list_value};
 use super::writes::Mode;
+use crate::error::{CliError, bail};
 
 /// A setting in which one kind of node names another.
 struct List {
@@ -47,7 +48,7 @@ impl List {
 
 impl Deployment {
     /// All nodes of a kind that a list, a statement or a folder names, with the addresses that are known.
-    pub(super) fn members(&self, kind: Kind) -> Result<Vec<PeerAddress>, String> {
+    pub(super) fn members(&self, kind: Kind) -> Result<Vec<PeerAddress>, CliError> {
         let mut all = Vec::new();
         for (index, list) in self.lists_of(kind) {
             let node = &self.nodes[index];
@@ -82,12 +83,12 @@ impl Deployment {
     }
 
     /// Adds a node to every list of its kind.
-    pub(super) fn enlist(&mut self, kind: Kind, member: &PeerAddress) -> Result<(), String> {
+    pub(super) fn enlist(&mut self, kind: Kind, member: &PeerAddress) -> Result<(), CliError> {
         self.edit_lists(kind, member, true)
     }
 
     /// Removes a node from every list of its kind, and from all bootstrap peers.
-    pub(super) fn delist(&mut self, kind: Kind, peer: PeerId) -> Result<(), String> {
+    pub(super) fn delist(&mut self, kind: Kind, peer: PeerId) -> Result<(), CliError> {
         self.edit_lists(kind, &PeerAddress { peer, address: None }, false)?;
         let id = peer.to_string();
         for index in 0..self.nodes.len() {
@@ -107,7 +108,8 @@ impl Deployment {
             if !is_enabled && !is_named(node.settings.disabled(BOOTSTRAP)) {
                 continue;
             }
-            // A server without bootstrap peers would start a second log, so the other servers take the place of this one.
+            // A server without bootstrap peers would start a second log, so the other servers take the place of this
+            // one.
             let mut peers = node.peers(BOOTSTRAP)?;
             let others = self.bootstrap(node.peer).into_iter();
             peers.extend(Vec::from_iter(others.filter(|other| peers.iter().all(|it| it.peer != other.peer))));
@@ -122,7 +124,7 @@ impl Deployment {
         Ok(())
     }
 
-    fn edit_lists(&mut self, kind: Kind, member: &PeerAddress, is_added: bool) -> Result<(), String> {
+    fn edit_lists(&mut self, kind: Kind, member: &PeerAddress, is_added: bool) -> Result<(), CliError> {
         let (peer, sign) = (member.peer, if is_added { '+' } else { '-' });
         let change = format!("{sign} {}", peer.short());
         for (index, list) in self.lists_of(kind) {
@@ -137,11 +139,11 @@ impl Deployment {
                     let address = member.address.clone().filter(|_| list.has_addresses);
                     peers.extend(is_added.then_some(PeerAddress { peer, address }));
                     if peers.is_empty() && !list.starts_empty {
-                        return Err(format!(
+                        bail!(
                             "{variable} of {} would be empty: add another {} first",
                             node.name,
                             kind.name()
-                        ));
+                        );
                     }
                     self.set(index, variable, &list_value(&peers), &change);
                 }
@@ -171,11 +173,11 @@ impl Deployment {
     }
 
     /// The text and the entries of a list, if its file is in the node's folder.
-    fn read_list(&self, node: &Node, list: &List) -> Result<Option<(String, BTreeSet<PeerId>)>, String> {
+    fn read_list(&self, node: &Node, list: &List) -> Result<Option<(String, BTreeSet<PeerId>)>, CliError> {
         let Some(path) = node.file(list.variable) else { return Ok(None) };
         let text =
-            self.files.text(&path)?.ok_or_else(|| self.files.unreadable(&path, &"it does not exist"))?;
-        let peers = parse_allowed_clients(&text).map_err(|reason| self.files.unreadable(&path, &reason))?;
+            self.files.text(&path)?.ok_or_else(|| self.files.unreadable(&path, "it does not exist"))?;
+        let peers = parse_allowed_clients(&text).map_err(|reason| self.files.unreadable(&path, reason))?;
         Ok(Some((text, peers)))
     }
 }

@@ -18,8 +18,9 @@ use super::env_file::EnvFile;
 use super::folder::Deployment;
 use super::node::{Kind, Node, list_value};
 use super::writes::Mode;
-use crate::tool::descriptor::{self, identity};
-use crate::tool::fresh_secret;
+use crate::error::CliError;
+use crate::tool::descriptor;
+use crate::tool::secret::{fresh_secret, identity};
 
 /// The settings that belong to one node, and are never inherited.
 const OWN: [&str; 14] = [
@@ -101,7 +102,7 @@ impl Deployment {
             Kind::Aggregator | Kind::Relay => vec![kind, Kind::Aggregator, Kind::Server],
             Kind::Client | Kind::Archive => vec![kind, Kind::Client, Kind::Server],
         };
-        // Of equals, the last one wins. The first is the most familiar to the operator.
+        // `max_by_key` returns the last of equals, so reversing picks the first node, which operators know best.
         kinds
             .into_iter()
             .find_map(|kind| self.nodes.iter().rev().filter(|it| it.kind == kind).max_by_key(protection))
@@ -113,7 +114,7 @@ impl Deployment {
         new: &NewNode,
         template: &Node,
         neighbors: &Neighbors,
-    ) -> Result<(), String> {
+    ) -> Result<(), CliError> {
         let (kind, folder) = (new.kind, Path::new(&new.name));
         let mut settings = self.own_settings(new);
         for variable in template.settings.names().filter(|name| !OWN.contains(name)) {
@@ -192,7 +193,7 @@ impl Deployment {
     }
 
     /// Copies a file, or the files of a folder.
-    fn inherit_file(&mut self, variable: &str, from: &Path, to: &Path) -> Result<(), String> {
+    fn inherit_file(&mut self, variable: &str, from: &Path, to: &Path) -> Result<(), CliError> {
         if variable == COMMITTEE_SECRET_FILE {
             return self.inherit_committee_secret(from, to);
         }
@@ -202,14 +203,14 @@ impl Deployment {
         }
         for (from, to) in copies {
             let content =
-                self.files.read(&from)?.ok_or_else(|| self.files.unreadable(&from, &"it does not exist"))?;
+                self.files.read(&from)?.ok_or_else(|| self.files.unreadable(&from, "it does not exist"))?;
             self.files.write(to, content, Mode::Public);
         }
         Ok(())
     }
 
     /// Copies the committee secret only if all copies here agree. Otherwise some are from before a rotation.
-    fn inherit_committee_secret(&mut self, from: &Path, to: &Path) -> Result<(), String> {
+    fn inherit_committee_secret(&mut self, from: &Path, to: &Path) -> Result<(), CliError> {
         let paths = self.of_kind(Kind::Server).filter_map(|server| server.file(COMMITTEE_SECRET_FILE));
         let mut secrets = BTreeSet::new();
         for path in paths.chain([PathBuf::from(from)]) {

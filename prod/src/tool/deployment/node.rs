@@ -1,4 +1,4 @@
-//! One node of a deployment folder.
+//! One node of a deployment folder: its kind, its peer id and its settings.
 
 use std::path::{Component, Path, PathBuf};
 
@@ -10,6 +10,7 @@ use zipnet_node::config::{PeerAddress, parse_peer, parse_peer_address, parse_pee
 
 use super::env_file::EnvFile;
 use super::writes::Files;
+use crate::error::CliError;
 
 /// A node's settings, in its folder.
 pub(super) const SETTINGS: &str = "node.env";
@@ -70,18 +71,19 @@ pub(super) struct Node {
 }
 
 impl Node {
-    /// Reads the folder `name`. Its peer id comes from the secret if that is there, and else from the heading of its settings.
+    /// Reads the folder `name`. Its peer id comes from the secret if that is there, and else from the heading of its
+    /// settings.
     pub(super) fn read(
         files: &Files,
         name: &str,
         settings: &[u8],
         instance: &Instance,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, CliError> {
         let path = Path::new(name).join(SETTINGS);
         let kind = name.split_once('-').and_then(|(kind, _)| Kind::named(kind)).ok_or_else(|| {
-            files.unreadable(&path, &"the name of a node's folder must begin with its kind, as in server-1")
+            files.unreadable(&path, "the name of a node's folder must begin with its kind, as in server-1")
         })?;
-        let settings = EnvFile::parse(settings).map_err(|reason| files.unreadable(&path, &reason))?;
+        let settings = EnvFile::parse(settings).map_err(|reason| files.unreadable(&path, reason))?;
         let mut node = Self { name: name.to_owned(), kind, peer: None, settings, is_edited: false };
         let stored = node.file(SECRET_FILE).map(|path| files.text(&path)).transpose()?.flatten();
         let secret = node.settings.get(SECRET).or(stored.as_deref()).map(str::trim);
@@ -91,7 +93,7 @@ impl Node {
         };
         if node.peer.is_none() && kind.role() != Role::Client {
             return Err(
-                files.unreadable(&path, &"it has no comment with the peer id, and the secret is not here")
+                files.unreadable(&path, "it has no comment with the peer id, and the secret is not here")
             );
         }
         Ok(node)
@@ -111,9 +113,9 @@ impl Node {
     }
 
     /// The peers that a setting lists.
-    pub(super) fn peers(&self, variable: &str) -> Result<Vec<PeerAddress>, String> {
+    pub(super) fn peers(&self, variable: &str) -> Result<Vec<PeerAddress>, CliError> {
         let peers = self.settings.get(variable).map_or(Ok(Vec::new()), parse_peer_addresses);
-        peers.map_err(|form| format!("{variable} of {} is invalid: expected {form}", self.name))
+        peers.map_err(|form| format!("{variable} of {} is invalid: expected {form}", self.name).into())
     }
 
     /// Its participant floor.

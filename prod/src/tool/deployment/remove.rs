@@ -1,4 +1,4 @@
-//! `zipnet deployment remove`.
+//! `zipnet deployment remove`: removes a node from every list, and marks its folder as removed.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -15,6 +15,7 @@ use super::report::names;
 use super::statements::key_flag;
 use super::writes::Mode;
 use super::{node_argument, subcommand};
+use crate::error::{CliError, bail};
 
 /// Fewer digits of a peer id could match another node after a typing mistake.
 const DIGITS_MIN: usize = 6;
@@ -38,7 +39,7 @@ pub(super) fn command() -> Command {
         .arg(key_flag())
 }
 
-pub(super) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), String> {
+pub(super) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {
     let member = find(deployment, matches)?;
     let name = format!("remove-{}", member.name);
     match (member.kind, member.peer) {
@@ -86,7 +87,7 @@ pub(super) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(
 }
 
 /// Removes a server that the planned statements no longer name.
-pub(super) fn remove_server(deployment: &mut Deployment, peer: PeerId) -> Result<(), String> {
+pub(super) fn remove_server(deployment: &mut Deployment, peer: PeerId) -> Result<(), CliError> {
     forget(deployment, &deployment.name(peer));
     deployment.delist(Kind::Server, peer)?;
     check_floors(deployment, Kind::Server)
@@ -102,7 +103,7 @@ fn forget(deployment: &mut Deployment, name: &str) {
 }
 
 /// Records a risk if too few nodes of this kind remain for any round.
-fn check_floors(deployment: &mut Deployment, kind: Kind) -> Result<(), String> {
+fn check_floors(deployment: &mut Deployment, kind: Kind) -> Result<(), CliError> {
     let (remaining, floor) = match kind {
         Kind::Server => {
             let floors =
@@ -127,7 +128,7 @@ fn check_floors(deployment: &mut Deployment, kind: Kind) -> Result<(), String> {
 }
 
 /// The node that the argument NODE names.
-pub(super) fn find(deployment: &Deployment, matches: &ArgMatches) -> Result<Member, String> {
+pub(super) fn find(deployment: &Deployment, matches: &ArgMatches) -> Result<Member, CliError> {
     let written = matches.get_one::<String>("node").expect("clap requires it");
     // A shell completes the name as a path.
     let name = written.trim_end_matches('/');
@@ -136,7 +137,7 @@ pub(super) fn find(deployment: &Deployment, matches: &ArgMatches) -> Result<Memb
         written.to_ascii_lowercase(),
     );
     if deployment.removed.iter().any(|removed| removed == name) {
-        return Err(format!("{name} has been removed already"));
+        bail!("{name} has been removed already");
     }
     let has_id = |peer: PeerId| digits.len() >= DIGITS_MIN && peer.to_string().starts_with(&digits);
     let is_named =
@@ -144,16 +145,17 @@ pub(super) fn find(deployment: &Deployment, matches: &ArgMatches) -> Result<Memb
     let (mut found, others): (Vec<_>, Vec<_>) = all(deployment)?.into_iter().partition(is_named);
     match (found.pop(), found.is_empty()) {
         (Some(member), true) => Ok(member),
-        (Some(_), false) => Err("several nodes have a peer id with these digits: give more".to_owned()),
+        (Some(_), false) => Err("several nodes have a peer id with these digits: give more".into()),
         (None, _) => Err(format!(
             "the deployment has no such node; it has {}",
             names(&Vec::from_iter(others.into_iter().map(|member| member.name)))
-        )),
+        )
+        .into()),
     }
 }
 
 /// The nodes that have a folder here, and those that only a list or the descriptor names.
-pub(super) fn all(deployment: &Deployment) -> Result<Vec<Member>, String> {
+pub(super) fn all(deployment: &Deployment) -> Result<Vec<Member>, CliError> {
     let with_folder = |node: &Node| Member {
         name: node.name.clone(),
         kind: node.kind,

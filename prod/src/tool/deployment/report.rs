@@ -9,7 +9,7 @@ use zipnet_node::descriptor::Descriptor;
 use super::node::{Kind, Node};
 use crate::tool::descriptor::FILE as DESCRIPTOR;
 use crate::tool::descriptor::show::announcement;
-use crate::tool::quoted;
+use crate::tool::shell::quoted;
 
 const COLUMNS: usize = 80;
 /// Longer lists of nodes are abbreviated.
@@ -66,7 +66,8 @@ impl Report {
         self.steps.push(text + &String::from_iter(commands));
     }
 
-    /// The step that takes the changes to the nodes of these kinds, if any of them has changed. `then` says what follows.
+    /// The step that takes the changes to the nodes of these kinds, if any of them has changed. `then` says what
+    /// follows.
     pub(super) fn update_step(&mut self, kinds: &[Kind], then: &str) {
         let changed = self.changed_nodes.iter().filter(|(kind, ..)| kinds.contains(kind));
         let changed = Vec::from_iter(changed.map(|(.., name)| name.clone()));

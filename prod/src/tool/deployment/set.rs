@@ -13,6 +13,7 @@ use super::folder::Deployment;
 use super::node::Kind;
 use super::steps::EVERY_KIND;
 use super::subcommand;
+use crate::error::CliError;
 use crate::flags;
 use crate::tool::descriptor::create::{floor_arguments, set_floors};
 use crate::tool::parameters;
@@ -47,7 +48,7 @@ pub(super) fn run(
     deployment: &mut Deployment,
     params: RoundParams,
     matches: &ArgMatches,
-) -> Result<(), String> {
+) -> Result<(), CliError> {
     let is_new_log = params != deployment.descriptor.params || has_other_parameters(deployment, params);
     let mut descriptor = Descriptor { params, ..deployment.descriptor.clone() };
     set_floors(&mut descriptor, matches)?;
@@ -74,7 +75,8 @@ pub(super) fn run(
     deployment.steps_to_set(is_new_log, is_announced, &lifetime.unwrap_or_default())
 }
 
-/// Whether the servers have other round parameters than the deployment's descriptor, which the operator has then edited.
+/// Whether the servers have other round parameters than the deployment's descriptor, which the operator has then
+/// edited.
 fn has_other_parameters(deployment: &Deployment, params: RoundParams) -> bool {
     let paths =
         deployment.of_kind(Kind::Server).filter_map(|server| server.file(zipnet_facts::variable::DESCRIPTOR));

@@ -10,6 +10,7 @@ use zipnet_node::descriptor::{parse_statement, statement_text};
 
 use super::folder::Deployment;
 use super::writes::Mode;
+use crate::error::{CliError, bail};
 use crate::flags;
 use crate::tool::descriptor::changes::statement_risks;
 use crate::tool::descriptor::create::adopt;
@@ -23,7 +24,7 @@ pub(super) const OFFLINE: &str = "offline";
 /// An operator's offline key.
 pub(super) struct Key {
     identity: Identity,
-    /// Absolute.
+    /// The absolute path of the key file.
     path: PathBuf,
 }
 
@@ -34,15 +35,15 @@ pub(super) fn key_flag() -> Arg {
 }
 
 /// Adds the statements that wait in the folder to the planned ones.
-pub(super) fn read_planned(deployment: &mut Deployment) -> Result<(), String> {
+pub(super) fn read_planned(deployment: &mut Deployment) -> Result<(), CliError> {
     for (path, statement) in stored(deployment)? {
         adopt(&mut deployment.planned, &statement)
-            .map_err(|reason| deployment.files.unreadable(&path, &reason))?;
+            .map_err(|reason| deployment.files.unreadable(&path, reason))?;
     }
     Ok(())
 }
 
-fn stored(deployment: &Deployment) -> Result<Vec<(PathBuf, Statement)>, String> {
+fn stored(deployment: &Deployment) -> Result<Vec<(PathBuf, Statement)>, CliError> {
     let paths = files_in(deployment, FOLDER, "json")?.into_iter();
     paths
         .map(|path| {
@@ -51,7 +52,7 @@ fn stored(deployment: &Deployment) -> Result<Vec<(PathBuf, Statement)>, String> 
         .collect()
 }
 
-fn files_in(deployment: &Deployment, folder: &str, extension: &str) -> Result<Vec<PathBuf>, String> {
+fn files_in(deployment: &Deployment, folder: &str, extension: &str) -> Result<Vec<PathBuf>, CliError> {
     let names = deployment.files.names(Path::new(folder))?.into_iter();
     Ok(names
         .filter(|name| name.extension() == Some(extension.as_ref()))
@@ -60,12 +61,13 @@ fn files_in(deployment: &Deployment, folder: &str, extension: &str) -> Result<Ve
 }
 
 impl Deployment {
-    /// The key of `--key` or of `offline/` whose statement `fits`. Of several, that of the operator with the fewest servers.
+    /// The key of `--key` or of `offline/` whose statement `fits`. Of several, that of the operator with the fewest
+    /// servers.
     pub(super) fn key(
         &self,
         matches: &ArgMatches,
         fits: impl Fn(&Declaration) -> bool,
-    ) -> Result<Option<Key>, String> {
+    ) -> Result<Option<Key>, CliError> {
         let paths = match matches.get_one::<PathBuf>("key") {
             Some(path) => vec![path.clone()],
             None => files_in(self, OFFLINE, "key")?.iter().map(|path| self.files.root().join(path)).collect(),
@@ -74,9 +76,9 @@ impl Deployment {
         for path in paths {
             let identity = read_key(&path)?;
             let Some(statement) = self.planned.get(&identity.peer()) else {
-                return Err(format!("{} is not the key of an operator in the descriptor", path.display()));
+                bail!("{} is not the key of an operator in the descriptor", path.display());
             };
-            let path = std::path::absolute(&path).map_err(|reason| self.files.unreadable(&path, &reason))?;
+            let path = std::path::absolute(&path).map_err(|reason| self.files.unreadable(&path, reason))?;
             keys.extend(
                 fits(&statement.declares).then(|| (statement.declares.servers.len(), Key { identity, path })),
             );
@@ -85,7 +87,7 @@ impl Deployment {
     }
 
     /// The key of the operator that names this server, or `None` if no operator does.
-    pub(super) fn key_of(&self, matches: &ArgMatches, server: PeerId) -> Result<Option<Key>, String> {
+    pub(super) fn key_of(&self, matches: &ArgMatches, server: PeerId) -> Result<Option<Key>, CliError> {
         let is_its = |declares: &Declaration| declares.servers.contains(&server);
         let Some(statement) = self.planned.statements().find(|it| is_its(&it.declares)) else {
             return Ok(None);
@@ -97,7 +99,7 @@ impl Deployment {
                 statement.operator.short()
             )
         };
-        self.key(matches, is_its)?.ok_or_else(missing).map(Some)
+        Ok(Some(self.key(matches, is_its)?.ok_or_else(missing)?))
     }
 
     /// Signs an operator's next statement, and returns the file that it waits in.
@@ -106,14 +108,14 @@ impl Deployment {
         key: &Key,
         name: &str,
         edit: impl FnOnce(&mut Declaration),
-    ) -> Result<String, String> {
+    ) -> Result<String, CliError> {
         let operator = key.identity.peer();
         let mut declares = self.planned.get(&operator).expect("the key is an operator's").declares.clone();
         let copy = last_statement_path(&key.path);
         let last = copy.exists().then(|| descriptor::read(&copy, parse_statement)).transpose()?;
         if let Some(last) = last.filter(|last| last.declares.sequence > declares.sequence) {
             if last.operator != operator || last.declares.instance != declares.instance {
-                return Err(format!("{} belongs to another key or instance", copy.display()));
+                bail!("{} belongs to another key or instance", copy.display());
             } else if last.declares.servers == declares.servers {
                 declares = last.declares;
             } else {
@@ -137,13 +139,11 @@ impl Deployment {
     }
 
     /// Makes a statement its operator's newest, and returns the file that it waits in.
-    pub(super) fn plan(&mut self, statement: &Statement, name: &str) -> Result<String, String> {
+    pub(super) fn plan(&mut self, statement: &Statement, name: &str) -> Result<String, CliError> {
         let before = self.planned.clone();
         if let Some(newer) = adopt(&mut self.planned, statement)? {
             let sequence = statement.declares.sequence;
-            return Err(format!(
-                "statement {sequence} is outdated: the folder has statement {newer} of that operator"
-            ));
+            bail!("statement {sequence} is outdated: the folder has statement {newer} of that operator");
         }
         let advice = |risk| {
             format!(
@@ -164,7 +164,7 @@ impl Deployment {
     }
 
     /// The file of a waiting statement that drops this server, if the published one still names it.
-    pub(super) fn unpublished_removal(&self, server: PeerId) -> Result<Option<String>, String> {
+    pub(super) fn unpublished_removal(&self, server: PeerId) -> Result<Option<String>, CliError> {
         let published =
             self.descriptor.operators.statements().find(|it| it.declares.servers.contains(&server));
         let planned = published.and_then(|statement| self.planned.get(&statement.operator));

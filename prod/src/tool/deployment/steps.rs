@@ -7,6 +7,7 @@ use super::folder::Deployment;
 use super::new_node::NewNode;
 use super::node::Kind;
 use super::remove::Member;
+use crate::error::CliError;
 
 const RELOADED: &str = "The list is reloaded without a restart.";
 const ROLLING: &str = "In either case, restart one server at a time, each after `zipnet wait rounds` has succeeded on the one before.";
@@ -23,7 +24,7 @@ impl Deployment {
         new: &NewNode,
         has_folder: bool,
         statement: Option<&str>,
-    ) -> Result<(), String> {
+    ) -> Result<(), CliError> {
         let listing = match (new.kind, statement) {
             (Kind::Server, Some(statement)) => format!("apply FOLDER {statement}"),
             (kind, _) => {
@@ -38,7 +39,8 @@ impl Deployment {
         let start = |this: &mut Self| if has_folder { this.start_step(new) } else { Ok(()) };
         match new.kind {
             Kind::Server | Kind::Client => {
-                // A server signs no round with many clients that it does not list, so the aggregators learn of them last.
+                // A server signs no round with many clients that it does not list, so the aggregators learn of them
+                // last.
                 self.report.update_step(&[Kind::Server], RELOADED);
                 elsewhere(
                     self,
@@ -75,13 +77,14 @@ impl Deployment {
         Ok(())
     }
 
-    /// After one of this operator's servers was removed. `signed` is the statement that does only that, if there is one.
+    /// After one of this operator's servers was removed. `signed` is the statement that does only that, if there is
+    /// one.
     pub(super) fn steps_to_retire(
         &mut self,
         server: &Member,
         peer: PeerId,
         signed: Option<&str>,
-    ) -> Result<(), String> {
+    ) -> Result<(), CliError> {
         let name = &server.name;
         if let Some(statement) =
             self.unpublished_removal(peer)?.as_deref().filter(|_| signed.is_none()).or(signed)
@@ -121,7 +124,7 @@ impl Deployment {
     }
 
     /// After a node other than a server was removed.
-    pub(super) fn steps_to_remove(&mut self, node: &Member) -> Result<(), String> {
+    pub(super) fn steps_to_remove(&mut self, node: &Member) -> Result<(), CliError> {
         let stop = format!(
             "Stop {} with `zipnet stop` or systemctl, wipe its state, and destroy its secret.",
             node.name
@@ -173,7 +176,7 @@ impl Deployment {
         is_new_log: bool,
         is_announced: bool,
         flags: &str,
-    ) -> Result<(), String> {
+    ) -> Result<(), CliError> {
         let elsewhere = |this: &mut Self| {
             if is_announced || !flags.is_empty() { this.descriptor_step(flags) } else { Ok(()) }
         };
@@ -200,7 +203,7 @@ impl Deployment {
         Ok(())
     }
 
-    fn archive_steps(&mut self) -> Result<(), String> {
+    fn archive_steps(&mut self) -> Result<(), CliError> {
         let then = "Archives and programs that read need a restart; zipnet-client does not.";
         self.report.update_step(&[Kind::Client, Kind::Archive], then);
         self.descriptor_step("")?;
@@ -208,7 +211,7 @@ impl Deployment {
         Ok(())
     }
 
-    fn descriptor_step(&mut self, flags: &str) -> Result<(), String> {
+    fn descriptor_step(&mut self, flags: &str) -> Result<(), CliError> {
         self.other_folders_step(
             &format!("set FOLDER{flags}"),
             " Copy descriptor.json into each of those folders first.",
@@ -216,7 +219,7 @@ impl Deployment {
     }
 
     /// The step for the operators of the servers and aggregators that have no folder here, if there are any.
-    fn other_folders_step(&mut self, arguments: &str, detail: &str) -> Result<(), String> {
+    fn other_folders_step(&mut self, arguments: &str, detail: &str) -> Result<(), CliError> {
         let members = [self.bootstrap(None), self.members(Kind::Aggregator)?].concat();
         if members.iter().any(|member| self.node(member.peer).is_none()) {
             let text = format!(
@@ -227,7 +230,7 @@ impl Deployment {
         Ok(())
     }
 
-    fn start_step(&mut self, new: &NewNode) -> Result<(), String> {
+    fn start_step(&mut self, new: &NewNode) -> Result<(), CliError> {
         let node = self.nodes.last().expect("it was just created");
         if let Some(path) = node.file(COMMITTEE_SECRET_FILE)
             && self.files.read(&path)?.is_none()

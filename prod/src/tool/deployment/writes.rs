@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use zipnet_input::FILE_BYTES_MAX;
 
+use crate::error::{CliError, Context as _};
 use crate::files;
 
 /// The permissions of a new file, before the umask.
@@ -41,37 +42,34 @@ impl Files {
     }
 
     /// A file's content after the changes so far, or `None` if it does not exist.
-    pub(super) fn read(&self, path: &Path) -> Result<Option<Vec<u8>>, String> {
+    pub(super) fn read(&self, path: &Path) -> Result<Option<Vec<u8>>, CliError> {
         if let Some((content, _)) = self.changed.get(path) {
             return Ok(Some(content.clone()));
         }
         match zipnet_input::bytes(&self.root.join(path), FILE_BYTES_MAX) {
             Err(reason) if reason.kind() == ErrorKind::NotFound => Ok(None),
-            read => read.map(Some).map_err(|reason| self.unreadable(path, &reason)),
+            read => read.map(Some).map_err(|reason| self.unreadable(path, reason)),
         }
     }
 
     /// Like [`Self::read`], for UTF-8.
-    pub(super) fn text(&self, path: &Path) -> Result<Option<String>, String> {
-        self.read(path)?
-            .map(zipnet_input::decode)
-            .transpose()
-            .map_err(|reason| self.unreadable(path, &reason))
+    pub(super) fn text(&self, path: &Path) -> Result<Option<String>, CliError> {
+        self.read(path)?.map(zipnet_input::decode).transpose().map_err(|reason| self.unreadable(path, reason))
     }
 
-    pub(super) fn unreadable(&self, path: &Path, reason: &dyn std::fmt::Display) -> String {
-        format!("failed to read {}: {reason}", self.root.join(path).display())
+    pub(super) fn unreadable(&self, path: &Path, reason: impl Into<CliError>) -> CliError {
+        reason.into().context(format!("failed to read {}", self.root.join(path).display()))
     }
 
     /// The names in a folder on the disk, sorted. A missing folder has none.
-    pub(super) fn names(&self, folder: &Path) -> Result<Vec<PathBuf>, String> {
+    pub(super) fn names(&self, folder: &Path) -> Result<Vec<PathBuf>, CliError> {
         let entries = match fs::read_dir(self.root.join(folder)) {
             Err(reason) if reason.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
             entries => {
                 entries.and_then(|entries| entries.map(|entry| Ok(entry?.file_name().into())).collect())
             }
         };
-        let mut names: Vec<PathBuf> = entries.map_err(|reason| self.unreadable(folder, &reason))?;
+        let mut names: Vec<PathBuf> = entries.map_err(|reason| self.unreadable(folder, reason))?;
         names.sort();
         Ok(names)
     }
@@ -83,7 +81,7 @@ impl Files {
 
     /// Writes the changes, and takes them back after an error. Absolute paths sort first, so an operator's key has its
     /// copy of a statement before the statement exists anywhere else.
-    pub(super) fn commit(&mut self) -> Result<(), String> {
+    pub(super) fn commit(&mut self) -> Result<(), CliError> {
         let mut undo = Vec::new();
         for (path, (content, mode)) in std::mem::take(&mut self.changed) {
             let path = self.root.join(path);
@@ -91,7 +89,7 @@ impl Files {
                 let is_undone = undo.into_iter().rev().filter(|step| step.run().is_err()).count() == 0;
                 let state =
                     if is_undone { "nothing was changed" } else { "some other files have been changed" };
-                return Err(format!("failed to write {}: {reason}; {state}", path.display()));
+                return Err(reason).path_context("failed to write", &path).advice(state);
             }
         }
         Ok(())
@@ -139,7 +137,7 @@ mod tests {
         files.write("a", "new", Mode::Public);
         files.write("b/secret", "new", Mode::Secret);
         files.write("b/secret/below-a-file", "new", Mode::Public);
-        assert!(files.commit().unwrap_err().ends_with("nothing was changed"));
+        assert!(files.commit().unwrap_err().to_string().ends_with("nothing was changed"));
         assert_eq!(files.names(Path::new("")).unwrap(), [Path::new("a")]);
         assert_eq!(files.text(Path::new("a")).unwrap().unwrap(), "old");
     }

@@ -10,7 +10,8 @@ use zipnet_node::descriptor::Descriptor;
 use zipnet_transport::http::redacted;
 
 use super::show;
-use crate::flags;
+use crate::error::CliError;
+use crate::{flags, terminal};
 
 /// One difference between two descriptors.
 pub(in crate::tool) struct Change {
@@ -24,12 +25,12 @@ pub(in crate::tool) fn force_flag() -> Arg {
 }
 
 /// Refuses the risks of a change, or warns of them if `--force` is given.
-pub(in crate::tool) fn accept(risks: &[String], matches: &ArgMatches) -> Result<(), String> {
+pub(in crate::tool) fn accept(risks: &[String], matches: &ArgMatches) -> Result<(), CliError> {
     if risks.is_empty() || matches.get_flag("force") {
-        risks.iter().for_each(|risk| flags::say(&format!("warning: {risk}")));
+        risks.iter().for_each(|risk| terminal::to_stderr(&format!("warning: {risk}")));
         return Ok(());
     }
-    Err(format!("{}\nNothing was changed. If this is intended, pass --force.", risks.join("\n")))
+    Err(format!("{}\nNothing was changed. If this is intended, pass --force.", risks.join("\n")).into())
 }
 
 /// The reasons not to replace `old` by `new`.

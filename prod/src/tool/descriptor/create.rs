@@ -1,4 +1,4 @@
-//! Makes a descriptor from statements, or an edited copy of one.
+//! `zipnet descriptor create`: makes a descriptor from statements, or an edited copy of one.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -15,8 +15,9 @@ use zipnet_node::config::parse_peer;
 use zipnet_node::descriptor::{Descriptor, Required, parse_statement};
 
 use super::{Destination, Document, changes, file_argument, file_option, read, reused_sequence, show};
-use crate::flags;
-use crate::tool::{Outcome, parameters};
+use crate::error::{CliError, Outcome};
+use crate::tool::parameters;
+use crate::{flags, terminal};
 
 /// The participant floor of a new descriptor.
 const FLOOR: u32 = 2;
@@ -77,16 +78,15 @@ pub(super) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) 
     let params = match &old {
         Some(old) => parameters::edit(matches, &old.params),
         None => parameters::read(matches, environment),
-    };
-    let mut descriptor = match (params, &old) {
-        (Err(code), _) => return Ok(code),
-        (Ok(params), Some(old)) => refresh(Descriptor { params, ..old.clone() }, &statements)?,
-        (Ok(params), None) => with_defaults(statements, params, None, FLOOR)?,
+    }?;
+    let mut descriptor = match &old {
+        Some(old) => refresh(Descriptor { params, ..old.clone() }, &statements)?,
+        None => with_defaults(statements, params, None, FLOOR)?,
     };
     set_floors(&mut descriptor, matches)?;
     set_others(&mut descriptor, matches);
     let text = descriptor.text();
-    Descriptor::parse(&text).map_err(|reason| reason.to_string())?;
+    Descriptor::parse(&text)?;
     let is_earlier = |there: &Descriptor| {
         let sequences =
             there.operators.sequences().into_values().zip(descriptor.operators.sequences().into_values());
@@ -102,19 +102,21 @@ pub(super) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) 
     changes::accept(&risks, matches)?;
     destination.write(&text)?;
     match &old {
-        Some(old) => changes::between(old, &descriptor).iter().for_each(|change| flags::say(&change.text)),
-        None => flags::say(&format!(
+        Some(old) => {
+            changes::between(old, &descriptor).iter().for_each(|change| terminal::to_stderr(&change.text))
+        }
+        None => terminal::to_stderr(&format!(
             "floors: {}\nattestation: {}",
             show::floors(&descriptor),
             show::attestation(&descriptor)
         )),
     }
-    flags::say(&show::announcement(&descriptor));
+    terminal::to_stderr(&show::announcement(&descriptor));
     let warnings = [
         changes::stall(&descriptor).filter(|stall| !risks.contains(stall)),
         (descriptor.min_participants < 2).then(|| "a participant floor of 1 gives no anonymity".to_owned()),
     ];
-    warnings.iter().flatten().for_each(|warning| flags::say(&format!("warning: {warning}")));
+    warnings.iter().flatten().for_each(|warning| terminal::to_stderr(&format!("warning: {warning}")));
     Ok(0)
 }
 
@@ -124,13 +126,12 @@ pub(in crate::tool) fn with_defaults(
     params: RoundParams,
     min_operators: Option<u32>,
     min_participants: u32,
-) -> Result<Descriptor, String> {
+) -> Result<Descriptor, CliError> {
     let name = statements.first().map_or("", |statement| &statement.declares.instance);
-    let instance = Instance::new(name).map_err(|reason| reason.to_string())?;
+    let instance = Instance::new(name)?;
     let universe = Variable::named(UNIVERSE).and_then(Variable::default).expect("the universe has a default");
     Ok(Descriptor {
-        operators: Operators::new(instance, statements, min_operators, &Strict)
-            .map_err(|invalid| invalid.to_string())?,
+        operators: Operators::new(instance, statements, min_operators, &Strict)?,
         universe: universe.to_owned(),
         params,
         min_participants,
@@ -141,15 +142,14 @@ pub(in crate::tool) fn with_defaults(
 }
 
 /// Sets the floors that the flags name.
-pub(in crate::tool) fn set_floors(descriptor: &mut Descriptor, matches: &ArgMatches) -> Result<(), String> {
+pub(in crate::tool) fn set_floors(descriptor: &mut Descriptor, matches: &ArgMatches) -> Result<(), CliError> {
     let count = |name| matches.get_one::<u32>(name).copied();
     descriptor.min_participants = count("min-participants").unwrap_or(descriptor.min_participants);
     descriptor.min_servers = count("min-servers").or(descriptor.min_servers);
     if let floor @ Some(_) = count("min-operators") {
         let old = &descriptor.operators;
         descriptor.operators =
-            Operators::new(old.instance().clone(), old.statements().cloned().collect(), floor, &Strict)
-                .map_err(|invalid| invalid.to_string())?;
+            Operators::new(old.instance().clone(), old.statements().cloned().collect(), floor, &Strict)?;
     }
     Ok(())
 }
@@ -171,10 +171,10 @@ fn set_others(descriptor: &mut Descriptor, matches: &ArgMatches) {
     }
 }
 
-fn refresh(mut descriptor: Descriptor, statements: &[Statement]) -> Result<Descriptor, String> {
+fn refresh(mut descriptor: Descriptor, statements: &[Statement]) -> Result<Descriptor, CliError> {
     for statement in statements {
         if let Some(newer) = adopt(&mut descriptor.operators, statement)? {
-            flags::say(&format!(
+            terminal::to_stderr(&format!(
                 "note: statement {} of operator {} is ignored, because {newer} is newer",
                 statement.declares.sequence,
                 statement.operator.short()
@@ -188,8 +188,8 @@ fn refresh(mut descriptor: Descriptor, statements: &[Statement]) -> Result<Descr
 pub(in crate::tool) fn adopt(
     operators: &mut Operators,
     statement: &Statement,
-) -> Result<Option<u64>, String> {
-    operators.update(statement.clone(), &Strict).map_err(|invalid| invalid.to_string())?;
+) -> Result<Option<u64>, CliError> {
+    operators.update(statement.clone(), &Strict)?;
     match operators.get(&statement.operator).filter(|current| current.declares != statement.declares) {
         Some(current) if current.declares.sequence == statement.declares.sequence => {
             Err(reused_sequence(statement))

@@ -1,4 +1,4 @@
-//! Sends a statement to a running instance, through a reader with a temporary identity.
+//! `zipnet descriptor publish`: sends a statement to a running instance, through a reader with a temporary identity.
 
 mod guard;
 
@@ -22,8 +22,8 @@ use zipnet_transport::client::Embedded;
 use self::guard::Guard;
 use super::create::adopt;
 use super::{changes, file_argument, file_option, read, required_path, show};
-use crate::tool::Outcome;
-use crate::{files, flags};
+use crate::error::{CliError, Context as _, Outcome, bail};
+use crate::{files, flags, terminal};
 
 const POLL: Duration = Duration::from_millis(50);
 /// How long a peer may take to send a newer statement that it has reported. A report is not signed, and may be false.
@@ -58,7 +58,7 @@ pub(super) async fn run(matches: &ArgMatches) -> Outcome {
     config
         .bootstrap
         .extend(address_hints(&updated.operators).into_iter().filter(|hint| !known.contains(hint)));
-    let node = Embedded::new(config, &BTreeMap::new()).map_err(|reason| reason.to_string())?;
+    let node = Embedded::new(config, &BTreeMap::new())?;
     let (sender, mut contacts) = mpsc::unbounded_channel();
     let observe = move |event| {
         let contact = match event {
@@ -88,57 +88,51 @@ pub(super) async fn run(matches: &ArgMatches) -> Outcome {
     let known = handle.statements().await;
     let is_served = known.as_ref().is_some_and(|known| reports(known, &statement).next().is_some());
     handle.stop();
-    let exit = task.await.map_err(|reason| format!("the reader failed: {reason}"))?;
+    let exit = task.await.context("the reader failed")?;
     let contacts: Vec<_> = std::iter::from_fn(|| contacts.try_recv().ok()).collect();
     let line = match outcome {
         Ok(Some(outcome)) => outcome?,
-        Ok(None) => return Err(format!("the reader stopped: {}", exit.reason)),
-        Err(_) if let Some(refusal) = guard.timed_out() => return Err(refusal),
+        Ok(None) => bail!("the reader stopped: {}", exit.reason),
+        Err(_) if let Some(refusal) = guard.timed_out() => return Err(refusal.into()),
         Err(_) if only_servers => {
-            return Err(
+            bail!(
                 "only servers have the statement, so clients may not get it yet: check that an aggregator \
                         is running with ZIPNET_DESCRIPTOR set. It then fetches the statement from them"
-                    .to_owned(),
             );
         }
         Err(_) if is_served => {
-            return Err(
-                "timed out: no node has confirmed that it stored the statement; check their logs".to_owned()
-            );
+            bail!("timed out: no node has confirmed that it stored the statement; check their logs");
         }
         Err(_) if contacts.iter().any(Result::is_ok) => {
-            return Err(
+            bail!(
                 "no node serves this operator's statements: set ZIPNET_DESCRIPTOR to this descriptor on \
                         the servers and aggregators"
-                    .to_owned(),
             );
         }
-        Err(_) => {
-            return Err(match contacts.iter().rev().find_map(|contact| contact.err()) {
-                Some(reason) => format!("the connection was refused ({}): {reason}", reason.name()),
-                None => "timed out: no node answered; if the descriptor's addresses are outdated, pass --bootstrap"
-                    .to_owned(),
-            });
-        }
+        Err(_) => match contacts.iter().rev().find_map(|contact| contact.err()) {
+            Some(reason) => bail!("the connection was refused ({}): {reason}", reason.name()),
+            None => bail!(
+                "timed out: no node answered; if the descriptor's addresses are outdated, pass --bootstrap"
+            ),
+        },
     };
-    flags::print(&format!(
+    terminal::to_stdout(&format!(
         "{line}: statement {} of operator {}\n",
         statement.declares.sequence,
         statement.operator.short()
     ));
     updated.operators = known.map_or(updated.operators, |known| known.operators);
     if let Some(reason) = changes::stall(&updated) {
-        flags::say(&format!("warning: {reason}"));
+        terminal::to_stderr(&format!("warning: {reason}"));
     }
     if matches.get_flag("refresh") {
-        files::replace(path, updated.text().as_bytes())
-            .map_err(|reason| format!("failed to write {}: {reason}", path.display()))?;
-        flags::say(&format!("refreshed {}\n{}", path.display(), show::announcement(&updated)));
+        files::replace(path, updated.text().as_bytes()).path_context("failed to write", path)?;
+        terminal::to_stderr(&format!("refreshed {}\n{}", path.display(), show::announcement(&updated)));
     }
     Ok(0)
 }
 
-fn reader_config(descriptor: Descriptor, matches: &ArgMatches) -> Result<Config, String> {
+fn reader_config(descriptor: Descriptor, matches: &ArgMatches) -> Result<Config, CliError> {
     // The statement is public and signed, so it needs no attested recipient.
     let text = Descriptor { attestation: None, ..descriptor }.text();
     let mut variables = BTreeMap::from([
@@ -152,13 +146,14 @@ fn reader_config(descriptor: Descriptor, matches: &ArgMatches) -> Result<Config,
     Ok(config)
 }
 
-/// Returns the outcome once an aggregator reports the statement or a conflict is proven. `None` if the reader has stopped.
+/// Returns the outcome once an aggregator reports the statement or a conflict is proven. `None` if the reader has
+/// stopped.
 async fn deliver(
     handle: &Handle,
     statement: &Statement,
     guard: &mut Guard<'_>,
     only_servers: &mut bool,
-) -> Option<Result<&'static str, String>> {
+) -> Option<Result<&'static str, CliError>> {
     let sequence = statement.declares.sequence;
     let (mut first_report, mut was_missing) = (None, false);
     loop {
@@ -196,10 +191,8 @@ fn reports(known: &Distribution, statement: &Statement) -> impl Iterator<Item = 
     known.peers.values().filter_map(|(role, sequences)| Some((*role, *sequences.get(&statement.operator)?)))
 }
 
-fn superseded(statement: &Statement, newer: u64) -> String {
+fn superseded(statement: &Statement, newer: u64) -> CliError {
     format!(
         "statement {} is superseded by statement {newer} of the same operator; to replace that one, sign again \
-         with a --sequence above {newer}",
-        statement.declares.sequence
-    )
+         with a --sequence above {newer}", statement.declares.sequence).into()
 }

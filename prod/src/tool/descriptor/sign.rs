@@ -1,32 +1,26 @@
-//! Operator keys, and the statements that they sign.
+//! `zipnet descriptor sign`: signs an operator's next statement with its offline key.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use clap::{ArgAction, ArgMatches, Command};
 use zipnet::Position;
 use zipnet_core::checks::Strict;
-use zipnet_core::crypto::key::{Identity, NodeSecret};
+use zipnet_core::crypto::key::Identity;
 use zipnet_core::signatures::descriptor::{Declaration, Statement};
 use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::types::instance::Instance;
 use zipnet_input::{FILE_BYTES_MAX, text as read_text};
-use zipnet_node::config::{PeerAddress, parse_peer};
+use zipnet_node::config::PeerAddress;
 use zipnet_node::descriptor::{Descriptor, parse_statement, statement_text};
 
 use super::changes::{accept, force_flag, statement_risks};
 use super::create::adopt;
 use super::{Destination, Document, file_option, read, required_path};
-use crate::tool::{Outcome, fresh_secret};
-use crate::{files, flags};
-
-pub(super) fn keygen_command() -> Command {
-    Command::new("keygen")
-        .about("Generate an operator's offline key, and print its public key")
-        .arg(file_option("to").required(true).help("Key file to create; it must not exist"))
-}
+use crate::error::{CliError, Context as _, Outcome, bail};
+use crate::tool::secret::identity;
+use crate::{files, flags, terminal};
 
 pub(super) fn command() -> Command {
     Command::new("sign")
@@ -69,28 +63,6 @@ pub(super) fn command() -> Command {
         .arg(file_option("to").help("Output file [default: standard output]"))
 }
 
-pub(super) fn keygen(matches: &ArgMatches) -> Outcome {
-    let path = required_path(matches, "to");
-    flags::print(&format!("{}\n", new_key(path)?.peer()));
-    flags::say(&format!("wrote {}: keep it offline, and never use it as a node's secret", path.display()));
-    Ok(0)
-}
-
-/// Writes a random secret to a new file that only its owner can read, and returns its identity.
-fn new_key(path: &Path) -> Result<Identity, String> {
-    let secret = fresh_secret();
-    files::create_secret(path, secret.as_bytes()).map_err(|reason| match reason.kind() {
-        ErrorKind::AlreadyExists => format!("{} exists, and a key is never overwritten", path.display()),
-        _ => format!("failed to write {}: {reason}", path.display()),
-    })?;
-    Ok(identity(&secret).expect("a fresh secret has 64 hexadecimal digits"))
-}
-
-/// The identity of a secret that has 64 hexadecimal digits.
-pub(in crate::tool) fn identity(secret: &str) -> Option<Identity> {
-    parse_peer(secret.trim()).map(|bytes| Identity::from_secret(&NodeSecret::from_bytes(bytes.0)))
-}
-
 /// Where the last statement that a key has signed is kept.
 pub(in crate::tool) fn last_statement_path(key: &Path) -> PathBuf {
     key.with_added_extension("last")
@@ -102,7 +74,7 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
     let last_path = last_statement_path(key_path);
     let previous = previous(matches, &last_path, key.peer())?;
     let statement = edit(previous.clone(), matches)?.sign(&key);
-    statement.verify(&Strict).map_err(|invalid| invalid.to_string())?;
+    statement.verify(&Strict)?;
     let destination = Destination::new(
         matches,
         |there| matches!(there, Document::Statement(there) if there.operator == statement.operator),
@@ -115,17 +87,15 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
         accept(&statement_risks(&descriptor, &descriptor.operators, &operators), matches)?;
     }
     let text = statement_text(&statement);
-    // First, so that no statement exists whose number could be used again.
+    // The copy is written first, so that the sequence number of a signed statement is never reused.
     if let Err(reason) = files::replace(&last_path, text.as_bytes()) {
-        flags::say(&format!(
+        terminal::to_stderr(&format!(
             "warning: failed to write {}: {reason}; pass this statement as --previous when you sign the next one",
             last_path.display()
         ));
     }
-    destination
-        .write(&text)
-        .map_err(|error| format!("{error}; the signed statement is in {}", last_path.display()))?;
-    flags::say(&format!(
+    destination.write(&text).advice(format!("the signed statement is in {}", last_path.display()))?;
+    terminal::to_stderr(&format!(
         "signed statement {} of operator {} for {}\n{}",
         statement.declares.sequence,
         statement.operator.short(),
@@ -136,16 +106,16 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
     Ok(0)
 }
 
-pub(in crate::tool) fn read_key(path: &Path) -> Result<Identity, String> {
-    let text = read_text(path, FILE_BYTES_MAX)
-        .map_err(|reason| format!("failed to read {}: {reason}", path.display()))?;
+pub(in crate::tool) fn read_key(path: &Path) -> Result<Identity, CliError> {
+    let text = read_text(path, FILE_BYTES_MAX).path_context("failed to read", path)?;
     identity(&text).ok_or_else(|| {
         format!("{} is not an operator key, or is damaged: expected 64 hexadecimal digits", path.display())
+            .into()
     })
 }
 
 /// The operator's newest known declaration, or an empty one with sequence number 0.
-fn previous(matches: &ArgMatches, last_path: &Path, operator: PeerId) -> Result<Declaration, String> {
+fn previous(matches: &ArgMatches, last_path: &Path, operator: PeerId) -> Result<Declaration, CliError> {
     let mut known: Vec<(&Path, Option<Statement>)> = Vec::new();
     if let Some(path) = matches.get_one::<PathBuf>("previous") {
         known.push((path, read(path, Document::parse)?.statement(&operator)));
@@ -157,44 +127,42 @@ fn previous(matches: &ArgMatches, last_path: &Path, operator: PeerId) -> Result<
         known.push((path, Some(statement)));
     }
     if last_path.exists() {
-        let advice = |error| format!("{error}; delete it, and pass your newest statement as --previous");
-        known.push((last_path, Some(read(last_path, parse_statement).map_err(advice)?)));
+        let advice = "delete it, and pass your newest statement as --previous";
+        known.push((last_path, Some(read(last_path, parse_statement).advice(advice)?)));
     }
     let mut newest = Declaration::default();
     if let Some(name) = matches.get_one::<String>("instance") {
-        Instance::new(name).map_err(|reason| format!("--instance is invalid: {reason}"))?;
+        Instance::new(name).context("--instance is invalid")?;
         newest.instance.clone_from(name);
     }
     for (path, statement) in known {
         let Some(Statement { declares, .. }) = statement.filter(|it| it.operator == operator) else {
-            return Err(format!("{} has no statement of this key, {}", path.display(), operator.short()));
+            bail!("{} has no statement of this key, {}", path.display(), operator.short());
         };
         if !newest.instance.is_empty() && newest.instance != declares.instance {
-            return Err(format!(
+            bail!(
                 "{} is for instance {}, not {}: use a separate key for each instance",
                 path.display(),
                 declares.instance,
                 newest.instance
-            ));
+            );
         }
         if declares.sequence >= newest.sequence {
             newest = declares;
         }
     }
     if newest.instance.is_empty() {
-        return Err(
-            "this key has no known statement: pass --previous, or --instance for its first one".to_owned()
-        );
+        bail!("this key has no known statement: pass --previous, or --instance for its first one");
     }
     Ok(newest)
 }
 
 /// Applies the flags to the previous declaration.
-fn edit(mut declares: Declaration, matches: &ArgMatches) -> Result<Declaration, String> {
+fn edit(mut declares: Declaration, matches: &ArgMatches) -> Result<Declaration, CliError> {
     let next = declares.sequence.checked_add(1).ok_or("this key has used its last sequence number")?;
     declares.sequence = matches.get_one("sequence").copied().unwrap_or(next);
     if declares.sequence < next {
-        return Err(format!("--sequence must be at least {next}: lower numbers have been used"));
+        bail!("--sequence must be at least {next}: lower numbers have been used");
     }
     let peers = |name| flags::listed(matches, name);
     if matches.get_flag("resign") || matches.contains_id("servers") {
@@ -202,21 +170,21 @@ fn edit(mut declares: Declaration, matches: &ArgMatches) -> Result<Declaration, 
         declares.addresses.retain(|peer, _| servers.contains(peer) || !declares.servers.contains(peer));
         declares.servers = servers;
     } else if declares.servers.is_empty() {
-        return Err("the statement would name no server: pass --servers, or --resign".to_owned());
+        bail!("the statement would name no server: pass --servers, or --resign");
     }
     for id in peers("remove").map(|entry| &entry.peer) {
         if declares.servers.contains(id) {
-            return Err(format!("{} is a server: to remove it, pass the others as --servers", id.short()));
+            bail!("{} is a server: to remove it, pass the others as --servers", id.short());
         }
         if declares.addresses.remove(id).is_none() && declares.ended_logs.remove(&LogId(id.0)).is_none() {
-            return Err(format!("--remove {}: the previous statement has no such hint or log", id.short()));
+            bail!("--remove {}: the previous statement has no such hint or log", id.short());
         }
     }
     for PeerAddress { peer, address } in peers("servers").chain(peers("hints")) {
         match address {
             Some(address) => drop(declares.addresses.insert(*peer, address.0.clone())),
             None if declares.addresses.contains_key(peer) => {}
-            None => return Err(format!("{} has no address: write ID@HOST:PORT", peer.short())),
+            None => bail!("{} has no address: write ID@HOST:PORT", peer.short()),
         }
     }
     for given in matches.get_many::<String>("ended-log").into_iter().flatten() {
@@ -227,14 +195,15 @@ fn edit(mut declares: Declaration, matches: &ArgMatches) -> Result<Declaration, 
 }
 
 /// Reads a position from the argument, or from the file that it names.
-fn ended_log(given: &str) -> Result<(LogId, (Round, Digest)), String> {
-    let from_file = |_| -> Result<Position, String> {
-        let text = read_text(Path::new(given), FILE_BYTES_MAX).map_err(|reason| reason.to_string())?;
-        text.parse().map_err(|reason| format!("{reason}"))
+fn ended_log(given: &str) -> Result<(LogId, (Round, Digest)), CliError> {
+    let from_file = |_| -> Result<Position, CliError> {
+        let text = read_text(Path::new(given), FILE_BYTES_MAX)?;
+        Ok(text.parse()?)
     };
-    let position: Position = given.parse().or_else(from_file).map_err(|reason| {
-        format!("--ended-log {given} is neither a position nor a file that contains one: {reason}")
-    })?;
+    let position: Position = given
+        .parse()
+        .or_else(from_file)
+        .with_context(|| format!("--ended-log {given} is neither a position nor a file that contains one"))?;
     let (log, round, digest) = position.parts();
     Ok((log, (round, digest)))
 }

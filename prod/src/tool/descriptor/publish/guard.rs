@@ -17,7 +17,8 @@ use zipnet_transport::network::{Limits, QuicLink};
 use zipnet_transport::system;
 
 use super::POLL;
-use crate::flags;
+use crate::error::{CliError, Context as _, bail};
+use crate::terminal;
 use crate::tool::descriptor::changes::statement_risks;
 use crate::tool::descriptor::create::adopt;
 
@@ -53,9 +54,9 @@ impl<'a> Guard<'a> {
         if self.is_forced || self.statement.declares.ended_logs.is_empty() { Duration::ZERO } else { RECORDS }
     }
 
-    /// Refuses to end the live log. An aggregator may still serve an ended log beside the servers' new one. `None` if the
-    /// reader has stopped.
-    pub(super) async fn check_ended_logs(&self, handle: &Handle) -> Option<Result<(), String>> {
+    /// Refuses to end the live log. An aggregator may still serve an ended log beside the servers' new one. `None` if
+    /// the reader has stopped.
+    pub(super) async fn check_ended_logs(&self, handle: &Handle) -> Option<Result<(), CliError>> {
         if self.delay().is_zero() {
             return Some(Ok(()));
         }
@@ -76,27 +77,28 @@ impl<'a> Guard<'a> {
                 )
             })
         });
-        Some(refusal.map_or(Ok(()), Err))
+        Some(refusal.map_or(Ok(()), |refusal| Err(refusal.into())))
     }
 
-    /// Returns once clients would keep taking part after the statement. `current` are the statements that the nodes serve.
-    pub(super) async fn check_rounds(&mut self, current: &Operators) -> Result<(), String> {
+    /// Returns once clients would keep taking part after the statement. `current` are the statements that the nodes
+    /// serve.
+    pub(super) async fn check_rounds(&mut self, current: &Operators) -> Result<(), CliError> {
         if self.is_forced {
             return Ok(());
         }
         let mut next = current.clone();
         adopt(&mut next, self.statement)?;
         if let Some(risk) = statement_risks(self.descriptor, current, &next).first() {
-            return Err(format!(
+            bail!(
                 "the statement was not sent, because it would stop all rounds: {risk}. Name another server first, or \
                  give users a descriptor with a lower floor; --force publishes it anyway"
-            ));
+            );
         }
         let pinned = current.pins(&BTreeSet::new()).servers;
         self.awaited =
             self.statement.declares.servers.iter().filter(|it| !pinned.contains(it)).copied().collect();
         if let Some(server) = self.awaited.first() {
-            flags::say(&format!("checking that server {} takes part in rounds", server.short()));
+            terminal::to_stderr(&format!("checking that server {} takes part in rounds", server.short()));
         }
         loop {
             for record in self.records.borrow_and_update().values() {
@@ -124,11 +126,11 @@ impl<'a> Guard<'a> {
     }
 
     /// Whether each awaited server proves its identity at the address that the statement gives.
-    async fn awaited_servers_answer(&self) -> Result<bool, String> {
+    async fn awaited_servers_answer(&self) -> Result<bool, CliError> {
         let identity = Identity::from_secret(&NodeSecret::from_bytes(system::random()));
         let limits = Limits { vector_bytes: self.descriptor.params.vector_bytes() };
         let link = QuicLink::bind(&identity, (Ipv6Addr::UNSPECIFIED, 0).into(), None, limits)
-            .map_err(|reason| format!("failed to open a socket: {reason}"))?;
+            .context("failed to open a socket")?;
         link.only_dial();
         for server in &self.awaited {
             let Some(address) = self.statement.declares.addresses.get(server) else { return Ok(false) };

@@ -1,0 +1,178 @@
+//! `zipnet-tdx doctor`: checks that a guest or a host has what it needs to produce quotes.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::{ArgMatches, Command};
+use serde_json::json;
+use zipnet_tdx::measurement::ReportData;
+use zipnet_transport::platform::Platform;
+use zipnet_transport::platform::kernel::REPORTS;
+use zipnet_transport::platform::service::{DEVICE, Service};
+
+use super::arguments::{file_argument, path};
+use super::quote_service;
+use super::text::line;
+use crate::error::{CliError, Context as _, Outcome};
+use crate::{files, flags, terminal};
+
+/// How long a test quote may take.
+const QUOTE_WITHIN: Duration = Duration::from_secs(30);
+
+pub(super) fn command() -> Command {
+    let root = || {
+        flags::option("root", "FOLDER")
+            .default_value("/")
+            .value_parser(clap::value_parser!(PathBuf))
+            .help("Root folder that contains dev and sys")
+    };
+    Command::new("doctor")
+        .about("Check that a guest or host can produce quotes; exit code 1 if something is missing")
+        .subcommand_required(true)
+        .arg_required_else_help(true)
+        .subcommand(
+            Command::new("guest")
+                .about("Check a TDX guest: device, configfs, quote service, and a test quote")
+                .arg(root())
+                .arg(
+                    quote_service::argument()
+                        .default_value("vsock:2:4050")
+                        .help("The host's quote service: vsock:CID:PORT or unix:PATH"),
+                )
+                .arg(
+                    file_argument(
+                        "save",
+                        "FILE",
+                        "Save the test quote, for fetching collateral and for tcb-status",
+                    )
+                    .long("save"),
+                )
+                .arg(flags::format_argument()),
+        )
+        .subcommand(
+            Command::new("host")
+                .about("Check a TDX host: kernel, quoting enclaves, and quote service")
+                .arg(root())
+                .arg(quote_service::argument())
+                .arg(flags::format_argument()),
+        )
+}
+
+/// The result of one check.
+struct Finding {
+    what: &'static str,
+    /// What was found, or what is missing and its remedy.
+    found: Result<String, CliError>,
+    /// Whether a failure is an error, and not only a warning.
+    is_needed: bool,
+}
+
+pub(super) fn run(matches: &ArgMatches) -> Outcome {
+    let (name, matches) = matches.subcommand().expect("clap requires one of the commands");
+    let root = path(matches, "root");
+    let service = quote_service::chosen(matches);
+    let (findings, quote) = if name == "guest" {
+        guest(root, service.expect("it has a default"), matches.get_one("save"))
+    } else {
+        (host(root, service.map_or_else(quote_service::usual, |service| vec![service.clone()])), None)
+    };
+    let is_well = findings.iter().all(|finding| finding.found.is_ok() || !finding.is_needed);
+    if flags::is_json(matches) {
+        let values: Vec<_> = findings
+            .iter()
+            .map(|Finding { what, found, is_needed }| {
+                let said = found.as_ref().map_or_else(ToString::to_string, String::clone);
+                json!({ "what": what, "ok": found.is_ok(), "needed": is_needed, "said": said })
+            })
+            .collect();
+        // A guest without a disk can hand its quote out only as text.
+        terminal::to_stdout(&format!("{}\n", json!({ "ok": is_well, "findings": values, "quote": quote })));
+    } else {
+        let mut text = String::new();
+        for Finding { what, found, is_needed } in &findings {
+            let (word, said) = match (found, is_needed) {
+                (Ok(said), _) => ("ok", said.clone()),
+                (Err(said), true) => ("MISSING", said.to_string()),
+                (Err(said), false) => ("warning", said.to_string()),
+            };
+            line(&mut text, format_args!("{word:<8} {what:<14} {said}"));
+        }
+        terminal::to_stdout(&text);
+    }
+    Ok(u8::from(!is_well))
+}
+
+/// The findings, and the test quote in hexadecimal.
+fn guest(root: &Path, service: &Service, save: Option<&PathBuf>) -> (Vec<Finding>, Option<String>) {
+    let device = root.join(DEVICE);
+    let reports = root.join(REPORTS);
+    // The report data is all zeros, so the quote vouches for no process.
+    let quote = Platform::new(root.to_owned(), service.clone()).quote(&ReportData([0; 64]), QUOTE_WITHIN);
+    let saved = |quote: &[u8]| match save {
+        Some(path) => files::replace(path, quote).path_context("failed to write", path),
+        None => Ok(()),
+    };
+    let digits = quote.as_ref().ok().map(|(quote, _)| hex::encode(quote));
+    let findings = vec![
+        Finding {
+            what: "device",
+            found: exists(&device, "this is not a TDX guest, or the module tdx-guest is not loaded"),
+            is_needed: true,
+        },
+        Finding {
+            what: "configfs",
+            found: exists(&reports, "mount configfs, and load the modules tsm and tdx-guest"),
+            is_needed: true,
+        },
+        Finding {
+            what: "test quote",
+            found: quote
+                .map_err(CliError::from)
+                .and_then(|(quote, way)| saved(&quote).map(|()| format!("{} bytes, {way}", quote.len()))),
+            is_needed: true,
+        },
+        // A host may answer the kernel and not listen here; then a quote takes a second instead of milliseconds.
+        Finding {
+            what: "quote service",
+            found: reach(vec![service.clone()], "quotes come through the kernel, which is slower"),
+            is_needed: false,
+        },
+    ];
+    (findings, digits)
+}
+
+fn host(root: &Path, services: Vec<Service>) -> Vec<Finding> {
+    let parameter = root.join("sys/module/kvm_intel/parameters/tdx");
+    let kernel: Result<String, CliError> = match fs::read_to_string(&parameter) {
+        Ok(text) if matches!(text.trim(), "Y" | "1") => Ok("KVM can start TDX guests".to_owned()),
+        Ok(_) => {
+            Err("KVM cannot start TDX guests: enable TDX in the BIOS, and boot with kvm_intel.tdx=1".into())
+        }
+        Err(_) => {
+            Err(format!("{} is missing: run a kernel that can host TDX, 6.16 or newer", parameter.display())
+                .into())
+        }
+    };
+    let enclaves = |name: &str| {
+        exists(&root.join("dev").join(name), "enable SGX in the BIOS; the quoting enclaves need it")
+    };
+    vec![
+        Finding { what: "kernel", found: kernel, is_needed: true },
+        Finding { what: "enclaves", found: enclaves("sgx_enclave"), is_needed: true },
+        Finding { what: "provisioning", found: enclaves("sgx_provision"), is_needed: true },
+        Finding { what: "quote service", found: reach(services, "start qgsd on the host"), is_needed: true },
+    ]
+}
+
+/// The path if it exists, or else a message with the remedy.
+fn exists(path: &Path, remedy: &str) -> Result<String, CliError> {
+    let shown = path.display();
+    if path.exists() { Ok(shown.to_string()) } else { Err(format!("{shown} is missing: {remedy}").into()) }
+}
+
+/// Where the quote service listens, or else a message that ends with `advice`.
+fn reach(candidates: Vec<Service>, advice: &str) -> Result<String, CliError> {
+    let service = quote_service::find(candidates).advice(advice)?;
+    Ok(format!("listening at {}", quote_service::address(&service)))
+}

@@ -1,0 +1,230 @@
+//! `zipnet-tdx image boot`: runs an image in QEMU until its node ends.
+
+use std::os::unix::fs::{FileExt as _, PermissionsExt as _};
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+use std::{fs, io};
+
+use clap::{Arg, ArgAction, ArgMatches, Command};
+use tokio::net::UnixListener;
+use tokio::process::{Child, Command as Process};
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use zipnet_channel::host::Guest;
+use zipnet_facts::ExitCode;
+use zipnet_transport::platform::service::Service;
+use zipnet_world::disk::Folder;
+
+use self::host_folder::HostFolder;
+use self::qemu::{QEMU, Wiring};
+use crate::error::{CliError, Context as _, Outcome, bail};
+use crate::tdx::arguments::{file_argument, path};
+use crate::tdx::quote_service;
+use crate::{flags, terminal};
+
+mod host_folder;
+mod legacy;
+mod qemu;
+mod session;
+
+/// How long a guest may take to unmount its disk and end.
+const POWER_OFF_WITHIN: Duration = Duration::from_secs(20);
+
+pub(super) fn command() -> Command {
+    let long = |name, value, help| file_argument(name, value, help).long(name);
+    Command::new("boot")
+        .about("Boot an image in QEMU, and exit with its node's exit code")
+        .after_help("The first SIGTERM or SIGINT stops the node gracefully. The second cuts the power.")
+        .arg(file_argument("image", "FOLDER", "Output folder of `image build`").required(true))
+        .arg(
+            long(
+                "host",
+                "FOLDER",
+                "Files for the guest: node.env, network, secrets; a new manifest or collateral reaches the \
+                 running guest",
+            )
+            .required(true),
+        )
+        .arg(long(
+            "state",
+            "FILE",
+            "State disk with an ext4 file system; without it, the state is lost at shutdown",
+        ))
+        .arg(long(
+            "state-dir",
+            "FOLDER",
+            "Offer the node to `zipnet --state-dir FOLDER`, and save its audit logs and quote.bin there",
+        ))
+        .arg(
+            flags::switch("emulated")
+                .help("Boot an emulated machine instead of a trust domain; this gives no protection"),
+        )
+        .arg(quote_service::argument().conflicts_with("emulated"))
+        .arg(
+            flags::option("netdev", "BACKEND")
+                .default_value("user")
+                .help("Network backend, as for QEMU's -netdev"),
+        )
+        .arg(flags::option("memory", "SIZE").default_value("2G").help("Memory size of the guest"))
+        .arg(
+            flags::option("cpus", "N")
+                .default_value("1")
+                .value_parser(clap::value_parser!(u8).range(1..))
+                .help("Processors of the guest"),
+        )
+        .arg(
+            flags::duration_option("within")
+                .default_value("5m")
+                .help("Give up if the guest has not booted after this time"),
+        )
+        .arg(
+            Arg::new("more")
+                .value_name("ARGUMENT")
+                .action(ArgAction::Append)
+                .last(true)
+                .help("Extra arguments for QEMU"),
+        )
+}
+
+pub(super) fn run(matches: &ArgMatches) -> Outcome {
+    let image = path(matches, "image").join("image.efi");
+    let has_channel = has_channel(&fs::read(&image).path_context("failed to read", &image)?);
+    let host = HostFolder::open(path(matches, "host"))?;
+    if let Some(disk) = matches.get_one::<PathBuf>("state") {
+        check_disk(disk)?;
+    }
+    let state_dir = matches.get_one::<PathBuf>("state-dir");
+    if state_dir.is_some() && !has_channel {
+        terminal::to_stderr(
+            "warning: this image has no control channel, so zipnet commands cannot reach it: rebuild it",
+        );
+    }
+    // These failures may go away, so their exit code lets systemd try again.
+    let run = || -> Outcome {
+        // `zipnet leave --wait` watches the lock.
+        let folder = state_dir.map(|path| Folder::open(path)).transpose();
+        let folder = folder
+            .map_err(|reason| format!("failed to {reason}").replace("ZIPNET_STATE_DIR", "--state-dir"))?;
+        let service = (!matches.get_flag("emulated")).then(|| find_quote_service(matches)).transpose()?;
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        runtime.context("failed to start a runtime")?.block_on(async {
+            let machine = Machine { matches, service };
+            if has_channel {
+                run_with_channel(&machine, host, folder.as_ref().map(Folder::path)).await
+            } else {
+                legacy::run(&machine, &host).await
+            }
+        })
+    };
+    run().exit_code(ExitCode::Failed.number())
+}
+
+/// An image names its control port in its os-release section.
+fn has_channel(image: &[u8]) -> bool {
+    let line = format!("\nZIPNET_CONTROL_PORT={}", zipnet_channel::PORT);
+    memchr::memmem::find(image, line.as_bytes()).is_some()
+}
+
+/// The guest would report a disk without a file system only after booting, and less clearly.
+fn check_disk(path: &Path) -> Result<(), CliError> {
+    const MAGIC_OFFSET: u64 = 1080;
+    let (name, mut magic) = (path.display(), [0; 2]);
+    let disk = fs::File::open(path).with_context(|| format!("failed to open the state disk {name}"))?;
+    if disk.read_exact_at(&mut magic, MAGIC_OFFSET).is_err() || magic != [0x53, 0xef] {
+        bail!("{name} is not a raw ext4 image: create a new state disk with `mkfs.ext4 FILE 4G`");
+    }
+    Ok(())
+}
+
+/// An address that the operator chose is used even if nothing listens there yet.
+fn find_quote_service(matches: &ArgMatches) -> Result<Service, CliError> {
+    let Some(chosen) = quote_service::chosen(matches) else {
+        return quote_service::find(quote_service::usual())
+            .context("failed to find the quote service")
+            .advice("start qgsd, or pass --quote-service");
+    };
+    if let Err(reason) = quote_service::find(vec![chosen.clone()]) {
+        terminal::to_stderr(&format!("warning: the guest gets no quotes while {reason}"));
+    }
+    Ok(chosen.clone())
+}
+
+/// A virtual machine to start.
+struct Machine<'a> {
+    matches: &'a ArgMatches,
+    /// `None` for an emulated machine.
+    service: Option<Service>,
+}
+
+impl Machine<'_> {
+    fn start(&self, wiring: &Wiring<'_>) -> Result<Child, CliError> {
+        Process::new(QEMU)
+            .args(qemu::arguments(self.matches, self.service.as_ref(), wiring))
+            .stdin(Stdio::null())
+            // Ctrl-C at a terminal must reach only this process.
+            .process_group(0)
+            .kill_on_drop(true)
+            .spawn()
+            .with_context(|| format!("failed to run {QEMU}"))
+    }
+}
+
+/// SIGTERM and SIGINT.
+struct Signals(Signal, Signal);
+
+impl Signals {
+    fn listen() -> io::Result<Self> {
+        Ok(Self(signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?))
+    }
+
+    async fn next(&mut self) {
+        tokio::select! {
+            _ = self.0.recv() => {}
+            _ = self.1.recv() => {}
+        }
+    }
+}
+
+async fn run_with_channel(machine: &Machine<'_>, host: HostFolder, state_dir: Option<&Path>) -> Outcome {
+    let (sockets, mut signals) = (private_folder()?, Signals::listen()?);
+    let socket = sockets.path().join("control");
+    let listener = UnixListener::bind(&socket)?;
+    let mut qemu = machine.start(&Wiring::Channel(&socket))?;
+    terminal::to_stderr("booting the guest");
+    let within: Duration = *machine.matches.get_one("within").expect("it has a default");
+    let connecting = async { Guest::connect(listener.accept().await?.0).await };
+    let ended = async {
+        let guest = tokio::select! {
+            () = signals.next() => return Ok(0),
+            status = qemu.wait() => {
+                bail!("the guest ended while booting (QEMU's {})", status?);
+            }
+            guest = tokio::time::timeout(within, connecting) => match guest {
+                Ok(Err(reason)) if reason.kind() == io::ErrorKind::UnexpectedEof => {
+                    bail!("the guest ended while booting");
+                }
+                Ok(guest) => guest?,
+                Err(_) => bail!("timed out waiting for the guest to boot"),
+            },
+        };
+        if let Some(folder) = state_dir.filter(|_| machine.service.is_some()) {
+            session::save_quote(&guest, folder).await;
+        }
+        let code = session::run(&guest, host, state_dir, &mut signals).await?;
+        let power_off = async {
+            guest.power_off().await;
+            qemu.wait().await
+        };
+        drop(tokio::time::timeout(POWER_OFF_WITHIN, power_off).await);
+        Ok(code)
+    };
+    let ended: Outcome = ended.await;
+    // The next boot needs the disk and the ports. This fails only if QEMU has already ended.
+    drop(qemu.kill().await);
+    ended
+}
+
+/// A temporary folder for sockets that only this user can reach.
+fn private_folder() -> io::Result<tempfile::TempDir> {
+    tempfile::Builder::new().prefix("zipnet-").permissions(fs::Permissions::from_mode(0o700)).tempdir()
+}

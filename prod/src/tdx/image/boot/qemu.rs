@@ -1,0 +1,80 @@
+//! Builds the QEMU command line for `zipnet-tdx image boot`.
+
+use std::path::{Path, PathBuf};
+
+use clap::ArgMatches;
+use serde_json::json;
+use zipnet_transport::platform::service::Service;
+
+use super::host_folder::HostFolder;
+use crate::tdx::arguments::path;
+
+pub(super) const QEMU: &str = "qemu-system-x86_64";
+
+/// How the host talks to the guest.
+pub(super) enum Wiring<'a> {
+    /// Over the control channel. QEMU connects to this socket.
+    Channel(&'a Path),
+    /// Through fw_cfg files and QEMU's monitor.
+    Legacy { monitor: &'a Path, host: &'a HostFolder },
+}
+
+/// Without a quote service, the machine is emulated.
+pub(super) fn arguments(matches: &ArgMatches, service: Option<&Service>, wiring: &Wiring<'_>) -> Vec<String> {
+    let image = path(matches, "image");
+    let text = |name: &str| matches.get_one::<String>(name).expect("it has a default");
+    let mut arguments = Vec::new();
+    let mut put = |name: &str, value: &str| arguments.extend([format!("-{name}"), value.to_owned()]);
+    if let Some(service) = service {
+        let socket = match service {
+            Service::Unix(path) => json!({ "type": "unix", "path": path.to_string_lossy() }),
+            Service::Vsock { cid, port } => {
+                json!({ "type": "vsock", "cid": cid.to_string(), "port": port.to_string() })
+            }
+        };
+        put("accel", "kvm");
+        put("cpu", "host");
+        put("machine", "q35,kernel-irqchip=split,confidential-guest-support=tdx");
+        let guest = json!({ "qom-type": "tdx-guest", "id": "tdx", "quote-generation-socket": socket });
+        put("object", &guest.to_string());
+    } else {
+        put("accel", "tcg");
+        put("cpu", "max");
+        put("machine", "q35");
+    }
+    put("m", text("memory"));
+    put("smp", &matches.get_one::<u8>("cpus").expect("it has a default").to_string());
+    put("bios", &image.join("firmware.fd").to_string_lossy());
+    put("kernel", &image.join("image.efi").to_string_lossy());
+    put("netdev", &format!("{},id=net", text("netdev")));
+    put("device", "virtio-net-pci,netdev=net,romfile=");
+    if let Some(state) = matches.get_one::<PathBuf>("state") {
+        put("drive", &format!("if=none,id=state,format=raw,file={}", quoted(state)));
+        put("device", "virtio-blk-pci,drive=state,serial=zipnet-state");
+    }
+    match wiring {
+        Wiring::Channel(socket) => {
+            put("chardev", &format!("socket,id=control,path={}", quoted(socket)));
+            put("device", "virtio-serial-pci,max_ports=2");
+            put("device", &format!("virtserialport,chardev=control,name={}", zipnet_channel::PORT));
+        }
+        Wiring::Legacy { monitor, host } => {
+            // QEMU's default of 32 slots includes its own files.
+            put("global", &format!("fw_cfg_io.x-file-slots={}", 32 + host.paths().count()));
+            for (name, file) in host.paths() {
+                put("fw_cfg", &format!("name=opt/org.zipnet/{},file={}", quoted(name), quoted(file)));
+            }
+            put("monitor", &format!("unix:{},server=on,wait=off", quoted(monitor)));
+        }
+    }
+    put("serial", "stdio");
+    put("display", "none");
+    arguments.extend(["-nodefaults", "-no-user-config", "-no-reboot"].map(str::to_owned));
+    arguments.extend(matches.get_many::<String>("more").into_iter().flatten().cloned());
+    arguments
+}
+
+/// QEMU ends a value at a comma, unless it is doubled.
+fn quoted(path: impl AsRef<Path>) -> String {
+    path.as_ref().to_string_lossy().replace(',', ",,")
+}

@@ -1,0 +1,118 @@
+//! Serves a booted guest over the control channel: files go in; commands, audit logs and the exit code come out.
+
+use std::convert::Infallible;
+use std::future::pending;
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+use zipnet_channel::host::Guest;
+
+use super::Signals;
+use super::host_folder::HostFolder;
+use crate::error::{CliError, Context as _, Outcome};
+use crate::{admin, audit_log, files, terminal};
+
+/// How often the host folder and the guest's audit logs are checked.
+const POLL: Duration = Duration::from_secs(2);
+
+/// How long a quote may delay the start of the node.
+const QUOTE_WITHIN: Duration = Duration::from_secs(10);
+
+/// Saves `quote.bin`. This comes before the node starts, because a gated node needs the collateral that it identifies.
+pub(super) async fn save_quote(guest: &Guest, state_dir: &Path) {
+    let path = state_dir.join("quote.bin");
+    let saved = async {
+        let quote = tokio::time::timeout(QUOTE_WITHIN, guest.quote()).await??;
+        if quote.is_empty() {
+            return Err(io::Error::other("the quote service returned nothing"));
+        }
+        files::replace(&path, &quote)
+    };
+    if let Err(reason) = saved.await {
+        terminal::to_stderr(&format!("warning: failed to save a quote as {}: {reason}", path.display()));
+    }
+}
+
+/// Starts the node, and returns its exit code.
+pub(super) async fn run(
+    guest: &Guest,
+    mut host: HostFolder,
+    state_dir: Option<&Path>,
+    signals: &mut Signals,
+) -> Outcome {
+    let node = async {
+        // After this, the guest holds only logs of the new process, whose names sort by age.
+        Warnings::default().note(collect_audit_logs(guest, state_dir, false).await);
+        host.send_all(guest).await?;
+        guest.start().await?;
+        let code = tokio::select! {
+            code = guest.exit_code() => code.map_err(|_| CliError::from("the guest ended before its node did")),
+            Err(reason) = relay_commands(guest, state_dir) => Err(reason),
+            never = synchronize(guest, &mut host, state_dir) => match never {},
+        }?;
+        Warnings::default().note(collect_audit_logs(guest, state_dir, false).await);
+        Ok(code)
+    };
+    let stopping = async {
+        signals.next().await;
+        // A frozen guest does not answer, and the second signal must still work.
+        let guest = guest.clone();
+        tokio::spawn(async move { guest.stop().await });
+        signals.next().await;
+    };
+    let ended = tokio::select! {
+        ended = node => ended,
+        () = stopping => Err(CliError::from("cut the guest's power after a second signal")),
+    };
+    if let Some(folder) = state_dir {
+        admin::close(folder);
+    }
+    ended
+}
+
+async fn relay_commands(guest: &Guest, state_dir: Option<&Path>) -> Result<Infallible, CliError> {
+    let Some(folder) = state_dir else { return pending().await };
+    let listener = admin::open(folder).path_context("failed to open the admin socket in", folder)?;
+    loop {
+        match listener.accept().await {
+            Ok((connection, _)) => drop(tokio::spawn(guest.clone().relay(connection))),
+            // For example, no file descriptor is free. That is no reason to end the guest.
+            Err(_) => tokio::time::sleep(POLL).await,
+        }
+    }
+}
+
+async fn synchronize(guest: &Guest, host: &mut HostFolder, state_dir: Option<&Path>) -> Infallible {
+    let (mut files, mut logs) = (Warnings::default(), Warnings::default());
+    loop {
+        tokio::time::sleep(POLL).await;
+        files.note(host.send_changes(guest).await);
+        logs.note(collect_audit_logs(guest, state_dir, true).await);
+    }
+}
+
+async fn collect_audit_logs(
+    guest: &Guest,
+    state_dir: Option<&Path>,
+    is_running: bool,
+) -> Result<(), CliError> {
+    let Some(folder) = state_dir.map(|folder| folder.join("audit")) else { return Ok(()) };
+    let collected = guest.collect_audit_logs(&folder, is_running).await;
+    let tidied = if folder.exists() { audit_log::tidy(&folder) } else { Ok(()) };
+    collected.and(tidied).path_context("failed to collect audit logs in", &folder)
+}
+
+/// Prints a recurring failure once.
+#[derive(Default)]
+struct Warnings(Option<String>);
+
+impl Warnings {
+    fn note(&mut self, outcome: Result<(), CliError>) {
+        let failure = outcome.err().map(|reason| reason.to_string());
+        if let Some(failure) = failure.as_ref().filter(|_| failure != self.0) {
+            terminal::to_stderr(&format!("warning: {failure}"));
+        }
+        self.0 = failure;
+    }
+}

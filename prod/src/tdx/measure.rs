@@ -1,0 +1,48 @@
+//! `zipnet-tdx measure`: computes the MR_TD that a firmware image will have.
+
+use clap::{ArgMatches, Command};
+use serde_json::json;
+use zipnet_tdx::firmware::{FIRMWARE_BYTES_MAX, Firmware, Order};
+
+use super::arguments::{file_argument, path};
+use super::input::read;
+use super::text::line;
+use crate::error::{Context as _, Outcome};
+use crate::{flags, terminal};
+
+pub(super) fn command() -> Command {
+    Command::new("measure")
+        .about("Compute the MR_TD of a firmware image, for both orders in which a host may add its pages")
+        .arg(file_argument("firmware", "FIRMWARE", "Firmware image, such as OVMF.inteltdx.fd").required(true))
+        .arg(flags::format_argument())
+}
+
+/// # Errors
+/// If the file cannot be read, or is not a firmware image.
+pub(super) fn run(matches: &ArgMatches) -> Outcome {
+    let path = path(matches, "firmware");
+    let image = read(path, FIRMWARE_BYTES_MAX)?;
+    let firmware = Firmware::read(&image).failed_to().context(path.display())?;
+    let values = Order::ALL.map(|order| (order.name(), firmware.mr_td(order)));
+    if flags::is_json(matches) {
+        let values: serde_json::Map<_, _> =
+            values.iter().map(|(order, value)| ((*order).to_owned(), json!(value))).collect();
+        terminal::to_stdout(&format!("{}\n", json!({ "mr_td": values, "sections": firmware.sections() })));
+        return Ok(0);
+    }
+    let mut text = String::new();
+    for (order, value) in values {
+        line(&mut text, format_args!("{order:<12}  {value}"));
+    }
+    for section in firmware.sections() {
+        let treated = match (section.is_measured, section.is_added) {
+            (true, _) => "measured",
+            (false, true) => "address measured, content not",
+            (false, false) => "not measured",
+        };
+        let (kind, address, memory) = (section.kind, section.address, section.memory);
+        line(&mut text, format_args!("  {kind:<13} {memory:#9x} bytes at {address:#11x}  {treated}"));
+    }
+    terminal::to_stdout(&text);
+    Ok(0)
+}

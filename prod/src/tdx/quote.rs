@@ -1,0 +1,81 @@
+//! `zipnet-tdx quote show`: prints what a quote contains, without verifying it.
+
+use clap::{ArgMatches, Command};
+use serde_json::json;
+use zipnet_tdx::quote::Quote;
+
+use super::arguments::{file_argument, path};
+use super::input::{MALFORMED_QUOTE, read_quote};
+use super::text::line;
+use crate::error::{Context as _, Outcome};
+use crate::{flags, terminal};
+
+/// The bits of a trust domain's attributes that operators act on.
+const ATTRIBUTES: [(u32, &str); 4] =
+    [(0, "debug"), (28, "sept-ve-disable"), (29, "migratable"), (63, "perfmon")];
+
+pub(super) fn command() -> Command {
+    Command::new("quote")
+        .about("Inspect quotes")
+        .subcommand_required(true)
+        .arg_required_else_help(true)
+        .subcommand(
+            Command::new("show")
+                .about("Show the measurements and platform in a quote, without verifying it")
+                .arg(
+                    file_argument("quote", "QUOTE", "Quote file: binary, hex, base64 or JSON").required(true),
+                )
+                .arg(flags::format_argument()),
+        )
+}
+
+pub(super) fn run(matches: &ArgMatches) -> Outcome {
+    match matches.subcommand() {
+        Some(("show", matches)) => show(matches),
+        _ => unreachable!("clap requires one of the commands"),
+    }
+}
+
+fn show(matches: &ArgMatches) -> Outcome {
+    let path = path(matches, "quote");
+    let bytes = read_quote(path)?;
+    let quote = Quote::read(&bytes).path_context(MALFORMED_QUOTE, path)?;
+    let (fmspc, ppid) = quote.platform().path_context(MALFORMED_QUOTE, path)?;
+    let (attributes, bits) = (hex::encode(quote.attributes()), u64::from_le_bytes(quote.attributes()));
+    let names: Vec<_> =
+        ATTRIBUTES.iter().filter(|(bit, _)| bits >> bit & 1 == 1).map(|(_, name)| *name).collect();
+    if flags::is_json(matches) {
+        let value = json!({
+            "verified": false,
+            "version": quote.version(),
+            "mr_td": quote.mr_td(),
+            "rtmr": quote.rtmr(),
+            "attributes": attributes,
+            "attribute_names": names,
+            "report_data": quote.report_data(),
+            "fmspc": fmspc,
+            "platform": ppid,
+        });
+        terminal::to_stdout(&format!("{value}\n"));
+        return Ok(0);
+    }
+    let mut text = String::new();
+    let mut row = |name: &str, value: &str| line(&mut text, format_args!("{name:<13}{}", value.trim_end()));
+    // These values are too long for one line of a terminal.
+    let halves = |digits: String| {
+        let (first, second) = digits.split_at(digits.len() / 2);
+        format!("{first}\n{:13}{second}", "")
+    };
+    row("version", &quote.version().to_string());
+    row("MR_TD", &halves(quote.mr_td().to_string()));
+    for (number, value) in quote.rtmr().iter().enumerate() {
+        row(&format!("RTMR{number}"), &halves(value.to_string()));
+    }
+    row("attributes", &format!("{attributes} {}", names.join(", ")));
+    row("report data", &halves(quote.report_data().to_string()));
+    row("FMSPC", &fmspc.to_string());
+    row("PPID", &ppid.to_string());
+    line(&mut text, "\nNothing was verified: these values may be forged. See `zipnet-tdx verify`.");
+    terminal::to_stdout(&text);
+    Ok(0)
+}

@@ -1,0 +1,54 @@
+//! `zipnet approve`: approves a replacement aggregator on one server.
+
+use std::collections::BTreeMap;
+
+use clap::{Arg, ArgMatches, Command};
+use zipnet_node::config::{is_harmless, parse_peer_address};
+
+use crate::error::{Context as _, Outcome};
+use crate::terminal;
+use crate::tool::node::arguments::with_node;
+use crate::tool::node::{self, order};
+
+pub(crate) fn command() -> Command {
+    with_node(Command::new("approve").about("Approve a replacement aggregator on this server"))
+        .arg(Arg::new("aggregator").required(true).value_name("PEER").help("Full peer id of the aggregator"))
+}
+
+/// Makes a server approve an aggregator, until its process ends.
+///
+/// # Errors
+/// If the node does not answer, or is not a server.
+pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
+    let folder = &node::find(matches, environment).await?;
+    let written = matches.get_one::<String>("aggregator").expect("it is required");
+    let peer = &parse_peer_address(written).map(|named| named.peer.to_string()).map_err(|_| {
+        let what = if is_harmless(written) { written } else { "this" };
+        format!(
+            "{what} is not a full peer id: give all 64 hexadecimal digits, as the aggregator prints them \
+             after peer= at startup. A prefix is not enough here, because any node can link as an \
+             aggregator under an id with the same prefix"
+        )
+    })?;
+    let page = order(folder, &format!("/approve/{peer}")).await?.failed_to()?;
+    if page["aggregator"].as_str() == Some(peer) {
+        terminal::to_stderr("it is already the committee's aggregator");
+    } else {
+        terminal::to_stderr(
+            "approved: it becomes the committee's aggregator once a majority of the servers have approved \
+             it. Run this on every server: a server that names another aggregator will not sign its rounds",
+        );
+    }
+    if page["linked"] != true {
+        terminal::to_stderr(
+            "this server is not linked with it yet: start it with ZIPNET_BOOTSTRAP naming a server of this committee",
+        );
+    }
+    if page["listed"] != true {
+        terminal::to_stderr(
+            "this approval lasts until the server stops: set ZIPNET_AGGREGATOR to the same id before it \
+             starts again",
+        );
+    }
+    Ok(0)
+}

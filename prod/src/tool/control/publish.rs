@@ -1,0 +1,150 @@
+//! `zipnet publish`: hands messages to a client that keeps running, and prints their outcomes.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::io::Read as _;
+use std::os::unix::ffi::OsStringExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::{Arg, ArgMatches, Command};
+use zipnet_core::layout::params::{Layout, RoundParams};
+use zipnet_core::machine::Outcome as Fate;
+use zipnet_core::types::id::Role;
+use zipnet_node::status::Status;
+
+use crate::admin::{PENDING, Published};
+use crate::error::{CliError, Context as _, Outcome, bail};
+use crate::tool::node::arguments::with_format;
+use crate::tool::node::{self, order_with, page};
+use crate::{flags, lines, terminal};
+
+/// Publishing through a client that has seen fewer rounds prints a warning.
+const SETTLED_ROUNDS: u64 = 3;
+
+pub(crate) fn command() -> Command {
+    let command = Command::new("publish")
+        .about("Publish a message through a running client, and print the outcome")
+        .after_help(
+            "Keep the client running at all times: the participants of a round are public, so a client \
+             that joins for one message is identified as its author.\n\nExit codes: 0 every message \
+             landed, 1 a message did not land or no client answers, 2 invalid arguments, 78 invalid value.",
+        )
+        .arg(Arg::new("message").value_name("MESSAGE").value_parser(clap::value_parser!(OsString)).help(
+            "Message to publish. Other users of this machine can see arguments; if omitted, each line of \
+             standard input is one message",
+        ))
+        .arg(
+            flags::option("file", "FILE")
+                .value_parser(clap::value_parser!(PathBuf))
+                .conflicts_with("message")
+                .help("Publish this file as one message, byte for byte; - is all of standard input"),
+        )
+        .arg(
+            flags::duration_option("within")
+                .default_value("2m")
+                .help("Deadline for each message; after it, the message is not sent in any further round"),
+        );
+    with_format(command)
+}
+
+/// # Errors
+/// If no client answers, or the input cannot be read.
+pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
+    let folder = node::find_role(matches, environment, Some(Role::Client)).await?;
+    let status: Status = page(&folder, "/status").await?;
+    if status.role != Role::Client.name() {
+        bail!("the node in {} is not a client: its role is {}", folder.display(), status.role);
+    }
+    // That note only names the relay in use.
+    for matter in status.causes.iter().chain(&status.notes).filter(|matter| matter.name != "relay") {
+        terminal::to_stderr(&format!("warning: {matter}"));
+    }
+    if status.finalized_count < SETTLED_ROUNDS {
+        terminal::to_stderr(
+            "warning: this client has only just joined: an observer can attribute a message in these rounds to it",
+        );
+    }
+    let params = status.parameters;
+    let (most, too_long) = (params.payload_bytes(), lines::too_long(&params));
+    if let Some(message) = one_message(matches, most)? {
+        if message.len() > most {
+            return Err(too_long.into());
+        }
+        return Ok(u8::from(!publish(&folder, &params, message, matches).await?));
+    }
+    let (mut input, mut all_landed, mut number) = (lines::of_stdin(most), true, 0_u64);
+    while let Some(line) = input.recv().await {
+        number += 1;
+        let line = line.with_context(|| format!("failed to read line {number} of standard input"))?;
+        let message = line.ok_or_else(|| format!("stopped at line {number}: {too_long}"))?;
+        all_landed &= publish(&folder, &params, message, matches).await?;
+    }
+    if number == 0 {
+        bail!("nothing to publish: standard input is empty");
+    }
+    Ok(u8::from(!all_landed))
+}
+
+/// The message in the argument or the file. Reading a file stops after `most + 1` bytes.
+fn one_message(matches: &ArgMatches, most: usize) -> Result<Option<Vec<u8>>, CliError> {
+    let Some(path) = matches.get_one::<PathBuf>("file") else {
+        return Ok(matches.get_one::<OsString>("message").cloned().map(OsString::into_vec));
+    };
+    let mut message = Vec::new();
+    let limit = most as u64 + 1;
+    let read = if path == Path::new("-") {
+        std::io::stdin().take(limit).read_to_end(&mut message)
+    } else {
+        std::fs::File::open(path).and_then(|file| file.take(limit).read_to_end(&mut message))
+    };
+    read.map(|_| Some(message)).path_context("failed to read", path)
+}
+
+/// Publishes one message and prints its outcome. True if it landed.
+async fn publish(
+    folder: &Path,
+    params: &RoundParams,
+    message: Vec<u8>,
+    matches: &ArgMatches,
+) -> Result<bool, CliError> {
+    lines::lost_zeros(params, &message).into_iter().for_each(terminal::to_stderr);
+    let within: Duration = *matches.get_one("within").expect("it has a default");
+    let queued = order_with(folder, &format!("/publish?within_ms={}", within.as_millis()), message).await?;
+    let path = format!("/publish/{}", queued.failed_to()?["request"]);
+    let mut published = Published::named(PENDING);
+    while published.outcome == PENDING {
+        published = page(folder, &path).await.unwrap_or_else(|reason| {
+            terminal::to_stderr(&format!(
+                "error: the client accepted the message, but did not report its outcome: {reason}"
+            ));
+            Published::named(Fate::Unknown.name())
+        });
+    }
+    let line = if flags::is_json(matches) {
+        serde_json::to_string(&published).expect("it is plain data")
+    } else {
+        let round = published.round.map(|round| format!(" round=r{round}")).unwrap_or_default();
+        let participants =
+            published.participants.map(|count| format!(" participants={count}")).unwrap_or_default();
+        format!("{}{round}{participants}", published.outcome)
+    };
+    terminal::to_stdout_async(line + "\n").await;
+    let outcome = Fate::ALL.into_iter().find(|outcome| outcome.name() == published.outcome);
+    match outcome {
+        Some(Fate::Landed) => {}
+        Some(Fate::Dropped) => terminal::to_stderr(
+            "note: no node could have read the message, so it is safe to publish it again; zipnet status shows what the client is waiting for",
+        ),
+        Some(Fate::Collided) if params.layout() == Layout::Coded => terminal::to_stderr(
+            "note: the message was lost: its round was garbled, or overfull and not repeated to the end. It may \
+             have been read; sending it again narrows down its author",
+        ),
+        Some(Fate::Collided | Fate::Unknown) | None => {
+            terminal::to_stderr(
+                "note: the message may have been read; sending it again narrows down its author",
+            );
+        }
+    }
+    Ok(outcome == Some(Fate::Landed))
+}

@@ -1,0 +1,77 @@
+//! `zipnet retire`: announces that a server leaves the committee permanently, or that another one is dead.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use clap::{ArgMatches, Command};
+use serde_json::Value;
+use zipnet_world::network::DEAD_AFTER;
+
+use crate::error::{CliError, Context as _, Outcome, bail};
+use crate::tool::node::arguments::{peer_argument, with_node};
+use crate::tool::node::status::server;
+use crate::tool::node::{self, order, page};
+use crate::{flags, terminal};
+
+pub(crate) fn command() -> Command {
+    with_node(
+        Command::new("retire")
+            .about("Announce that this server is leaving permanently, or that another server is dead"),
+    )
+    .arg(peer_argument("With --dead: peer id or id prefix of the dead server"))
+    .arg(
+        flags::switch("dead")
+            .requires("peer")
+            .help("Retire a server that is permanently down and cannot announce this itself"),
+    )
+}
+
+/// # Errors
+/// If the node does not answer, or the committee would lose its majority.
+pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
+    let folder = &node::find(matches, environment).await?;
+    let status: Value = page(folder, "/status").await?;
+    let me = status["peer"].as_str().unwrap_or_default().to_owned();
+    let peer = match matches.get_one::<String>("peer") {
+        Some(written) => server(&status, written)?,
+        None => me.clone(),
+    };
+    let dead = matches.get_flag("dead");
+    if !dead && peer != me {
+        bail!(
+            "a server must announce its own retirement: run this on node {peer}, or use --dead if it is \
+             permanently down"
+        );
+    }
+    let path = if dead { format!("/retire/{peer}") } else { "/retire".to_owned() };
+    announce(folder, &path).await?;
+    terminal::to_stderr(if dead {
+        "reported as dead: run this on every other running server too, or they wait ten minutes; the dead \
+         server then loses its vote"
+    } else {
+        "announced: stop the server one gossip cycle (15 s) later; then wipe its state and destroy its ZIPNET_SECRET"
+    });
+    Ok(0)
+}
+
+/// Requests the removal of a server. The node refuses one that is unsafe.
+pub(super) async fn announce(folder: &Path, path: &str) -> Result<(), CliError> {
+    let mut ordering = std::pin::pin!(order(folder, path));
+    // An outright refusal arrives at once. A longer wait means that the node is checking its links.
+    let answer = match tokio::time::timeout(Duration::from_secs(2), &mut ordering).await {
+        Ok(answer) => answer,
+        Err(_) => {
+            terminal::to_stderr(&format!(
+                "checking for {} s that the remaining voters are alive",
+                DEAD_AFTER.as_secs()
+            ));
+            ordering.await
+        }
+    };
+    let page = answer?.failed_to()?;
+    if let Some(advice) = page["advice"].as_str() {
+        terminal::to_stderr(&format!("advice: {advice}"));
+    }
+    Ok(())
+}

@@ -1,0 +1,39 @@
+//! `zipnet transfer-leadership`: makes the Raft leader hand over to another server.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use clap::{ArgMatches, Command};
+use serde_json::Value;
+
+use crate::error::{Context as _, Outcome};
+use crate::terminal;
+use crate::tool::node::arguments::{peer_argument, with_node};
+use crate::tool::node::status::{server, until};
+use crate::tool::node::{self, Target, order, page};
+
+/// A transfer takes one election, unless the other server is far behind.
+const TRANSFER: Duration = Duration::from_secs(15);
+
+pub(crate) fn command() -> Command {
+    with_node(
+        Command::new("transfer-leadership")
+            .about("Transfer leadership to another server; run this on the leader"),
+    )
+    .arg(peer_argument("Peer id or id prefix of the new leader [default: the most up-to-date server]"))
+}
+
+/// # Errors
+/// If the node is not the leader, or the other server does not take over in time.
+pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
+    let folder = &node::find(matches, environment).await?;
+    let status: Value = page(folder, "/status").await?;
+    let to = matches.get_one::<String>("peer").map(|written| server(&status, written)).transpose()?;
+    let path = format!("/transfer-leadership{}", to.map(|to| format!("/{to}")).unwrap_or_default());
+    let answer = order(folder, &path).await?.failed_to()?;
+    let chosen: String = answer["to"].as_str().unwrap_or_default().chars().take(10).collect();
+    let what = format!("server {chosen} to lead");
+    until(&Target::Folder(folder.to_owned()), TRANSFER, &what, |status| status["leader"] == chosen).await?;
+    terminal::to_stdout(&format!("server {chosen} leads\n"));
+    Ok(0)
+}

@@ -1,0 +1,40 @@
+//! `zipnet descriptor keygen`: creates an operator's offline key.
+
+use std::io::ErrorKind;
+use std::path::Path;
+
+use clap::{ArgMatches, Command};
+use zipnet_core::crypto::key::Identity;
+
+use super::{file_option, required_path};
+use crate::error::{CliError, Outcome};
+use crate::tool::secret::{fresh_secret, identity};
+use crate::{files, terminal};
+
+pub(super) fn command() -> Command {
+    Command::new("keygen")
+        .about("Generate an operator's offline key, and print its public key")
+        .arg(file_option("to").required(true).help("Key file to create; it must not exist"))
+}
+
+pub(super) fn run(matches: &ArgMatches) -> Outcome {
+    let path = required_path(matches, "to");
+    terminal::to_stdout(&format!("{}\n", new_key(path)?.peer()));
+    terminal::to_stderr(&format!(
+        "wrote {}: keep it offline, and never use it as a node's secret",
+        path.display()
+    ));
+    Ok(0)
+}
+
+/// Writes a random secret to a new file that only its owner can read, and returns its identity.
+fn new_key(path: &Path) -> Result<Identity, CliError> {
+    let secret = fresh_secret();
+    files::create_secret(path, secret.as_bytes()).map_err(|reason| match reason.kind() {
+        ErrorKind::AlreadyExists => {
+            format!("{} exists, and a key is never overwritten", path.display()).into()
+        }
+        _ => CliError::from(reason).context(format!("failed to write {}", path.display())),
+    })?;
+    Ok(identity(&secret).expect("a fresh secret has 64 hexadecimal digits"))
+}

@@ -1,0 +1,102 @@
+//! `zipnet descriptor verify`: checks a descriptor, its fingerprint and statements, offline.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use clap::{ArgAction, ArgMatches, Command};
+use zipnet_core::types::id::Digest;
+use zipnet_node::config::parse_peer;
+use zipnet_node::descriptor::{Descriptor, parse_statement};
+
+use super::create::adopt;
+use super::show::{announcement, unusable};
+use super::{file_argument, read, required_path};
+use crate::error::{CliError, Context as _, Outcome, bail};
+use crate::{flags, terminal};
+
+pub(super) fn command() -> Command {
+    let fingerprint = |text: &str| {
+        parse_peer(text.trim()).map(|bytes| Digest(bytes.0)).ok_or("expected all 64 hexadecimal digits")
+    };
+    Command::new("verify")
+        .about("Check a descriptor, and statements against it; works offline")
+        .after_help(
+            "Exit codes: 0 clients can use the files, 1 they cannot, 2 invalid arguments, 78 invalid value.",
+        )
+        .arg(file_argument("descriptor", "DESCRIPTOR").required(true).help("The descriptor"))
+        .arg(
+            file_argument("statement", "STATEMENT")
+                .action(ArgAction::Append)
+                .help("Statements of its operators"),
+        )
+        .arg(
+            flags::option("fingerprint", "DIGITS")
+                .value_parser(fingerprint)
+                .help("The expected fingerprint, obtained from an operator over another channel"),
+        )
+        .arg(
+            flags::option("sequences", "N.N...")
+                .value_parser(|text: &str| {
+                    let numbers = text.trim().split('.').map(str::parse).collect::<Result<Vec<u64>, _>>();
+                    numbers.map_err(
+                        |_| "expected the sequences that zipnet descriptor show prints, such as 3.1.2",
+                    )
+                })
+                .help("Refuse statements older than these, as announced with the fingerprint"),
+        )
+}
+
+pub(super) fn run(matches: &ArgMatches) -> Outcome {
+    let path = required_path(matches, "descriptor");
+    let mut descriptor = read(path, Descriptor::parse)?;
+    let (actual, expected) = (descriptor.fingerprint(), matches.get_one::<Digest>("fingerprint"));
+    if expected.is_some_and(|expected| *expected != actual) {
+        bail!("{} has a different fingerprint, so do not use it:\n  {actual}", path.display());
+    }
+    let mut lines =
+        vec![format!("{}: valid descriptor of {}", path.display(), descriptor.operators.instance().name())];
+    for path in matches.get_many::<PathBuf>("statement").into_iter().flatten() {
+        let statement = read(path, parse_statement)?;
+        let newer = adopt(&mut descriptor.operators, &statement).context(path.display())?;
+        lines.push(format!(
+            "{}: valid statement {} of operator {}{}",
+            path.display(),
+            statement.declares.sequence,
+            statement.operator.short(),
+            newer.map(|newer| format!(", superseded by {newer}")).unwrap_or_default()
+        ));
+    }
+    if let Some(reason) = unusable(&descriptor) {
+        return Err(reason.into());
+    }
+    let least = matches.get_one::<Vec<u64>>("sequences");
+    least.map_or(Ok(()), |least| check_fresh(&descriptor, least))?;
+    lines.push(announcement(&descriptor));
+    lines.extend(
+        descriptor.operators.pins(&BTreeSet::new()).servers.iter().map(|server| format!("pin: {server}")),
+    );
+    terminal::to_stdout(&terminal::escape(&format!("{}\n", lines.join("\n"))));
+    if expected.is_none() {
+        terminal::to_stderr(
+            "note: anyone can create a valid descriptor; compare the fingerprint with an operator's",
+        );
+    } else if least.is_none() {
+        terminal::to_stderr("note: an outdated copy has the same fingerprint; --sequences detects it");
+    }
+    Ok(0)
+}
+
+fn check_fresh(descriptor: &Descriptor, least: &[u64]) -> Result<(), CliError> {
+    let held = descriptor.operators.sequences();
+    if held.len() != least.len() {
+        bail!("--sequences needs one number for each of the {} operators", held.len());
+    }
+    match held.iter().zip(least).find(|((_, held), least)| held < least) {
+        None => Ok(()),
+        Some(((operator, held), least)) => Err(format!(
+            "the descriptor is outdated, so do not use it: it has statement {held} of operator {}, and {least} was \
+             announced",
+            operator.short()
+        ).into()),
+    }
+}

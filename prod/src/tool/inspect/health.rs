@@ -1,0 +1,60 @@
+//! `zipnet health`: reports through its exit code whether nodes are ready.
+
+use std::collections::BTreeMap;
+
+use clap::{ArgAction, ArgMatches, Command};
+use futures_util::future::join_all;
+use serde_json::{Value, json};
+
+use crate::error::Outcome;
+use crate::tool::node::arguments::{endpoint_argument, with_format};
+use crate::tool::node::status::causes;
+use crate::tool::node::{self, Target};
+use crate::{flags, terminal};
+
+pub(crate) fn command() -> Command {
+    with_format(Command::new("health").about("Exit with 0 if the nodes are ready, and with 1 otherwise")).arg(
+        endpoint_argument()
+            .action(ArgAction::Append)
+            .value_delimiter(',')
+            .help("Query nodes at their ZIPNET_METRICS addresses, separated by commas"),
+    )
+}
+
+/// Asks all nodes at once. A node that does not answer is unhealthy.
+///
+/// # Errors
+/// If the flags name no node.
+pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
+    let targets = match matches.get_many::<String>("endpoint") {
+        Some(endpoints) => endpoints.cloned().map(Target::Endpoint).collect(),
+        None => vec![node::target(matches, environment).await?],
+    };
+    let answers = join_all(targets.iter().map(|target| target.page::<Value>("/status"))).await;
+    let mut all_healthy = true;
+    for (target, answer) in targets.iter().zip(answers) {
+        let healthy = answer.as_ref().is_ok_and(|status| status["ready"] == true);
+        all_healthy &= healthy;
+        let detail = match &answer {
+            Ok(status) if healthy => match status["finalized_round"].as_u64() {
+                Some(round) => format!("last round r{round}, {} s ago", status["finalized_age_s"]),
+                None => "no round yet".to_owned(),
+            },
+            Ok(status) => causes(status),
+            Err(error) => error.to_string(),
+        };
+        let line = if flags::is_json(matches) {
+            let status = answer.unwrap_or_default();
+            let node = target.to_string();
+            json!({ "node": node, "healthy": healthy, "detail": detail, "peer": status["peer"], "role": status["role"] }).to_string()
+        } else {
+            terminal::escape(&format!(
+                "{target} is {}: {detail}",
+                if healthy { "healthy" } else { "unhealthy" }
+            ))
+            .into_owned()
+        };
+        terminal::to_stdout(&(line + "\n"));
+    }
+    Ok(u8::from(!all_healthy))
+}

@@ -1,0 +1,33 @@
+//! `zipnet nodes`: lists the servers and the aggregator, as one server reports them.
+
+use std::collections::BTreeMap;
+
+use clap::{ArgMatches, Command};
+use zipnet_node::status::Nodes;
+
+use super::watch;
+use crate::error::{CliError, Outcome, bail};
+use crate::tool::node::Target;
+use crate::tool::node::arguments::with_watch;
+
+pub(crate) fn command() -> Command {
+    with_watch(
+        Command::new("nodes")
+            .about("List the servers and the aggregator with address, build, log index, lag and uptime"),
+    )
+}
+
+pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
+    watch::show(matches, environment, report).await
+}
+
+async fn report(target: &Target, json: bool) -> Result<String, CliError> {
+    if json {
+        return target.text("/nodes").await;
+    }
+    let table: Nodes = target.page("/nodes").await?;
+    if table.nodes.is_empty() {
+        bail!("a client or relay has no information about other nodes: query a server");
+    }
+    Ok(table.to_string())
+}

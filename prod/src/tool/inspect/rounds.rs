@@ -1,0 +1,74 @@
+//! `zipnet rounds`: lists the most recent rounds that a node holds.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+use clap::{ArgMatches, Command};
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::watch;
+use crate::error::{CliError, Outcome};
+use crate::flags;
+use crate::tool::node::arguments::with_watch;
+use crate::tool::node::{self, Target};
+
+mod legacy;
+
+pub(crate) fn command() -> Command {
+    with_watch(Command::new("rounds").about("List the most recent rounds that this node holds")).arg(
+        flags::switch("legacy").conflicts_with_all(["endpoint", "watch"]).help(
+            "Print the rounds and messages stored by release d345382, unverified; works while the \
+             server is stopped",
+        ),
+    )
+}
+
+pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
+    if matches.get_flag("legacy") {
+        return legacy::rounds(&node::folder(matches, environment)?, flags::is_json(matches));
+    }
+    watch::show(matches, environment, report).await
+}
+
+/// An entry of a node's `/records` page.
+#[derive(Debug, Deserialize)]
+struct Round {
+    round: u64,
+    digest: String,
+    participants: u32,
+    servers: Vec<String>,
+    confirmed: bool,
+    /// Only with the coded layout.
+    verdict: Option<String>,
+    #[serde(default)]
+    repeat: bool,
+}
+
+async fn report(target: &Target, json: bool) -> Result<String, CliError> {
+    if json {
+        return target.page::<Value>("/records").await.map(|page| format!("{page}\n"));
+    }
+    let rounds: Vec<Round> = target.page("/records").await?;
+    let last =
+        if rounds.iter().any(|round| round.verdict.is_some()) { "record      verdict" } else { "record" };
+    let mut text =
+        format!("{:<10}{:<14}{:<9}{:<11}{last}\n", "round", "participants", "servers", "confirmed");
+    for round in rounds {
+        let repeat = if round.repeat { " (repeat)" } else { "" };
+        let last = match round.verdict {
+            Some(verdict) => format!("{:.10}  {verdict}{repeat}", round.digest),
+            None => round.digest,
+        };
+        writeln!(
+            text,
+            "{:<10}{:<14}{:<9}{:<11}{last}",
+            format!("r{}", round.round),
+            round.participants,
+            round.servers.len(),
+            if round.confirmed { "yes" } else { "not yet" },
+        )
+        .expect("writing to a string does not fail");
+    }
+    Ok(text)
+}

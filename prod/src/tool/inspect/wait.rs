@@ -1,0 +1,118 @@
+//! `zipnet wait`: polls a node until it meets a condition.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use clap::builder::PossibleValuesParser;
+use clap::{Arg, ArgMatches, Command};
+use serde_json::Value;
+
+use crate::error::{CliError, Outcome, bail};
+use crate::flags;
+use crate::tool::node::arguments::with_endpoint;
+use crate::tool::node::status::{POLL, causes, seconds};
+use crate::tool::node::{self, NotFound};
+
+pub(crate) fn command() -> Command {
+    with_endpoint(
+        Command::new("wait")
+            .about("Wait until a node is ready, has a leader, has a vote, or has finalized more rounds"),
+    )
+    .arg(
+        Arg::new("for")
+            .required(true)
+            .value_name("WHAT")
+            .value_parser(PossibleValuesParser::new(["ready", "leader", "vote", "rounds"]))
+            .help(
+                "ready: /readyz succeeds; leader: a leader is elected; vote: the server votes with \
+                 its current disk, and none of its old disks has a vote; rounds: --count more \
+                         rounds are finalized",
+            ),
+    )
+    .arg(
+        flags::option("count", "N")
+            .default_value("1")
+            .value_parser(clap::value_parser!(u64).range(1..))
+            .help("Number of rounds to wait for"),
+    )
+    .arg(flags::duration_option("within").default_value("60s").help("Timeout, such as 500ms, 60s or 2m"))
+}
+
+/// # Errors
+/// If the condition is not met in time. The message names what was still missing.
+pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
+    let within: Duration = *matches.get_one("within").expect("it has a default");
+    let count: u64 = *matches.get_one("count").expect("it has a default");
+    let what = matches.get_one::<String>("for").expect("it is required").as_str();
+    let until = Instant::now() + within;
+    let mut rounds = RoundsSeen::default();
+    loop {
+        // A node that is being started does not answer yet, and may have no folder.
+        let answer: Result<Value, CliError> = match node::target(matches, environment).await {
+            Ok(target) => target.page("/status").await,
+            Err(NotFound::Silent(error)) => Err(error),
+            Err(NotFound::Wrong(error)) => return Err(error),
+        };
+        let missing = match &answer {
+            Err(error) => error.to_string(),
+            Ok(page) => {
+                // Nodes of release d345382 report only the number of their newest round.
+                let finalized = page.get("finalized_count").unwrap_or(&page["finalized_round"]);
+                rounds.look(finalized.as_u64().unwrap_or(0));
+                let met = match what {
+                    "ready" => page["ready"] == true,
+                    "leader" => page["leader"].is_string(),
+                    "vote" => page["votes"] == true,
+                    _ => rounds.more >= count,
+                };
+                if met {
+                    return Ok(0);
+                }
+                causes(page)
+            }
+        };
+        if Instant::now() >= until {
+            bail!("timed out after {} waiting for {what}: {missing}", seconds(within));
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}
+
+/// Counts the rounds that a node finalizes while it is polled. The node's own counter restarts from zero with its
+/// process, and excludes past rounds that it fetches.
+#[derive(Debug, Default)]
+struct RoundsSeen {
+    /// The node's counter at the last poll.
+    last: Option<u64>,
+    more: u64,
+}
+
+impl RoundsSeen {
+    fn look(&mut self, count: u64) {
+        let more = match self.last {
+            None => 0,
+            // A lower count means that the node has restarted.
+            Some(last) => count.checked_sub(last).unwrap_or(count),
+        };
+        self.more = self.more.saturating_add(more);
+        self.last = Some(count);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rounds_are_counted_from_the_first_look_on() {
+        let mut rounds = RoundsSeen::default();
+        let more: Vec<_> = [7, 7, 9, 0, 1, 3]
+            .into_iter()
+            .map(|count| {
+                rounds.look(count);
+                rounds.more
+            })
+            .collect();
+        assert_eq!(more, [0, 0, 2, 2, 3, 5], "the node was started again after the third look");
+    }
+}

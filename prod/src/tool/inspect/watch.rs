@@ -1,0 +1,62 @@
+//! Prints a report about a node once, or repeatedly with `--watch`.
+
+use std::collections::BTreeMap;
+use std::io::IsTerminal as _;
+use std::time::Duration;
+
+use clap::ArgMatches;
+
+use crate::error::{CliError, Outcome};
+use crate::tool::node::status::POLL;
+use crate::tool::node::{self, NotFound, Target};
+use crate::tool::signals;
+use crate::{flags, terminal};
+
+const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
+
+/// Prints what `report` returns for the selected node. Its second argument is whether to return JSON.
+///
+/// # Errors
+/// If the flags select no node. Without `--watch`, also if the node does not answer.
+pub(super) async fn show(
+    matches: &ArgMatches,
+    environment: &BTreeMap<String, String>,
+    report: impl AsyncFn(&Target, bool) -> Result<String, CliError>,
+) -> Outcome {
+    let json = flags::is_json(matches);
+    let look = async || -> Result<String, NotFound> {
+        let target = node::target(matches, environment).await?;
+        let text = report(&target, json).await;
+        text.map(|text| if json { text } else { terminal::escape(&text).into_owned() })
+            .map_err(NotFound::Silent)
+    };
+    let Some(interval) = matches.get_one::<Duration>("watch") else {
+        terminal::to_stdout(&look().await?);
+        return Ok(0);
+    };
+    let before = match (json, std::io::stdout().is_terminal()) {
+        (true, _) => "",
+        (false, true) => CLEAR_SCREEN,
+        (false, false) => "\n",
+    };
+    let watching = async {
+        loop {
+            match look().await {
+                Ok(text) => terminal::to_stdout_async(format!("{before}{text}")).await,
+                // The node may be restarting.
+                Err(NotFound::Silent(error)) => {
+                    terminal::to_stdout_async(before.to_owned()).await;
+                    terminal::to_stderr(&format!("error: {error}"));
+                }
+                Err(NotFound::Wrong(error)) => return Err(error),
+            }
+            tokio::time::sleep(POLL.max(*interval)).await;
+        }
+    };
+    let asked = signals::termination()?;
+    tokio::select! {
+        outcome = watching => outcome,
+        () = asked => Ok(0),
+        () = terminal::cut_off() => Ok(0),
+    }
+}

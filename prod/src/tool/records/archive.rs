@@ -1,0 +1,174 @@
+//! `zipnet archive`: a reader that stores signed records for other readers.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::pin::pin;
+use std::sync::Arc;
+
+use clap::{Arg, ArgGroup, ArgMatches, Command};
+use tokio::task::block_in_place;
+use zipnet::{Config, Doubt, Reader};
+use zipnet_core::archive::Entry;
+use zipnet_reader::{Catalog, Delivered, Retention, Writer};
+use zipnet_transport::archive::Folder;
+use zipnet_transport::http::redacted;
+
+use super::reader;
+use crate::error::{CliError, Context as _, Outcome, bail};
+use crate::observation::archive::Counters;
+use crate::observation::{archive as monitoring, listen, serve};
+use crate::tool::signals;
+use crate::{flags, terminal};
+
+mod inspect;
+
+pub(crate) fn command() -> Command {
+    let command = Command::new("archive")
+        .about("Store the signed records in a folder, which any web server can serve to readers")
+        .after_help(
+            "Exit codes: 0 success or stopped by a signal, 1 failure or stopped while catching up, \
+             2 invalid arguments, 78 invalid value.",
+        )
+        .arg(
+            Arg::new("folder")
+                .required(true)
+                .value_name("FOLDER")
+                .value_parser(clap::value_parser!(PathBuf))
+                .help("Folder of the archive; it is created if necessary"),
+        )
+        .arg(
+            flags::option("keep", "TIME")
+                .value_parser(humantime::parse_duration)
+                .help("Delete files that were last written this long ago, such as 30d [default: never]"),
+        )
+        .arg(
+            flags::option("keep-rounds", "N")
+                .value_parser(clap::value_parser!(u64).range(1..))
+                .help("Delete files that are at least this many rounds old [default: never]"),
+        )
+        .arg(
+            flags::option("metrics", "ADDR")
+                .help("Serve /metrics, /status, /readyz and /livez at this address"),
+        )
+        .arg(
+            flags::switch("list")
+                .help("Print the last confirmed position of each log, oldest first, and exit"),
+        )
+        .arg(flags::switch("verify").help("Verify every record against the descriptor or the pins, and exit"))
+        .arg(flags::switch("reindex").help("Rebuild the index from the files, and exit"))
+        .group(ArgGroup::new("task").args(["list", "verify", "reindex"]).conflicts_with_all([
+            "keep",
+            "keep-rounds",
+            "metrics",
+        ]));
+    reader::arguments(
+        command,
+        "Read the current log again from this round, to fill gaps from other archives [default: resume]",
+    )
+}
+
+/// Archives until a signal arrives.
+///
+/// # Errors
+/// If the folder cannot be written, or no node answers.
+pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
+    let folder = matches.get_one::<PathBuf>("folder").expect("clap requires it");
+    let [lists, verifies, reindexes] = ["list", "verify", "reindex"].map(|task| matches.get_flag(task));
+    if (lists || verifies || reindexes) && !folder.is_dir() {
+        bail!("{} is not a folder", redacted(&folder.to_string_lossy()));
+    }
+    if lists {
+        return inspect::list(folder);
+    }
+    let mut config = reader::checked_config(matches, environment, verifies || reindexes)?;
+    if verifies {
+        return inspect::verify(folder, config).await;
+    }
+    let failed = || format!("failed to write the archive in {}", folder.display());
+    let mut asked = pin!(signals::termination()?);
+    let mut writer = open(folder, &config).with_context(failed)?;
+    if reindexes {
+        return inspect::list(folder);
+    }
+    let positions = writer.catalog().positions().with_context(failed)?;
+    if let Some((log, round, _)) =
+        positions.current().map(|it| it.parts()).filter(|_| !matches.contains_id("from"))
+    {
+        terminal::to_stderr(&format!("note: resuming after {round} of log {}", log.short()));
+        config = reader::resume(config, &positions);
+    }
+    let mut reader = tokio::select! {
+        reader = reader::connect(config, false) => reader?,
+        () = &mut asked => return Ok(0),
+    };
+    let counters = Arc::new(Counters::default());
+    if let Some((address, (handle, feed))) = matches.get_one::<String>("metrics").zip(reader.node()) {
+        let refused = || format!("failed to listen on --metrics {address}");
+        let listener = listen(address).await.with_context(refused)?;
+        terminal::to_stderr(&format!(
+            "note: serving metrics at {}",
+            listener.local_addr().with_context(refused)?
+        ));
+        tokio::spawn(serve(
+            listener,
+            monitoring::pages(handle, Arc::clone(&counters), move || feed.is_behind()),
+        ));
+    }
+    let retention =
+        Retention { age: matches.get_one("keep").copied(), rounds: matches.get_one("keep-rounds").copied() };
+    let store = |Delivered { record, note, params, .. }: &Delivered| {
+        let added = writer.add(Entry::new(record, note), params);
+        added.and_then(|()| writer.sync()).and_then(|()| writer.prune(retention)).with_context(failed)
+    };
+    let outcome = tokio::select! {
+        outcome = follow(&mut reader, store, &counters, matches.get_flag("stop-at-gap")) => outcome,
+        () = asked => Ok(()),
+    };
+    let is_behind = reader.node().is_some_and(|(_, feed)| feed.is_behind());
+    outcome.and(reader.close().await.map_err(CliError::from))?;
+    if is_behind { Err(reader::BEHIND.into()) } else { Ok(0) }
+}
+
+fn open(folder: &Path, config: &Config) -> io::Result<Writer> {
+    let (instance, params) = config.instance();
+    let catalog = Catalog::open(Box::new(Folder::lock(folder)?), instance, params)?;
+    for log in catalog.unlisted() {
+        terminal::to_stderr(&format!(
+            "note: adding log {} to the index; check that its lines are in order, oldest log first",
+            log.short()
+        ));
+    }
+    Writer::new(catalog)
+}
+
+/// Stores records until the reader ends.
+async fn follow(
+    reader: &mut Reader,
+    mut store: impl FnMut(&Delivered) -> Result<(), CliError>,
+    counters: &Counters,
+    stops_at_gap: bool,
+) -> Result<(), CliError> {
+    let mut last_doubt = None;
+    while let Some(item) = reader.next_delivered().await {
+        match item {
+            Ok(delivered) => {
+                block_in_place(|| store(&delivered))?;
+                if delivered.confirmed {
+                    counters.count_record(delivered.record.round);
+                }
+            }
+            Err(doubt) if last_doubt.as_ref() == Some(&doubt) => {}
+            Err(doubt) => {
+                terminal::to_stderr(&format!("warning: {doubt}"));
+                if let Doubt::Missing { .. } = last_doubt.insert(doubt) {
+                    counters.count_gap();
+                    if stops_at_gap {
+                        return Err(reader::STOPPED_AT_GAP.into());
+                    }
+                }
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,165 @@
+//! The flags and the start of a reader, which `tail` and `archive` share.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use clap::{ArgAction, ArgMatches, Command};
+use zipnet::{Config, ConnectError, Mistakes, Reader, Round};
+use zipnet_facts::Variable;
+use zipnet_facts::variable::{
+    ATTESTATION, BOOTSTRAP, COLLATERAL, DESCRIPTOR, INSTANCE, LAYOUT, MANIFEST, MAX_MESSAGE_BYTES,
+    MIN_SERVERS, NUM_SLOTS, RELEASE_KEY, ROW_BYTES, SERVERS, SLOT_BYTES, TAG_LEN, UNIVERSE,
+};
+use zipnet_reader::Positions;
+
+use crate::error::CliError;
+use crate::{flags, terminal};
+
+/// Variables that have a flag here. The rest of the environment belongs to the nodes of this machine, and is ignored.
+const READ: [&str; 16] = [
+    DESCRIPTOR,
+    INSTANCE,
+    UNIVERSE,
+    BOOTSTRAP,
+    SERVERS,
+    MIN_SERVERS,
+    LAYOUT,
+    NUM_SLOTS,
+    SLOT_BYTES,
+    TAG_LEN,
+    ROW_BYTES,
+    MAX_MESSAGE_BYTES,
+    ATTESTATION,
+    MANIFEST,
+    RELEASE_KEY,
+    COLLATERAL,
+];
+
+/// Adds the flags of a reader. `from` is the help of `--from`.
+pub(super) fn arguments(mut command: Command, from: &'static str) -> Command {
+    for variable in READ.into_iter().filter_map(Variable::named) {
+        let help = match variable.name {
+            SERVERS => {
+                "Servers that must be in every roster; a majority of them must have signed each record"
+            }
+            _ => variable.help,
+        };
+        let help = format!("{help}; the variable is {}", variable.name);
+        command = command.arg(flags::argument(variable).help(help));
+    }
+    command
+        .arg(
+            flags::option("listen", "ADDR")
+                .value_parser(clap::value_parser!(SocketAddr))
+                .help("Address to bind to, for example because of a firewall [default: [::]:0]"),
+        )
+        .arg(
+            flags::option("state-dir", "FOLDER")
+                .help("Keep the address book and the operators' statements in this folder [default: in memory]"),
+        )
+        .arg(
+            flags::option("archive", "URL")
+                .action(ArgAction::Append)
+                .value_parser(clap::builder::NonEmptyStringValueParser::new())
+                .help("URL or folder of an archive to fill gaps from, before those of the descriptor; repeatable"),
+        )
+        .arg(flags::option("archive-wait", "TIME").value_parser(humantime::parse_duration).help(
+            "Retry archives that are unavailable or lag for this long before reporting a gap [default: 10m]",
+        ))
+        .arg(flags::switch("stop-at-gap").help("Exit with 1 at a gap instead of continuing after it, so that the next run tries again"))
+        .arg(flags::option("from", "ROUND").value_parser(round).help(from))
+}
+
+/// The error of `--stop-at-gap`.
+pub(super) const STOPPED_AT_GAP: &str = "stopped at the gap; the next run resumes before it";
+
+/// The error of a run that ends while its reader is behind.
+pub(super) const BEHIND: &str = "stopped before catching up: there are rounds that were not read yet";
+
+/// Makes a reader resume at these positions.
+pub(super) fn resume(config: Config, positions: &Positions) -> Config {
+    positions
+        .current()
+        .into_iter()
+        .fold(positions.iter().fold(config, Config::earlier_position), Config::resume_after)
+}
+
+pub(crate) fn round(text: &str) -> Result<Round, &'static str> {
+    let number = text.strip_prefix('r').unwrap_or(text);
+    number.parse().map(Round).map_err(|_| "expected a round like r7")
+}
+
+/// Whether a variable is set, by its flag or in the environment.
+pub(super) fn is_set(matches: &ArgMatches, environment: &BTreeMap<String, String>, variable: &str) -> bool {
+    matches.contains_id(variable) || environment.contains_key(variable)
+}
+
+/// Like [`config`], with a warning if the reader has no node to contact.
+pub(super) fn checked_config(
+    matches: &ArgMatches,
+    environment: &BTreeMap<String, String>,
+    is_offline: bool,
+) -> Result<Config, CliError> {
+    if !is_offline
+        && ![BOOTSTRAP, DESCRIPTOR].iter().any(|variable| is_set(matches, environment, variable))
+        && !matches.contains_id("state-dir")
+    {
+        terminal::to_stderr("warning: --bootstrap is not set, so this reader has no node to contact");
+    }
+    config(matches, environment).map_err(|mistakes| CliError::config(mistakes.to_string().lines()))
+}
+
+pub(super) fn config(
+    matches: &ArgMatches,
+    environment: &BTreeMap<String, String>,
+) -> Result<Config, Mistakes> {
+    let mut variables = BTreeMap::new();
+    for variable in READ {
+        let given = matches.get_one::<String>(variable).or_else(|| environment.get(variable));
+        if let Some(value) = given {
+            variables.insert(variable.to_owned(), value.clone());
+        }
+    }
+    let mut config = Config::from_variables(&variables)?;
+    if let Some(address) = matches.get_one::<SocketAddr>("listen") {
+        config = config.listen(*address);
+    }
+    if let Some(from) = matches.get_one::<Round>("from") {
+        config = config.from(*from);
+    }
+    if let Some(wait) = matches.get_one("archive-wait") {
+        config = config.archive_wait(*wait);
+    }
+    if let Some(folder) = matches.get_one::<String>("state-dir") {
+        config = config.state_dir(Path::new(folder));
+    }
+    Ok(matches.get_many::<String>("archive").into_iter().flatten().fold(config, Config::archive))
+}
+
+/// Starts a reader that prints its warnings.
+pub(super) async fn connect(config: Config, is_offline: bool) -> Result<Reader, CliError> {
+    let unreachable = Arc::new(AtomicBool::new(false));
+    let told = Arc::clone(&unreachable);
+    let config = config.on_warning(move |warning| {
+        told.fetch_or(warning.name() == "unreachable", Ordering::Relaxed);
+        terminal::to_stderr(&format!(
+            "{}: {warning}",
+            if warning.name() == "resumed" { "note" } else { "warning" }
+        ));
+    });
+    let reader = if is_offline { Reader::offline(config) } else { Reader::connect_alone(config).await };
+    reader.map_err(|reason| match reason {
+        ConnectError::ConnectTimeout { instance, after, .. } if unreachable.load(Ordering::Relaxed) => {
+            format!(
+                "ConnectTimeout: no bootstrap peer of instance {instance} was reached within {} ms; see \
+                 the warnings above",
+                after.as_millis()
+            )
+            .into()
+        }
+        reason => reason.into(),
+    })
+}

@@ -1,0 +1,90 @@
+//! `zipnet receipt`: inclusion proofs, which show offline that a message was broadcast.
+
+use std::path::Path;
+
+use clap::{Arg, ArgAction, ArgMatches, Command};
+use zipnet::{Broadcast, InclusionProof, PeerId};
+use zipnet_core::signatures::checkpoint::verifier_key;
+use zipnet_reports::input;
+
+use super::message;
+use crate::error::{CliError, Context as _, Outcome};
+use crate::tool::descriptor;
+use crate::{flags, terminal};
+
+pub(crate) fn command() -> Command {
+    let servers = flags::peer_list("servers").required_unless_present("descriptor");
+    let descriptor = flags::option("descriptor", "FILE")
+        .help("Use the servers that this instance descriptor pins, besides any in --servers");
+    Command::new("receipt")
+        .about("Check receipts, which prove that a message was broadcast")
+        .subcommand_required(true)
+        .subcommand(
+            Command::new("verify")
+                .about("Check whether a file proves that a message was broadcast, and print the message; works offline")
+                .after_help("Exit codes: 0 the receipts are valid, 1 a receipt is not, 2 invalid arguments, \
+                     78 invalid value.")
+                .arg(Arg::new("file").required(true).action(ArgAction::Append).value_name("FILE").help("Files written by zipnet tail --receipts"))
+                .arg(servers.clone().help("Servers that must all have signed, separated by commas"))
+                .arg(descriptor.clone()),
+        )
+        .subcommand(
+            Command::new("keys")
+                .about("Print the servers' public keys in the format that other signed-note verifiers accept")
+                .arg(servers.help("Peer ids of the servers, separated by commas"))
+                .arg(descriptor),
+        )
+}
+
+/// Verifies files, or prints the servers' keys.
+pub(crate) fn run(matches: &ArgMatches) -> Outcome {
+    let Some((name, matches)) = matches.subcommand() else { unreachable!("clap requires a command") };
+    let mut servers: Vec<PeerId> = flags::listed(matches, "servers").map(|server| server.peer).collect();
+    if let Some(path) = matches.get_one::<String>("descriptor") {
+        let pinned = descriptor::pinned_servers(Path::new(path))?;
+        servers.retain(|server| !pinned.contains(server));
+        servers.extend(pinned);
+    }
+    if name == "keys" {
+        servers.iter().for_each(|server| terminal::to_stdout(&format!("{}\n", verifier_key(server))));
+        return Ok(0);
+    }
+    let mut code = 0;
+    for path in matches.get_many::<String>("file").expect("it is required") {
+        match verify(path, &servers) {
+            Ok(said) => terminal::to_stdout(&said),
+            Err(reason) => {
+                terminal::to_stderr(&format!("error: {reason}"));
+                code = 1;
+            }
+        }
+    }
+    Ok(code)
+}
+
+fn verify(path: &str, servers: &[PeerId]) -> Result<String, CliError> {
+    let proof = read(Path::new(path)).with_context(|| format!("{path} is not a receipt"))?;
+    let (log, round) = proof.verify(servers).prefix(format!("{path} fails to"))?;
+    let message = message::indented(&proof.message);
+    Ok(format!(
+        "every named server has signed that this message is in the record of {round} in log {log}:\n{message}"
+    ))
+}
+
+/// Mail and editors change line endings and surrounding white space. No signature covers these, so they are ignored.
+fn read(path: &Path) -> Result<InclusionProof, CliError> {
+    let text = input::text(path, input::MIB)?;
+    let text: String = text.trim().lines().flat_map(|line| [line.trim(), "\n"]).collect();
+    text.parse().failed_to()
+}
+
+/// Writes a receipt for each message into the folder.
+///
+/// # Errors
+/// If a file cannot be written, or the servers have signed other messages.
+pub(super) fn write(folder: &Path, broadcast: &Broadcast) -> Result<(), CliError> {
+    let round = broadcast.round;
+    let proofs = broadcast.proofs().prefix(format!("the record of {round} fails to"))?;
+    message::write_each(folder, broadcast, "tlog-proof", proofs.iter().map(ToString::to_string))
+        .path_context("failed to write receipts to", folder)
+}

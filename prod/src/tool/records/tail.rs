@@ -1,0 +1,487 @@
+//! `zipnet tail`: prints the messages of each round as they are broadcast, and verifies every signature.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::pin::pin;
+use std::time::Duration;
+
+use clap::{ArgMatches, Command};
+use zipnet::{Broadcast, Decoding, Digest, Doubt, Reader, Refused, Round};
+use zipnet_facts::variable::DESCRIPTOR;
+
+use self::bookmark::Bookmark;
+use self::style::{Style, gap};
+use super::{evidence, message, reader, receipt};
+use crate::error::{CliError, Context as _, Outcome, bail};
+use crate::tool::signals;
+use crate::{flags, terminal};
+
+mod bookmark;
+pub(crate) mod style;
+
+/// The longest wait for the first link. A shorter `--within` lowers it.
+const CONNECT: Duration = Duration::from_secs(30);
+
+pub(crate) fn command() -> Command {
+    let command = Command::new("tail")
+        .about("Print the messages of each round as they are broadcast, verifying every signature")
+        .after_help(
+            "Exit codes: 0 success, 1 a check failed (see standard error), fewer than --count rounds \
+             arrived, or a backlog was left unread, 2 invalid arguments, 78 invalid value.",
+        );
+    let from = "First round to print, such as r7; a gap after it is a failure [default: the oldest that the nodes keep]";
+    reader::arguments(command, from)
+        .arg(flags::option("resume", "FILE").value_parser(clap::value_parser!(PathBuf)).help(
+            "Resume after the position in this file if it exists, overriding --from, and save the \
+                     position of each confirmed round to it",
+        ))
+        .arg(
+            flags::option("count", "N")
+                .value_parser(clap::value_parser!(u64).range(1..))
+                .help("Stop after this many rounds"),
+        )
+        .arg(flags::duration_option("within").help(
+            "Stop after this time, such as 500ms, 60s or 2m; with --count, fail if fewer rounds arrived",
+        ))
+        .arg(
+            flags::switch("offline")
+                .help("Read only the archives, and stop at their end; the instance need not run"),
+        )
+        .arg(flags::option("evidence", "FOLDER").help(
+            "Write a file to this folder for each server that signed two different records for one round; \
+             check it with zipnet evidence verify",
+        ))
+        .arg(flags::option("receipts", "FOLDER").help(
+            "Write a receipt to this folder for each message of a confirmed round; check it with zipnet \
+             receipt verify",
+        ))
+        .arg(flags::option("save", "FOLDER").help(
+            "Write each message of a confirmed round to a file in this folder, byte for byte; with slots, \
+             without trailing zeros",
+        ))
+        .arg(flags::format_argument())
+}
+
+/// # Errors
+/// If no node answers, or the rounds do not arrive in time.
+pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
+    let within: Option<Duration> = matches.get_one("within").copied();
+    let is_offline = matches.get_flag("offline");
+    let config = reader::checked_config(matches, environment, is_offline)?;
+    let config = config.connect_timeout(within.unwrap_or(CONNECT).min(CONNECT));
+    let style = match matches.get_one::<String>("format").map(String::as_str) {
+        Some("json") => Style::Json,
+        _ => Style::Human,
+    };
+    let bookmark = matches.get_one::<PathBuf>("resume").map(|path| Bookmark::open(path)).transpose()?;
+    let mut bookmark = bookmark.unwrap_or_default();
+    let config = reader::resume(config, &bookmark.positions);
+    let count: Option<u64> = matches.get_one("count").copied();
+    let started = tokio::time::Instant::now();
+    let mut asked = pin!(signals::termination()?);
+    let mut reader = tokio::select! {
+        reader = reader::connect(config, is_offline) => reader?,
+        () = &mut asked => return Ok(u8::from(count.is_some())),
+        () = terminal::cut_off() => return Ok(0),
+    };
+    let folder = |flag| matches.get_one::<String>(flag).map(Path::new);
+    let folders =
+        Folders { evidence: folder("evidence"), receipts: folder("receipts"), messages: folder("save") };
+    let over = async {
+        match within {
+            Some(within) => tokio::time::sleep_until(started + within).await,
+            None => std::future::pending().await,
+        }
+    };
+    let has_start = is_offline || bookmark.positions.current().is_some() || matches.contains_id("from");
+    // Programs that use neither flag expect every line to be a record.
+    let is_opted_in = matches.contains_id("archive") || reader::is_set(matches, environment, DESCRIPTOR);
+    let mut tally = Tally { has_start, lists_gaps: has_start && is_opted_in, ..Tally::default() };
+    let limits = Limits { count, stops_at_gap: matches.get_flag("stop-at-gap"), is_offline };
+    let is_interrupted = tokio::select! {
+        outcome = follow(&mut reader, style, folders, &mut bookmark, limits, &mut tally) => outcome.map(|()| false),
+        () = over => match count {
+            Some(count) => Err(format!("timed out waiting for rounds: received {} of {count}", tally.rounds).into()),
+            None => Ok(true),
+        },
+        () = asked => Ok(true),
+        // The consumer has closed the pipe, which is a normal end.
+        () = terminal::cut_off() => Ok(false),
+    };
+    let is_behind = (has_start || matches.contains_id("resume")) && reader.is_behind();
+    let closed = reader.close().await.map_err(CliError::from);
+    let saved = bookmark.finish().await;
+    if is_interrupted? && is_behind {
+        return Err(reader::BEHIND.into());
+    }
+    saved.and(closed).and_then(|()| tally.code())
+}
+
+/// What ends the output, besides time and signals.
+#[derive(Clone, Copy)]
+struct Limits {
+    count: Option<u64>,
+    stops_at_gap: bool,
+    is_offline: bool,
+}
+
+/// Where files are written, besides the output.
+#[derive(Clone, Copy)]
+struct Folders<'a> {
+    evidence: Option<&'a Path>,
+    receipts: Option<&'a Path>,
+    messages: Option<&'a Path>,
+}
+
+/// Prints rounds until a limit is reached. A slow consumer may block this for any time.
+async fn follow(
+    reader: &mut Reader,
+    style: Style,
+    folders: Folders<'_>,
+    bookmark: &mut Bookmark,
+    Limits { count, stops_at_gap, is_offline }: Limits,
+    tally: &mut Tally,
+) -> Result<(), CliError> {
+    let mut series = OpenSeries::default();
+    while count.is_none_or(|count| tally.rounds < count) {
+        let item = tokio::select! {
+            item = reader.next_with_decoding() => item,
+            reason = bookmark.keep_saving() => return Err(reason),
+        };
+        let item = match (item, count) {
+            (Some(item), _) => item,
+            (None, _) if !is_offline => bail!("the reader stopped unexpectedly"),
+            (None, _) if reader.is_behind() => {
+                bail!("no record could be read from any archive; check --archive");
+            }
+            (None, Some(count)) => {
+                bail!("the archives end after {} of {count} rounds", tally.rounds);
+            }
+            (None, None) => break,
+        };
+        let decoding = item.as_ref().ok().and_then(|(_, decoding)| *decoding);
+        let item = item.map(|(broadcast, _)| broadcast);
+        tally.take(&item);
+        match item {
+            Ok(broadcast) => {
+                if let Some(last) = decoding.and_then(|decoding| series.ended_early(&broadcast, decoding)) {
+                    terminal::to_stderr(&format!(
+                        "note: the series ended early after {last}; its remaining messages are lost"
+                    ));
+                }
+                if let Some(folder) = folders.receipts.filter(|_| broadcast.confirmed) {
+                    receipt::write(folder, &broadcast)?;
+                }
+                if let Some(folder) = folders.messages.filter(|_| broadcast.confirmed) {
+                    message::write_each(folder, &broadcast, "bin", broadcast.payloads())
+                        .path_context("failed to write messages to", folder)?;
+                }
+                let position = broadcast.confirmed.then(|| broadcast.position());
+                bookmark.print(style.render(&broadcast, decoding), position).await?;
+            }
+            Err(doubt) => {
+                let sentence = format!("{}: {doubt}", tally.weight(&doubt));
+                if tally.is_news(&sentence) {
+                    terminal::to_stderr(&sentence);
+                }
+                let hint = "note: a pinned server is not in that roster: it joined later, is away, or has left. If it \
+                     has left, get the current descriptor or change --servers";
+                if lacks_pin(&doubt) && tally.is_news(hint) {
+                    terminal::to_stderr(hint);
+                }
+                keep_evidence(&doubt, folders.evidence);
+                if let Some(gap) = gap(&doubt).filter(|_| style == Style::Json && tally.lists_gaps) {
+                    bookmark.print(format!("{gap}\n"), None).await?;
+                }
+                if stops_at_gap && matches!(doubt, Doubt::Missing { .. }) {
+                    return Err(reader::STOPPED_AT_GAP.into());
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The last confirmed coded record, if it has announced a repeat.
+#[derive(Default)]
+struct OpenSeries(Option<(Round, Digest)>);
+
+impl OpenSeries {
+    /// Takes the next record. Returns the round of its predecessor if that announced a repeat, and this is a first
+    /// round.
+    fn ended_early(&mut self, broadcast: &Broadcast, decoding: Decoding) -> Option<Round> {
+        if !broadcast.confirmed {
+            return None;
+        }
+        let open = decoding.continues.then_some((broadcast.round, broadcast.digest));
+        let (round, digest) = std::mem::replace(&mut self.0, open)?;
+        (digest == broadcast.previous && !decoding.is_repeat).then_some(round)
+    }
+}
+
+/// Writes any equivocation proofs into the folder. A failure is reported, and reading continues.
+fn keep_evidence(doubt: &Doubt, folder: Option<&Path>) {
+    let (Doubt::Contradicted { evidence, .. }, Some(folder)) = (doubt, folder) else { return };
+    for pair in evidence {
+        match evidence::write(folder, pair) {
+            Ok(path) => {
+                terminal::to_stderr(&format!("evidence against {}: {}", pair.server(), path.display()))
+            }
+            Err(reason) => terminal::to_stderr(&format!("error: {reason}")),
+        }
+    }
+}
+
+/// What was printed so far.
+#[derive(Debug, Default)]
+struct Tally {
+    /// The number of rounds. One that is printed as provisional and as confirmed counts once.
+    rounds: u64,
+    last: Option<(zipnet::LogId, Round)>,
+    failed: bool,
+    /// A record was refused because a pinned server is not in its roster.
+    lacked_pin: bool,
+    /// The run resumes an earlier one or has `--from`, so a gap at the start is a failure too.
+    has_start: bool,
+    /// JSON output has a line for each gap.
+    lists_gaps: bool,
+    /// The diagnostics so far. Each is printed once, because a peer that sends one bad record sends more.
+    said: BTreeSet<String>,
+}
+
+/// The most distinct diagnostics that are printed.
+const SAID_MAX: usize = 1_000;
+
+impl Tally {
+    fn take(&mut self, item: &Result<Broadcast, Doubt>) {
+        match item {
+            Ok(broadcast) => {
+                let place = (broadcast.log, broadcast.round);
+                if self.last.is_none_or(|last| last.0 != place.0 || last.1 < place.1) {
+                    self.rounds += 1;
+                    self.last = Some(place);
+                }
+            }
+            Err(doubt) => {
+                self.failed |= self.is_failure(doubt);
+                self.lacked_pin |= lacks_pin(doubt);
+            }
+        }
+    }
+
+    /// Before the first round, a gap only says where reading begins. So does a missing pin, because nodes still offer
+    /// rounds from before a pinned server joined.
+    fn is_failure(&self, doubt: &Doubt) -> bool {
+        !(matches!(doubt, Doubt::Missing { .. }) || lacks_pin(doubt)) || self.rounds > 0 || self.has_start
+    }
+
+    fn weight(&self, doubt: &Doubt) -> &'static str {
+        if self.is_failure(doubt) { "error" } else { "note" }
+    }
+
+    fn is_news(&mut self, sentence: &str) -> bool {
+        self.said.len() < SAID_MAX && self.said.insert(sentence.to_owned())
+    }
+
+    fn code(&self) -> Outcome {
+        if self.lacked_pin && self.rounds == 0 {
+            bail!("no round had all pinned servers in its roster (pin-missing)");
+        }
+        Ok(u8::from(self.failed))
+    }
+}
+
+const fn lacks_pin(doubt: &Doubt) -> bool {
+    matches!(doubt, Doubt::Refused { reason: Refused::PinMissing, .. })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+    use zipnet::{Checkpoint, LogId, Note, Origin, PeerId, Refused, Tree};
+    use zipnet::{Message, Verdict};
+    use zipnet_facts::variable::ATTESTATION;
+
+    use super::reader::{config, round};
+    use super::style::{record, remarks};
+    use super::*;
+
+    fn broadcast(round: u64, said: &[&[u8]]) -> Broadcast {
+        let message = |(slot, said): (usize, &&[u8])| {
+            let mut bytes = said.to_vec();
+            bytes.resize(12, 0);
+            Message { slot: u32::try_from(slot).unwrap(), bytes }
+        };
+        let origin = Origin::Round { log: LogId([1; 32]), round: Round(round), record: Digest([2; 32]) };
+        let checkpoint = Checkpoint { origin, tree: Tree::of(said.iter().copied()) };
+        Broadcast {
+            log: LogId([1; 32]),
+            round: Round(round),
+            digest: Digest([2; 32]),
+            previous: Digest([3; 32]),
+            confirmed: true,
+            participants: 3,
+            servers: vec![PeerId([4; 32])],
+            messages: said.iter().enumerate().map(message).collect(),
+            garbled: 1,
+            note: Note { checkpoint, signatures: Vec::new() },
+        }
+    }
+
+    #[test]
+    fn a_series_ended_early_only_if_its_next_confirmed_record_is_a_first_round() {
+        let (full, verdict) = (broadcast(7, &[]), Verdict::Full);
+        let full = Broadcast { confirmed: true, ..full };
+        for (continues, previous, confirmed, is_repeat, expected) in [
+            (true, full.digest, true, false, Some(Round(7))),
+            (false, full.digest, true, false, None),
+            (true, Digest([9; 32]), true, false, None),
+            (true, full.digest, false, false, None),
+            (true, full.digest, true, true, None),
+        ] {
+            let mut series = OpenSeries::default();
+            assert_eq!(series.ended_early(&full, Decoding { verdict, is_repeat: false, continues }), None);
+            let next = Broadcast { previous, confirmed, ..broadcast(9, &[]) };
+            assert_eq!(
+                series.ended_early(&next, Decoding { verdict, is_repeat, continues: false }),
+                expected
+            );
+        }
+    }
+
+    #[test]
+    fn people_see_text_and_nothing_that_acts_on_their_terminal() {
+        let said: [&[u8]; 6] = [
+            b"hello",
+            "sch\u{f6}n".as_bytes(),
+            b"\x1b[2Jgone",
+            b"two\nlines",
+            "\u{202e}evil".as_bytes(),
+            b"\xff\x00\xfe",
+        ];
+        assert_eq!(
+            Style::Human.render(&broadcast(7, &said), None),
+            "r7  3 participants  confirmed\n    hello\n    sch\u{f6}n\n    \"\\u{1b}[2Jgone\"\n    \
+             \"two\\nlines\"\n    \"\\u{202e}evil\"\n    0xff00fe\n    (1 garbled)\n"
+        );
+    }
+
+    #[test]
+    fn scripts_get_one_object_for_each_record() {
+        let line = Style::Json.render(&broadcast(7, &[b"hello", b"\x1b"]), None);
+        assert_eq!(line.matches('\n').count(), 1);
+        let value: Value = serde_json::from_str(&line).unwrap();
+        let names: Vec<_> = value.as_object().unwrap().keys().map(String::as_str).collect();
+        assert_eq!(
+            names,
+            [
+                "checkpoint",
+                "collisions",
+                "confirmed",
+                "digest",
+                "log",
+                "participants",
+                "previous",
+                "round",
+                "servers",
+                "slots"
+            ]
+        );
+        assert_eq!(
+            (&value["round"], &value["collisions"], &value["confirmed"]),
+            (&json!(7), &json!(1), &json!(true))
+        );
+        assert_eq!(value["slots"][0], json!({ "slot": 0, "text": "hello" }));
+        assert_eq!(value["slots"][1], json!({ "slot": 1, "hex": format!("1b{}", "00".repeat(11)) }));
+    }
+
+    #[test]
+    fn coded_messages_keep_their_exact_bytes_in_every_form() {
+        let said: [&[u8]; 4] = [b"hello", b"hello\0", b"", b"\xff\0"];
+        let messages = (0..).zip(said).map(|(slot, said)| Message { slot, bytes: said.to_vec() }).collect();
+        let padded = broadcast(7, &[b"hello", b""]);
+        assert_eq!(padded.payloads(), [&b"hello"[..], b""]);
+        let coded = Broadcast { messages, garbled: 0, ..broadcast(7, &said) };
+        assert_eq!(Vec::from_iter(coded.proofs().unwrap().into_iter().map(|proof| proof.message)), said);
+
+        let decoding = Decoding { verdict: Verdict::Delivered, is_repeat: true, continues: false };
+        assert_eq!(
+            Style::Human.render(&coded, Some(decoding)),
+            "r7  3 participants  confirmed  repeat\n    hello\n    \"hello\\u{0}\"\n    \"\"\n    0xff00\n"
+        );
+        let value = record(&coded, Some(decoding));
+        assert_eq!(
+            value["slots"],
+            json!([
+                { "slot": 0, "text": "hello" },
+                { "slot": 1, "hex": "68656c6c6f00" },
+                { "slot": 2, "text": "" },
+                { "slot": 3, "hex": "ff00" },
+            ])
+        );
+        assert_eq!(
+            json!([value["verdict"], value["repeat"], value["continues"]]),
+            json!(["delivered", true, false])
+        );
+        let full = Decoding { verdict: Verdict::Full, is_repeat: false, continues: true };
+        assert_eq!(remarks(full), "  full  continues");
+    }
+
+    #[test]
+    fn rounds_are_counted_once_and_doubts_fail_once_reading_has_begun() {
+        let missing = Err(Doubt::Missing { log: LogId([1; 32]), from: Round(3), oldest: Round(7) });
+        let mut tally = Tally::default();
+        tally.take(&missing);
+        assert_eq!((tally.code(), tally.rounds), (Ok(0), 0));
+        let provisional = Broadcast { confirmed: false, ..broadcast(7, &[]) };
+        for item in [Ok(provisional), Ok(broadcast(8, &[])), Ok(broadcast(7, &[]))] {
+            tally.take(&item);
+        }
+        assert_eq!((tally.code(), tally.rounds), (Ok(0), 2));
+        tally.take(&missing);
+        assert_eq!(tally.code(), Ok(1));
+        assert!(tally.is_news("the first") && tally.is_news("another"));
+        assert!(!tally.is_news("the first"));
+        let mut tally = Tally::default();
+        tally.take(&Err(Doubt::Refused { reason: Refused::BadSignature, from: PeerId([4; 32]) }));
+        assert_eq!(tally.code(), Ok(1));
+    }
+
+    #[test]
+    fn a_missing_pin_is_a_failure_unless_it_only_precedes_the_first_round() {
+        let unpinned = Err(Doubt::Refused { reason: Refused::PinMissing, from: PeerId([4; 32]) });
+        for has_start in [false, true] {
+            let mut tally = Tally { has_start, ..Tally::default() };
+            tally.take(&unpinned);
+            assert!(tally.code().is_err());
+            tally.take(&Ok(broadcast(7, &[])));
+            assert_eq!(tally.code(), Ok(u8::from(has_start)));
+            tally.take(&unpinned);
+            assert_eq!(tally.code(), Ok(1));
+        }
+    }
+
+    #[test]
+    fn quotes_are_presented_by_flag_or_variable() {
+        let presents = |flags: &[&str], variable: &str| {
+            let matches = command().get_matches_from([&["tail", "--instance", "acme"], flags].concat());
+            let environment = BTreeMap::from([(ATTESTATION.to_owned(), variable.to_owned())]);
+            format!("{:?}", config(&matches, &environment).unwrap()).contains("quotes: true")
+        };
+        assert!(presents(&[], "tdx") && presents(&["--attestation", "tdx"], ""));
+        assert!(!presents(&[], "") && !presents(&["--attestation", "none"], "tdx"));
+    }
+
+    #[test]
+    fn what_the_nodes_of_this_machine_are_is_not_read() {
+        let flags = ["tail", "--instance", "acme.mainnet", "--from", "r7"];
+        let matches = command().get_matches_from(flags);
+        let environment =
+            [("ZIPNET_COMMITTEE_SECRET", "x"), ("ZIPNET_STATE_DIR", "/x"), ("ZIPNET_INSTANCE", "other")];
+        let environment = environment.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+        let config = format!("{:?}", config(&matches, &environment).unwrap());
+        assert!(config.contains("acme.mainnet") && config.contains("Round(7)"), "{config}");
+        assert!(!config.contains("/x") && !config.contains("other"), "{config}");
+        assert!(round("r7").is_ok() && round("7").is_ok() && round("seven").is_err());
+    }
+}

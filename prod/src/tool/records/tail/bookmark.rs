@@ -1,0 +1,141 @@
+//! The files of `--resume`. A position is saved only once its round has left the pipe of standard output.
+
+use std::collections::VecDeque;
+use std::fs::{self, OpenOptions, TryLockError};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use rustix::fs::{FileType, fstat};
+use zipnet_reader::{Position, Positions};
+use zipnet_transport::file_lock::FileLock;
+
+use crate::error::{CliError, Context as _};
+use crate::{files, terminal};
+
+/// How often a pipe is checked while it holds a round.
+const POLL: Duration = Duration::from_millis(20);
+/// How long the end of a run waits for a consumer that reads nothing. Some read only after this process has ended.
+const DRAIN: Duration = Duration::from_secs(5);
+
+/// Without a file, it only prints.
+#[derive(Default)]
+pub(super) struct Bookmark {
+    path: Option<PathBuf>,
+    _lock: Option<FileLock>,
+    pub(super) positions: Positions,
+    /// How many bytes were printed.
+    printed: u64,
+    /// Unsaved positions, each with the value of `printed` after its round.
+    pending: VecDeque<(u64, Position)>,
+}
+
+impl Bookmark {
+    pub(super) fn open(path: &Path) -> Result<Self, CliError> {
+        let failed = "failed to read the position in";
+        let lock = lock(path)?;
+        let read = |path: &Path| match zipnet_input::bytes(path, zipnet_input::FILE_BYTES_MAX)
+            .map(|bytes| files::decode(&bytes))
+        {
+            Err(reason) if reason.kind() == io::ErrorKind::NotFound => Ok(String::new()),
+            text => text.path_context(failed, path),
+        };
+        let (current, earlier) = (read(path)?, earlier_path(path));
+        Positions::parse(&current, "").path_context(failed, path)?;
+        let positions = Positions::parse(&current, &read(&earlier)?).path_context(failed, &earlier)?;
+        Ok(Self { path: Some(path.to_owned()), _lock: lock, positions, ..Self::default() })
+    }
+
+    /// Prints text, after which reading has reached this position.
+    pub(super) async fn print(&mut self, text: String, position: Option<Position>) -> Result<(), CliError> {
+        let length = text.len() as u64;
+        terminal::to_stdout_async(text).await;
+        if !terminal::is_cut_off() {
+            self.printed += length;
+            self.pending.extend(position.map(|position| (self.printed, position)));
+        }
+        self.save()
+    }
+
+    /// Saves positions as the consumer reads their rounds. Returns only an error.
+    pub(super) async fn keep_saving(&mut self) -> CliError {
+        while !self.pending.is_empty() {
+            tokio::time::sleep(POLL).await;
+            if let Err(reason) = self.save() {
+                return reason;
+            }
+        }
+        std::future::pending().await
+    }
+
+    /// Waits until the consumer has read everything, has gone, or has stopped reading.
+    pub(super) async fn finish(&mut self) -> Result<(), CliError> {
+        let mut progress = (unread(), Instant::now());
+        loop {
+            let is_gone = terminal::is_cut_off();
+            self.save()?;
+            if self.pending.is_empty() || is_gone {
+                return Ok(());
+            } else if unread() != progress.0 {
+                progress = (unread(), Instant::now());
+            } else if progress.1.elapsed() >= DRAIN {
+                terminal::to_stderr(
+                    "note: the last rounds are still in the pipe, so the next run repeats them",
+                );
+                return Ok(());
+            }
+            tokio::time::sleep(POLL).await;
+        }
+    }
+
+    fn save(&mut self) -> Result<(), CliError> {
+        let Some(path) = &self.path else {
+            self.pending.clear();
+            return Ok(());
+        };
+        let write = |path: &Path, text: &str| {
+            files::replace(path, text.as_bytes()).path_context("failed to save the position in", path)
+        };
+        let (consumed, mut current) = (self.printed.saturating_sub(unread()), None);
+        while let Some((_, position)) = self.pending.pop_front_if(|(printed, _)| *printed <= consumed) {
+            let Some(saved) = self.positions.advance(position) else { continue };
+            // The position may be the only writable file of its folder.
+            if let Some(earlier) =
+                saved.earlier.filter(|text| !text.is_empty() || earlier_path(path).exists())
+                && let Err(reason) = write(&earlier_path(path), &earlier)
+            {
+                terminal::to_stderr(&format!("warning: {reason}"));
+            }
+            current = Some(saved.current);
+        }
+        current.map_or(Ok(()), |text| write(path, &text))
+    }
+}
+
+/// Each save replaces the position file, so the lock is a file beside it. A read-only folder has no room for one.
+fn lock(path: &Path) -> Result<Option<FileLock>, CliError> {
+    if fs::metadata(path).is_ok_and(|there| !there.is_file()) {
+        return Ok(None);
+    }
+    let name = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned()).with_added_extension("lock");
+    let Ok(file) = OpenOptions::new().append(true).create(true).open(name) else { return Ok(None) };
+    match FileLock::exclusive(file) {
+        Err(TryLockError::WouldBlock) => Err(format!(
+            "another reader is using the position in {}; give each one its own file",
+            path.display()
+        )
+        .into()),
+        lock => Ok(lock.ok()),
+    }
+}
+
+fn earlier_path(path: &Path) -> PathBuf {
+    path.with_added_extension("logs")
+}
+
+/// How many bytes wait in standard output, if that is a pipe.
+fn unread() -> u64 {
+    let is_pipe =
+        fstat(io::stdout()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::Fifo);
+    if is_pipe { rustix::io::ioctl_fionread(io::stdout()).unwrap_or(0) } else { 0 }
+}

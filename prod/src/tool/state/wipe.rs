@@ -1,0 +1,67 @@
+//! `zipnet wipe`: deletes the state folder of a node that is not running.
+
+use std::path::PathBuf;
+
+use clap::{ArgMatches, Command};
+use zipnet_world::disk::{Content, Folder};
+
+use crate::error::{Context as _, Outcome, bail};
+use crate::{flags, terminal};
+
+pub(crate) fn command() -> Command {
+    Command::new("wipe")
+        .about("Delete the state folder of a node that is not running")
+        .arg(
+            flags::option("state-dir", "FOLDER")
+                .required(true)
+                .help("The state folder; ZIPNET_STATE_DIR is ignored"),
+        )
+        .arg(flags::switch("yes").help(
+            "Delete the folder; without this flag, only show what would be deleted and the \
+             consequences",
+        ))
+}
+
+/// Deletes a state folder. Without `--yes`, it only explains the consequences.
+///
+/// # Errors
+/// If a node runs there, or a file cannot be deleted.
+pub(crate) fn run(matches: &ArgMatches) -> Outcome {
+    let given = PathBuf::from(matches.get_one::<String>("state-dir").expect("it is required"));
+    let failed = || format!("failed to wipe {}", given.display());
+    if !given.is_dir() {
+        bail!("failed to wipe {}: there is no such folder", given.display());
+    }
+    // The target of a symbolic link is wiped, and not the link.
+    let path = given.canonicalize().with_context(failed)?;
+    let content = Content::of(&path).with_context(failed)?;
+    if !content.is_state() {
+        bail!("failed to wipe {}: it is not a node's state folder", given.display());
+    }
+    let folder = Folder::open(&path).failed_to()?;
+    let list = |paths: &[PathBuf]| {
+        paths.iter().map(|path| path.display().to_string()).collect::<Vec<_>>().join(", ")
+    };
+    terminal::to_stderr(&format!("{}: {}", path.display(), list(&content.known)));
+    if !content.foreign.is_empty() {
+        terminal::to_stderr(&format!(
+            "these were not created by a node and are kept: {}",
+            list(&content.foreign)
+        ));
+    }
+    if !matches.get_flag("yes") {
+        terminal::to_stderr(
+            "this deletes the node's log, vote and address book. With the same ZIPNET_SECRET it rejoins \
+             its committee as a new member, and its old vote counts until then. If a majority of the \
+             committee loses its state at once, the log is lost. Round keys are held in memory only, so \
+             this folder contains none. Nothing was deleted. Run again with --yes",
+        );
+        return Ok(1);
+    }
+    let left = folder.wipe().with_context(failed)?;
+    if !left.known.is_empty() {
+        bail!("failed to wipe {}: {} reappeared", path.display(), list(&left.known));
+    }
+    terminal::to_stderr("wiped. If the server was removed permanently, destroy its ZIPNET_SECRET as well");
+    Ok(0)
+}

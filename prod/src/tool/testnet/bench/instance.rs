@@ -1,0 +1,203 @@
+//! The node processes of a benchmark.
+
+use std::time::{Duration, Instant};
+
+use clap::ArgMatches;
+use serde_json::Value;
+use tokio::time::timeout;
+use zipnet_core::layout::params::RoundParams;
+use zipnet_facts::variable::{KEY_LIFETIME, RELAY_OF, RELAYS};
+use zipnet_link::config::parameter_settings;
+use zipnet_link::config::tuning::ROUND_DEADLINE;
+
+use super::Shape;
+use super::cost::AGGREGATOR;
+use super::generator::Generator;
+use super::rounds::{Rounds, Step};
+use crate::error::CliError;
+use crate::terminal;
+use crate::tool::node::page;
+use crate::tool::testnet::processes::{Network, Node};
+
+/// The longest wait in [`Instance::poll`].
+const POLL: Duration = Duration::from_millis(50);
+/// After this many round deadlines without progress, the benchmark gives up.
+const DEADLINES_WAITED: u32 = 8;
+
+/// The nodes, and the rounds that they have logged.
+pub(super) struct Instance {
+    network: Network,
+    shape: Shape,
+    /// How long to wait for progress.
+    pub(super) patience: Duration,
+    /// In the order of their start.
+    pub(super) nodes: Vec<Node>,
+    pub(super) rounds: Rounds,
+}
+
+impl Instance {
+    /// Prepares the settings, and starts nothing.
+    pub(super) fn new(
+        matches: &ArgMatches,
+        name: &'static str,
+        shape: Shape,
+        fold_deadline: Duration,
+    ) -> Result<Self, CliError> {
+        let mut network = Network::new(matches, name, "info,zipnet_node::committee=debug")?;
+        let millis = |time: Duration| format!("{}ms", time.as_millis());
+        let round_deadline = ROUND_DEADLINE.max(2 * fold_deadline.max(shape.period));
+        network.servers = vec![
+            ("ZIPNET_ROUND_PERIOD", millis(shape.period)),
+            ("ZIPNET_ROUND_DEADLINE", millis(round_deadline)),
+            ("ZIPNET_MIN_PARTICIPANTS", "2".to_owned()),
+            ("ZIPNET_FIRST_VOTERS", shape.servers.min(3).to_string()),
+        ];
+        network.aggregator = vec![("ZIPNET_FOLD_DEADLINE", millis(fold_deadline))];
+        network.clients = vec![("RUST_LOG", "info".to_owned())];
+        // The binaries of an earlier release do not know these variables.
+        if shape.params != RoundParams::DEFAULT {
+            for variables in [&mut network.servers, &mut network.aggregator, &mut network.clients] {
+                variables.extend(parameter_settings(&shape.params));
+            }
+        }
+        if let Ok(Some(lifetime)) = matches.try_get_one::<String>("key-lifetime") {
+            for variables in [&mut network.servers, &mut network.clients] {
+                variables.push((KEY_LIFETIME, lifetime.clone()));
+            }
+        }
+        let patience = DEADLINES_WAITED * round_deadline;
+        Ok(Self { network, shape, patience, nodes: Vec::new(), rounds: Rounds::default() })
+    }
+
+    /// Starts `count` nodes, named `<role>-1` and so on.
+    pub(super) async fn start(&mut self, role: &str, count: usize) -> Result<(), CliError> {
+        for number in 1..=count {
+            self.nodes.push(self.network.start(role, &format!("{role}-{number}")).await?);
+        }
+        Ok(())
+    }
+
+    /// Starts the aggregator and its relays, and lists the relays for all clients that start later.
+    pub(super) async fn start_aggregator(&mut self, relays: usize) -> Result<(), CliError> {
+        if relays == 0 {
+            return self.start("aggregator", 1).await;
+        }
+        let names = Vec::from_iter((1..=relays).map(|number| format!("relay-{number}")));
+        let ids = Vec::from_iter(names.iter().map(|name| self.network.peer(name).to_string()));
+        self.network.aggregator.push((RELAYS, ids.join(",")));
+        let aggregator = self.network.start("aggregator", AGGREGATOR).await?;
+        self.network.aggregator.pop();
+        self.network.aggregator.push((RELAY_OF, aggregator.peer.clone()));
+        self.nodes.push(aggregator);
+        let mut addresses = Vec::new();
+        for name in &names {
+            let relay = self.network.start("aggregator", name).await?;
+            addresses.push(relay.peer.clone());
+            self.nodes.push(relay);
+        }
+        self.network.clients.push((RELAYS, addresses.join(",")));
+        Ok(())
+    }
+
+    /// A generator whose clients have the settings of a client process, and bootstrap from the running node `entry`.
+    pub(super) fn generator(&self, clients: usize, entry: &str) -> Result<Generator, CliError> {
+        let entry = self
+            .nodes
+            .iter()
+            .find(|node| node.name == entry)
+            .ok_or_else(|| format!("{entry} is not running"))?;
+        let own = [
+            ("ZIPNET_INSTANCE", self.network.instance().to_owned()),
+            ("ZIPNET_BOOTSTRAP", entry.peer.clone()),
+        ];
+        let variables = own.into_iter().chain(self.network.clients.iter().cloned());
+        Generator::new(&variables.map(|(name, value)| (name.to_owned(), value)).collect(), clients)
+    }
+
+    /// Waits briefly for a log line, and returns what it reports about a round. Fails once a node has exited.
+    /// Cancel-safe.
+    pub(super) async fn poll(&mut self) -> Result<Option<Step>, CliError> {
+        self.nodes.iter_mut().try_for_each(Node::check)?;
+        let said = timeout(POLL, self.network.log_lines.recv()).await.ok().flatten();
+        Ok(said.and_then(|(name, line)| self.rounds.hear(&name, &line)))
+    }
+
+    /// Waits until a round opens or ends.
+    pub(super) async fn next_step(&mut self) -> Result<Step, CliError> {
+        let since = Instant::now();
+        while since.elapsed() < self.patience {
+            if let Some(step) = self.poll().await? {
+                return Ok(step);
+            }
+        }
+        Err(self.stalled("no round opened or ended").await)
+    }
+
+    /// Starts the generator's clients, and waits until rounds are finalized and list all servers and clients.
+    pub(super) async fn enroll(&mut self, generator: &mut Generator) -> Result<(), CliError> {
+        let Shape { servers, clients, .. } = self.shape;
+        terminal::to_stderr(&format!("registering {clients} clients with {servers} servers"));
+        let (mut listed, mut progress, mut since) = ((0, 0), None, Instant::now());
+        loop {
+            let waiting = generator.ramp_up()?;
+            if waiting == 0 && listed == (servers, clients) && self.rounds.finalized() > 0 {
+                return Ok(());
+            }
+            if progress.replace((waiting, listed)) != Some((waiting, listed)) {
+                since = Instant::now();
+            } else if since.elapsed() > self.patience {
+                let counts =
+                    format!("{} of {servers} servers and {} of {clients} clients", listed.0, listed.1);
+                return Err(self.stalled(&format!("registration stayed at {counts}")).await);
+            }
+            if let Some(Step::Opened { servers, clients }) = self.poll().await? {
+                listed = (servers, clients);
+            }
+        }
+    }
+
+    /// The error for a lack of progress, with the causes that the first server knows.
+    async fn stalled(&self, what: &str) -> CliError {
+        let causes = match page::<Value>(&self.nodes[0].folder, "/status").await {
+            Ok(status) => status["causes"].to_string(),
+            Err(reason) => reason.to_string(),
+        };
+        format!("{what} for {} s: {causes}", self.patience.as_secs()).into()
+    }
+
+    /// Waits until the outcome of every message is known, or the patience is used up.
+    pub(super) async fn settle(&mut self, generator: &Generator) -> Result<(), CliError> {
+        let since = Instant::now();
+        while generator.ledger().pending() > 0 && since.elapsed() < self.patience {
+            self.poll().await?;
+        }
+        generator.check()
+    }
+
+    /// Restarts a server with the same secrets, and waits until it has finalized a round.
+    pub(super) async fn restart(&mut self, name: &str) -> Result<(), CliError> {
+        let Some(place) = self.nodes.iter().position(|node| node.name == name) else { return Ok(()) };
+        let node = self.nodes.remove(place);
+        terminal::to_stderr(&format!("restarting {name}"));
+        self.rounds.restarting = true;
+        self.network.stop(vec![node]).await?;
+        self.nodes.insert(place, self.network.start("server", name).await?);
+        let finalized = async {
+            while let Some((who, line)) = self.network.log_lines.recv().await {
+                self.rounds.hear(&who, &line);
+                if who == name && line["event"] == "round-finalized" {
+                    return;
+                }
+            }
+        };
+        timeout(Duration::from_secs(60), finalized)
+            .await
+            .map_err(|_| format!("{name} did not finalize a round within a minute of its restart").into())
+    }
+
+    /// Stops the nodes and returns `measured`, whose error takes precedence.
+    pub(super) async fn stop<T>(self, measured: Result<T, CliError>) -> Result<T, CliError> {
+        let stopped = self.network.stop(self.nodes).await;
+        measured.and_then(|measured| stopped.map(|()| measured))
+    }
+}

@@ -1,0 +1,200 @@
+//! `zipnet bench live`: how long rounds take, whether memory and open files stay flat, and whether every message has
+//! the outcome that its receipt reports.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use clap::{ArgMatches, Command};
+use serde::Serialize;
+use zipnet_world::world::random;
+
+use super::growth::{Usage, Watch};
+use super::instance::Instance;
+use super::ledger::{Ledger, MESSAGE};
+use super::rounds::Rounds;
+use super::{Interrupt, Shape, count, count_option, report, time, time_option, unless_interrupted};
+use crate::error::{CliError, Outcome};
+use crate::{flags, terminal};
+
+/// How often memory and open files are sampled.
+const SAMPLE: Duration = Duration::from_secs(2);
+/// The growth in memory that is tolerated after the first fifth of the run. Samples differ by this much anyway.
+const FLAT_KIB: f64 = 3.0 * 1024.0;
+
+pub(super) fn command() -> Command {
+    Command::new("live")
+        .about("Run a committee with many clients on loopback, and measure rounds, memory and open files")
+        .arg(count_option("servers", 1, "3", "Number of servers"))
+        .arg(count_option(
+            "clients",
+            1,
+            "100",
+            "Number of clients, each with its own identity and connection",
+        ))
+        .arg(time_option("period", "500ms", "Interval between rounds"))
+        .arg(time_option("for", "1m", "How long to measure, once every client is registered"))
+        .arg(
+            count_option("publish", 0, "160", "Clients per thousand that publish in each round")
+                .value_parser(clap::value_parser!(u16).range(0..=1_000)),
+        )
+        .arg(flags::switch("rolling-restart").help("Restart every server in turn, halfway through"))
+}
+
+/// Fails if a message was lost, a round was abandoned without a restart, or a process grew.
+pub(super) async fn run(matches: &ArgMatches, shape: Shape, interrupt: Interrupt<'_>) -> Outcome {
+    let plan = Plan {
+        shape,
+        publish: count(matches, "publish"),
+        lasts: time(matches, "for"),
+        rolling: matches.get_flag("rolling-restart"),
+    };
+    let mut instance = Instance::new(matches, "bench.live", shape, shape.period)?;
+    let measured = unless_interrupted(interrupt, measure(&plan, &mut instance)).await;
+    let summary = instance.stop(measured).await?;
+    Ok(report(matches, &summary, &summary.failures))
+}
+
+struct Plan {
+    shape: Shape,
+    /// How many clients per thousand publish in each round.
+    publish: usize,
+    lasts: Duration,
+    rolling: bool,
+}
+
+/// What was measured.
+#[derive(Debug, Serialize)]
+struct Summary {
+    servers: usize,
+    clients: usize,
+    period_ms: u128,
+    measured_s: u64,
+    rounds_finalized: u64,
+    rounds_abandoned: u64,
+    participants_min: u64,
+    round_ms_p50: f64,
+    round_ms_p99: f64,
+    round_ms_max: f64,
+    messages: BTreeMap<&'static str, usize>,
+    processes: Vec<Usage>,
+    failures: Vec<String>,
+}
+
+impl core::fmt::Display for Summary {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        writeln!(
+            f,
+            "{} servers, {} clients, a round every {} ms, measured for {} s",
+            self.servers, self.clients, self.period_ms, self.measured_s
+        )?;
+        writeln!(
+            f,
+            "rounds     {} finalized, {} abandoned, {} participants at least",
+            self.rounds_finalized, self.rounds_abandoned, self.participants_min
+        )?;
+        writeln!(
+            f,
+            "duration   p50 {:.1} ms, p99 {:.1} ms, max {:.1} ms",
+            self.round_ms_p50, self.round_ms_p99, self.round_ms_max
+        )?;
+        let fates: Vec<_> = self.messages.iter().map(|(fate, count)| format!("{count} {fate}")).collect();
+        writeln!(f, "messages   {}", fates.join(", "))?;
+        for usage in &self.processes {
+            writeln!(
+                f,
+                "{:<13} RSS at most {:.1} MiB, {:+.0} KiB per minute; open files at most {}, {:+.2} per minute",
+                usage.name,
+                usage.rss_kib_max / 1024.0,
+                usage.rss_kib_per_minute,
+                usage.files_max,
+                usage.files_per_minute
+            )?;
+        }
+        Ok(())
+    }
+}
+
+async fn measure(plan: &Plan, instance: &mut Instance) -> Result<Summary, CliError> {
+    let Shape { servers, clients, period, .. } = plan.shape;
+    instance.start("server", servers).await?;
+    instance.start("aggregator", 1).await?;
+    let mut generator = instance.generator(clients, "server-1")?;
+    instance.enroll(&mut generator).await?;
+
+    terminal::to_stderr(&format!("measuring for {} s", plan.lasts.as_secs()));
+    let mut watch = Watch::new(&instance.nodes);
+    let started = Instant::now();
+    let mut restarts = if plan.rolling { (1..=servers).rev().collect() } else { Vec::new() };
+    instance.rounds.reset();
+    let mut publish = tokio::time::interval(period);
+    let mut sample = tokio::time::interval(SAMPLE);
+    while started.elapsed() < plan.lasts {
+        tokio::select! {
+            step = instance.poll() => step.map(drop)?,
+            _ = publish.tick() => {
+                (0..clients).filter(|_| drawn(plan.publish)).for_each(|client| generator.publish(client, MESSAGE));
+            }
+            _ = sample.tick() => watch.look(started.elapsed(), &instance.nodes),
+        }
+        if started.elapsed() >= plan.lasts / 2
+            && let Some(number) = restarts.pop()
+        {
+            let name = format!("server-{number}");
+            instance.restart(&name).await?;
+            watch.forget(&name);
+        }
+    }
+    let measured_s = started.elapsed().as_secs();
+    instance.settle(&generator).await?;
+    Ok(summary(&plan.shape, measured_s, &instance.rounds, &generator.ledger(), &watch))
+}
+
+fn summary(shape: &Shape, measured_s: u64, rounds: &Rounds, ledger: &Ledger, watch: &Watch) -> Summary {
+    let processes = watch.usage();
+    let (messages, mut failures) = ledger.settle();
+    if rounds.finalized() == 0 {
+        failures.push("no round was finalized".to_owned());
+    }
+    if rounds.abandoned > rounds.excused {
+        failures.push(format!(
+            "{} rounds were abandoned although no server was restarted",
+            rounds.abandoned - rounds.excused
+        ));
+    }
+    let minutes = measured_s as f64 / 60.0 * 0.8;
+    for usage in &processes {
+        if usage.rss_kib_per_minute * minutes > FLAT_KIB {
+            failures.push(format!(
+                "the memory of {} grows by {:.0} KiB per minute",
+                usage.name, usage.rss_kib_per_minute
+            ));
+        }
+        if usage.files_per_minute * minutes > 2.0 {
+            failures.push(format!(
+                "the open files of {} grow by {:.1} per minute",
+                usage.name, usage.files_per_minute
+            ));
+        }
+    }
+    Summary {
+        servers: shape.servers,
+        clients: shape.clients,
+        period_ms: shape.period.as_millis(),
+        measured_s,
+        rounds_finalized: rounds.finalized(),
+        rounds_abandoned: rounds.abandoned,
+        participants_min: rounds.participants_min(),
+        round_ms_p50: rounds.duration_ms(0.5),
+        round_ms_p99: rounds.duration_ms(0.99),
+        round_ms_max: rounds.duration_ms(1.0),
+        messages,
+        processes,
+        failures,
+    }
+}
+
+/// Returns `true` with a probability of `permille` in 1,000.
+fn drawn(permille: usize) -> bool {
+    let [low, high, ..] = random();
+    usize::from(u16::from_le_bytes([low, high])) % 1000 < permille
+}

@@ -1,0 +1,198 @@
+//! `zipnet bench load`: the CPU time and memory that each client costs, compared with bare quinn.
+//!
+//! The measured window begins and ends with the opening of a round, so it contains whole rounds.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use clap::{Arg, ArgMatches, Command};
+
+use super::cost::{AGGREGATOR, Cost, GENERATOR, Window};
+use super::generator::Generator;
+use super::instance::Instance;
+use super::ledger::MESSAGE;
+use super::rounds::Step;
+use super::usage::{allow_sockets, cpu_time, resident_kib};
+use super::{
+    Interrupt, Shape, count, count_option, reference, report, time, time_option, unless_interrupted,
+};
+use crate::error::{CliError, Outcome};
+use crate::{flags, terminal};
+
+pub(super) fn command() -> Command {
+    Command::new("load")
+        .about("Measure CPU time and memory per client on loopback, and compare them with bare quinn")
+        .args(arguments())
+}
+
+/// The options that describe one measurement.
+pub(super) fn arguments() -> [Arg; 9] {
+    [
+        count_option("servers", 1, "3", "Number of servers"),
+        count_option("clients", 2, "1000", "Number of clients, including one zipnet-client process"),
+        count_option("relays", 0, "0", "Number of relays between the clients and the aggregator"),
+        time_option("period", "1s", "Interval between rounds; a longer round delays the next"),
+        time_option("fold-deadline", "30s", "How long the aggregator waits for missing envelopes"),
+        count_option("warm-up", 0, "3", "Number of rounds before the measurement"),
+        count_option("rounds", 1, "20", "Number of measured rounds"),
+        flags::option("writers", "N|N%")
+            .default_value("4")
+            .value_parser(Writers::parse)
+            .help("Number or share of clients that publish in each round"),
+        flags::option("key-lifetime", "TIME")
+            .help("ZIPNET_KEY_LIFETIME of all servers and clients [default: 24h]"),
+    ]
+}
+
+/// How many clients publish in each round.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Writers {
+    Count(usize),
+    Percent(f64),
+}
+
+impl Writers {
+    fn parse(text: &str) -> Result<Self, &'static str> {
+        let parsed = match text.strip_suffix('%') {
+            Some(share) => {
+                share.parse().ok().filter(|share| (0.0..=100.0).contains(share)).map(Self::Percent)
+            }
+            None => text.parse().ok().map(Self::Count),
+        };
+        parsed.ok_or("expected a number like 4, or a share from 0% to 100%")
+    }
+
+    /// The number for an instance with so many clients. The `zipnet-client` process never publishes.
+    fn among(self, clients: usize) -> usize {
+        let writers = match self {
+            Self::Count(count) => count,
+            Self::Percent(share) => (clients as f64 * share / 100.0).round() as usize,
+        };
+        writers.min(clients - 1)
+    }
+}
+
+/// Fails unless all rounds were full, and every message had the outcome that the records show.
+pub(super) async fn run(matches: &ArgMatches, shape: Shape, mut interrupt: Interrupt<'_>) -> Outcome {
+    allow_sockets(shape.clients)?;
+    if cfg!(debug_assertions) {
+        terminal::to_stderr("warning: a debug build distorts the ratio to bare quinn; use --profile dist");
+    }
+    let writers = matches.get_one::<Writers>("writers").expect("it has a default").among(shape.clients);
+    let plan = Plan {
+        shape,
+        relays: count(matches, "relays"),
+        writers,
+        warm_up: count(matches, "warm-up"),
+        rounds: count(matches, "rounds"),
+    };
+    let mut instance = Instance::new(matches, "bench.load", shape, time(matches, "fold-deadline"))?;
+    let patience = instance.patience;
+    let measured = unless_interrupted(interrupt.as_mut(), measure_instance(&plan, &mut instance)).await;
+    let window = instance.stop(measured).await?;
+    terminal::to_stderr("measuring bare quinn");
+    let reference = reference::measure(shape, plan.warm_up, plan.rounds, patience);
+    let cost = Cost::new(&window, &unless_interrupted(interrupt, reference).await?);
+    Ok(report(matches, &cost, &cost.failures))
+}
+
+struct Plan {
+    shape: Shape,
+    relays: usize,
+    writers: usize,
+    warm_up: usize,
+    rounds: usize,
+}
+
+async fn measure_instance(plan: &Plan, instance: &mut Instance) -> Result<Window, CliError> {
+    let Shape { servers, clients, params, .. } = plan.shape;
+    instance.start("server", servers).await?;
+    instance.start_aggregator(plan.relays).await?;
+    instance.start("client", 1).await?;
+    let aggregator = processes(instance)[AGGREGATOR];
+    let idle_kib = resident_kib(aggregator)?;
+    let mut generator = instance.generator(clients - 1, AGGREGATOR)?;
+    instance.enroll(&mut generator).await?;
+    probe(instance, &mut generator).await?;
+
+    // A message fills its slot, so that a record's size depends only on the number of used slots.
+    let bytes = if params.code().is_some() { MESSAGE } else { params.payload_bytes() };
+    let mut turns = (0..clients - 1).cycle();
+    let mut next_round = async |instance: &mut Instance| loop {
+        match instance.next_step().await? {
+            Step::Opened { .. } => return Ok::<_, CliError>(()),
+            Step::Finalized => {
+                turns.by_ref().take(plan.writers).for_each(|client| generator.publish(client, bytes))
+            }
+            Step::Abandoned => {}
+        }
+    };
+    for _ in 0..=plan.warm_up {
+        next_round(instance).await?;
+    }
+    instance.rounds.reset();
+    let (started, before) = (Instant::now(), cpu_times(instance)?);
+    terminal::to_stderr(&format!("measuring {} rounds", plan.rounds));
+    let mut loaded_kib = idle_kib;
+    for _ in 0..plan.rounds {
+        next_round(instance).await?;
+        loaded_kib = loaded_kib.max(resident_kib(aggregator)?);
+    }
+    let (elapsed, mut cpu) = (started.elapsed(), cpu_times(instance)?);
+    cpu.iter_mut().for_each(|(name, time)| *time = time.saturating_sub(before[name]));
+    let rounds = core::mem::take(&mut instance.rounds);
+
+    instance.settle(&generator).await?;
+    let ledger = core::mem::take(&mut *generator.ledger());
+    generator.stop().await;
+    Ok(Window {
+        shape: plan.shape,
+        writers: plan.writers,
+        opened: plan.rounds,
+        elapsed,
+        rounds,
+        ledger,
+        cpu,
+        aggregator_kib: loaded_kib - idle_kib,
+    })
+}
+
+/// Checks that a lone message lands, which requires correct pads from all participants. With many writers, wrong pads
+/// would look like collisions.
+async fn probe(instance: &mut Instance, generator: &mut Generator) -> Result<(), CliError> {
+    generator.publish(0, MESSAGE);
+    instance.settle(generator).await?;
+    let ledger = core::mem::take(&mut *generator.ledger());
+    match ledger.settle() {
+        (outcomes, failures) if outcomes.contains_key("landed") && failures.is_empty() => Ok(()),
+        (outcomes, failures) => {
+            let details = Vec::from_iter(outcomes.into_keys().map(str::to_owned).chain(failures)).join(": ");
+            Err(format!("a message without competition did not land: {details}").into())
+        }
+    }
+}
+
+/// The process ids of the nodes and of the generator, by name.
+fn processes(instance: &Instance) -> BTreeMap<&str, u32> {
+    let nodes = instance.nodes.iter().filter_map(|node| Some((node.name.as_str(), node.process()?)));
+    nodes.chain([(GENERATOR, std::process::id())]).collect()
+}
+
+fn cpu_times(instance: &Instance) -> Result<BTreeMap<String, Duration>, CliError> {
+    processes(instance).into_iter().map(|(name, process)| Ok((name.to_owned(), cpu_time(process)?))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn writers_are_a_number_or_a_share() {
+        for (text, writers) in [("0", 0), ("4", 4), ("5000", 999), ("0.4%", 4), ("16%", 160), ("100%", 999)] {
+            assert_eq!(Writers::parse(text).unwrap().among(1_000), writers, "{text}");
+        }
+        for text in ["", "%", "-1", "1.5", "-1%", "101%", "NaN%", "many"] {
+            assert!(Writers::parse(text).is_err(), "{text}");
+        }
+    }
+}

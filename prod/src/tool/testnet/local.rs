@@ -1,0 +1,222 @@
+//! `zipnet local`: runs a whole instance on this machine, as separate processes on loopback.
+
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::{ArgMatches, Command};
+use zipnet::{Config, PeerAddress, Reader, Round};
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::signatures::descriptor::{Declaration, ENTRIES_MAX};
+
+use super::processes::{Network, Node, bin_dir, keep};
+use crate::error::{CliError, Context as _, Outcome, bail};
+use crate::tool::records::tail::style::Style;
+use crate::tool::secret::{fresh_secret, identity};
+use crate::tool::shell::quoted;
+use crate::tool::{descriptor, parameters, signals};
+use crate::{files, flags, terminal};
+
+mod demo;
+
+pub(crate) fn command() -> Command {
+    let count = |name: &'static str, default: &'static str, help: &'static str| {
+        flags::option(name, "N")
+            .default_value(default)
+            .value_parser(clap::value_parser!(u16).range(1..=1000))
+            .help(help)
+    };
+    Command::new("local")
+        .about(
+            "Run a complete instance on this machine until Ctrl-C, with servers, an aggregator and clients \
+             as separate processes",
+        )
+        .arg(count("servers", "3", "Number of servers"))
+        .arg(count("clients", "4", "Number of clients; each publishes a message in every round"))
+        // For tests that publish, whose messages could otherwise collide with the demo messages.
+        .arg(flags::switch("silent").hide(true))
+        .arg(
+            flags::option("rounds", "N")
+                .value_parser(clap::value_parser!(u64).range(1..))
+                .help("Stop after this many rounds"),
+        )
+        .arg(flags::duration_option("period").default_value("2s").help("Interval between rounds"))
+        .args(parameters::arguments())
+        .arg(bin_dir())
+        .arg(keep().help(
+            "Keep the nodes' state folders, their audit logs and the descriptor in this folder [default: a temporary folder]",
+        ))
+}
+
+/// # Errors
+/// If a node cannot be started, or exits by itself.
+pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
+    let params = parameters::read(matches, environment)?;
+    let number = |name: &str| usize::from(*matches.get_one::<u16>(name).expect("it has a default"));
+    let (servers, clients) = (number("servers"), number("clients"));
+    let rounds = matches.get_one("rounds").copied();
+    let period: Duration = *matches.get_one("period").expect("it has a default");
+    let is_silent = matches.get_flag("silent");
+    let asked = signals::termination()?;
+
+    let mut network = Network::new(matches, "local.demo", "info,zipnet_node::roles::client=debug")?;
+    let time = format!("{}ms", period.as_millis());
+    network.servers = vec![
+        ("ZIPNET_ROUND_PERIOD", time.clone()),
+        ("ZIPNET_MIN_PARTICIPANTS", clients.min(2).to_string()),
+        ("ZIPNET_FIRST_VOTERS", servers.min(3).to_string()),
+    ];
+    network.aggregator = vec![("ZIPNET_FOLD_DEADLINE", time)];
+    if matches.contains_id("keep") {
+        let audit = ("ZIPNET_AUDIT_LOG", network.folder("audit").display().to_string());
+        network.servers.push(audit.clone());
+        network.aggregator.push(audit);
+    }
+    let mut nodes = Vec::new();
+    let outcome = tokio::select! {
+        outcome = run_network(&mut network, &mut nodes, (servers, clients), params, period, is_silent, rounds) => outcome,
+        () = asked => Ok(0),
+        () = terminal::cut_off() => Ok(0),
+    };
+    terminal::to_stderr("stopping every node gracefully");
+    let ended = network.stop(nodes).await;
+    outcome.and_then(|code| ended.map(|()| code))
+}
+
+async fn run_network(
+    network: &mut Network,
+    nodes: &mut Vec<Node>,
+    (servers, clients): (usize, usize),
+    params: RoundParams,
+    period: Duration,
+    is_silent: bool,
+    rounds: Option<u64>,
+) -> Outcome {
+    let path = start(network, nodes, servers, clients, params).await?;
+    terminal::to_stderr(
+        "every node is up; each client publishes a message in every round. Ctrl-C stops them all",
+    );
+    terminal::to_stderr(&format!("descriptor: {}", path.display()));
+    terminal::to_stderr(&format!(
+        "try this in another terminal:\n    zipnet publish --state-dir {} hello\n    zipnet nodes --state-dir {} --watch\n    zipnet tail --descriptor {}",
+        quoted(&network.folder("client-1")),
+        quoted(&network.folder("server-1")),
+        quoted(&path)
+    ));
+    let clients = nodes.iter().filter(|node| node.name.starts_with("client"));
+    let clients: Vec<_> = clients.map(|node| (node.name.clone(), node.folder.clone())).collect();
+    let config = Config::from_descriptor(&path)?;
+    let config =
+        config.listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).state_dir(&network.folder("reader"));
+    let mut reader = Reader::connect(config).await?;
+    let outcome = tokio::select! {
+        outcome = watch(network, nodes, &mut reader, rounds, !is_silent && demo::fits(&params)) => outcome,
+        () = demo::publish(&clients, period), if !is_silent => unreachable!("clients publish until the end"),
+    };
+    let closed = reader.close().await.map_err(CliError::from);
+    outcome.and_then(|code| closed.map(|()| code))
+}
+
+/// Starts every node, and returns the path of the descriptor.
+///
+/// The system picks the ports, so the servers and the aggregator start with a descriptor without addresses. They get
+/// the second statement, which adds those, from the clients.
+async fn start(
+    network: &mut Network,
+    nodes: &mut Vec<Node>,
+    servers: usize,
+    clients: usize,
+    params: RoundParams,
+) -> Result<PathBuf, CliError> {
+    let names = |role: &'static str, count| (1..=count).map(move |number| (role, format!("{role}-{number}")));
+    let key = identity(&fresh_secret()).expect("a fresh secret has 64 hexadecimal digits");
+    let write = |path: &Path, declaration: &Declaration| {
+        let floor = if clients > 1 { 2 } else { 1 };
+        let text =
+            descriptor::with_defaults(vec![declaration.clone().sign(&key)], params, None, floor)?.text();
+        files::replace(path, text.as_bytes()).path_context("failed to write", path)?;
+        Ok::<_, CliError>(("ZIPNET_DESCRIPTOR", path.display().to_string()))
+    };
+    let mut declaration = Declaration {
+        instance: network.instance().to_owned(),
+        sequence: 1,
+        servers: names("server", servers).map(|(_, name)| network.peer(&name)).collect(),
+        ..Declaration::default()
+    };
+    let setting = write(&network.folder("descriptor-without-addresses.json"), &declaration)?;
+    network.servers.push(setting.clone());
+    network.aggregator.push(setting);
+    for (role, name) in names("server", servers).chain(names("aggregator", 1)) {
+        start_node(network, nodes, role, &name).await?;
+    }
+    declaration.sequence = 2;
+    // A statement has limited room for addresses. The reverse order makes sure that the aggregator's is included.
+    for node in nodes.iter().rev().take(ENTRIES_MAX) {
+        let PeerAddress { peer, address } = node.peer.parse()?;
+        declaration.addresses.extend(address.map(|address| (peer, address.0)));
+    }
+    let path = network.folder(descriptor::FILE);
+    network.clients = vec![write(&path, &declaration)?];
+    for (role, name) in names("client", clients) {
+        start_node(network, nodes, role, &name).await?;
+    }
+    Ok(path)
+}
+
+async fn start_node(
+    network: &mut Network,
+    nodes: &mut Vec<Node>,
+    role: &str,
+    name: &str,
+) -> Result<(), CliError> {
+    let node = network.start(role, name).await?;
+    terminal::to_stderr(&format!("{:<14}peer={}", node.name, node.peer));
+    nodes.push(node);
+    Ok(())
+}
+
+/// Prints the broadcasts, the clients' outcomes and the nodes' errors, until enough rounds were read.
+///
+/// If it `expects_message`, it skips the empty rounds that began before the first message was queued.
+async fn watch(
+    network: &mut Network,
+    nodes: &mut [Node],
+    reader: &mut Reader,
+    rounds: Option<u64>,
+    expects_message: bool,
+) -> Outcome {
+    let mut seen = 0;
+    let mut first_round: Option<Round> = None;
+    let mut look = tokio::time::interval(Duration::from_millis(500));
+    loop {
+        tokio::select! {
+            said = network.log_lines.recv() => {
+                let Some((name, line)) = said else { bail!("every node has exited") };
+                let text = line["message"].as_str().unwrap_or_default();
+                if line["event"] == "published" || line["level"] == "ERROR" {
+                    terminal::to_stdout_async(format!("{name:<14}{text}\n")).await;
+                }
+            }
+            item = reader.next_with_decoding() => match item {
+                None => bail!("the reader stopped unexpectedly"),
+                Some(Err(doubt)) => return Err(doubt.into()),
+                Some(Ok((broadcast, decoding))) => {
+                    if !expects_message || !broadcast.messages.is_empty() || broadcast.garbled > 0 {
+                        first_round = first_round.or(Some(broadcast.round));
+                    }
+                    if first_round.is_none_or(|first| broadcast.round < first) {
+                        continue;
+                    }
+                    terminal::to_stdout_async(Style::Human.render(&broadcast, decoding)).await;
+                    // A provisional round is delivered again when it is confirmed.
+                    seen += u64::from(broadcast.confirmed);
+                    if rounds.is_some_and(|rounds| seen >= rounds) {
+                        return Ok(0);
+                    }
+                }
+            },
+            _ = look.tick() => nodes.iter_mut().try_for_each(Node::check)?,
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! The demo messages of `zipnet local`.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use zipnet_core::layout::params::RoundParams;
+
+use crate::admin::{self, PENDING, Published};
+use crate::tool::node::order_with;
+
+/// Whether the first message fits into a round. Clients refuse one that is too long.
+pub(super) fn fits(params: &RoundParams) -> bool {
+    message(1, "client-1").len() <= params.payload_bytes()
+}
+
+/// Publishes through these clients, given by name and state folder. Never returns.
+///
+/// The first message has a round to itself, so that it cannot collide. After that, every client publishes in every
+/// round.
+pub(super) async fn publish(clients: &[(String, PathBuf)], period: Duration) {
+    if let Some((name, folder)) = clients.first() {
+        while !lands(folder, message(1, name), period).await {
+            tokio::time::sleep(period).await;
+        }
+    }
+    for number in 2..=u64::MAX {
+        for (name, folder) in clients {
+            // A client that is not ready yet keeps the message.
+            drop(admin::ask(folder, "/publish", Some(message(number, name).into_bytes())).await);
+        }
+        tokio::time::sleep(period).await;
+    }
+}
+
+fn message(number: u64, client: &str) -> String {
+    format!("hello number {number} of {client}")
+}
+
+/// Publishes a message, and waits until it can go into no further round.
+async fn lands(folder: &Path, message: String, period: Duration) -> bool {
+    let Ok(Ok(queued)) = order_with(folder, "/publish", message.into_bytes()).await else { return false };
+    let path = format!("/publish/{}", queued["request"]);
+    loop {
+        match admin::ask(folder, &path, None)
+            .await
+            .map(|answer| serde_json::from_str::<Published>(&answer.body))
+        {
+            // The client holds each request open for a while, so this does not spin.
+            Ok(Ok(published)) if published.outcome == PENDING => {}
+            Ok(published) => return published.is_ok_and(|published| published.outcome == "landed"),
+            // A client that is too busy to answer may still hold the message.
+            Err(_) => tokio::time::sleep(period).await,
+        }
+    }
+}
