@@ -1,7 +1,8 @@
-//! Attestation as operators switch it on: with files, settings and processes. Where quotes are judged, the processes trust a
-//! simulated vendor instead of Intel; everything else is what ships.
+//! Attestation as operators enable it, with files, settings and processes. The processes trust a simulated vendor
+//! instead of Intel, and are otherwise the shipped code.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod gated;
 mod library;
 
 use std::collections::BTreeMap;
@@ -23,8 +24,8 @@ use zipnet_core::signatures::attestation::{BootKey, Prover, report_data};
 use zipnet_core::types::id::Role;
 use zipnet_node::frame::Frame;
 use zipnet_node::world::{Address, Channel, Connection, Link};
-use zipnet_prod::attestation::platform::Platform;
-use zipnet_prod::attestation::platform::service::{self, Service};
+use zipnet_prod::tdx::platform::Platform;
+use zipnet_prod::tdx::platform::service::{self, Service};
 use zipnet_prod::{flags, process};
 use zipnet_tdx::date::{DAY, Date};
 use zipnet_tdx::measurement::{Measurement, ReportData};
@@ -37,17 +38,17 @@ use zipnet_world::network::QuicConnection;
 const OLD: Measurement = Measurement([0x11; 48]);
 const NEW: Measurement = Measurement([0x22; 48]);
 
-/// What a process that is a node is told beside its settings: the root that it trusts, and where its kernel is.
+/// Extra variables for a node process: the root certificate that it trusts, and the folder of its simulated kernel.
 const ROOT: &str = "TEST_ROOT";
 const KERNEL: &str = "TEST_KERNEL";
 const ROLE: &str = "TEST_ROLE";
 /// The subcommand that it runs, if any.
 const COMMAND: &str = "TEST_COMMAND";
 
-/// The test that the nodes are processes of.
+/// The test that runs as a node when the test binary executes itself.
 const NODE: &str = "attestation::an_instance_that_is_gated_throughout_follows_its_manifest";
 
-/// Where a process was started as a node, it is one that trusts a simulated vendor, and does not return.
+/// If this process was started as a node, runs one that trusts a simulated vendor, and does not return.
 fn be_a_node() {
     let set = |name| std::env::var_os(name).map(PathBuf::from);
     let (Some(role), Some(root), Some(kernel)) = (set(ROLE), set(ROOT), set(KERNEL)) else { return };
@@ -103,7 +104,7 @@ impl Fixture {
         fs::write(self.path("collateral/standard.json"), collateral).unwrap();
     }
 
-    /// Signs a manifest that admits these images from `since` on, after the one that is there, and puts it into its place.
+    /// Signs the next manifest, which admits these images from `since` on, and replaces the file with it.
     fn release(&self, since: Date, images: &[Measurement]) {
         let (draft, manifest, releases) =
             (self.text("draft.json"), self.text("manifest.json"), self.text("releases.json"));
@@ -119,7 +120,7 @@ impl Fixture {
             new.extend(["--from", &manifest]);
         }
         let mut value: Value = serde_json::from_str(&tool(&new)).unwrap();
-        // Those of the manifest before are withdrawn.
+        // The releases of the previous manifest are withdrawn.
         let all = value["releases"].as_array_mut().unwrap();
         all.drain(..all.len() - images.len());
         fs::write(&draft, value.to_string()).unwrap();
@@ -128,7 +129,7 @@ impl Fixture {
         fs::rename(self.path("signed.json"), &manifest).unwrap();
     }
 
-    /// What a node is told that asks for evidence.
+    /// The variables of a node that requires attestation evidence.
     fn gate(&self) -> BTreeMap<String, String> {
         variables([
             ("ZIPNET_MANIFEST", &self.text("manifest.json")),
@@ -143,7 +144,7 @@ impl Fixture {
         Kernel::start("tdx_guest", "1", move |asked| machine.quote(&Guest::new(image), asked))
     }
 
-    /// Has a node run in this guest, and trust the simulated vendor.
+    /// Makes a node run in this guest, and trust the simulated vendor.
     fn place(&self, node: &mut Node, guest: &Kernel) {
         let own = std::env::current_exe().unwrap();
         node.program = Some((own, vec![NODE, "--exact", "--nocapture"]));
@@ -155,7 +156,7 @@ impl Fixture {
         ]));
     }
 
-    /// The same, in an instance in which everybody has to show evidence.
+    /// Like `place`, in an instance that requires evidence from every node.
     fn enrol(&self, node: &mut Node, guest: &Kernel) {
         self.place(node, guest);
         node.variables.extend(self.gate());
@@ -289,7 +290,7 @@ fn an_instance_that_is_gated_throughout_follows_its_manifest() {
     instance.wait_linked();
     assert_eq!((runs("v34", &instance.servers[0]), runs("v17", &instance.servers[0])), (2, 1));
 
-    // Whoever knows the committee secret and shows nothing is refused, as are clients that show nothing.
+    // A server with the committee secret but no evidence is refused, and so is a client without evidence.
     let (server, client) = (&instance.servers[0], &instance.clients[0]);
     let aggregator = &instance.aggregator;
     for (node, name, asks) in
@@ -317,7 +318,7 @@ fn an_instance_that_is_gated_throughout_follows_its_manifest() {
         silent.stop();
     }
 
-    // Half a manifest changes nothing; a whole one withdraws the old image.
+    // A truncated manifest changes nothing. A complete one withdraws the old image.
     let manifest = fs::read_to_string(desk.path("manifest.json")).unwrap();
     fs::write(desk.path("manifest.json"), &manifest[..manifest.len() / 2]).unwrap();
     let warned = instance.servers[0].process().wait_text("keeps its previous manifest and collateral");
@@ -339,7 +340,7 @@ fn an_instance_that_is_gated_throughout_follows_its_manifest() {
     assert!(told.contains("runs v34, UpToDate"), "{told}");
     assert!(instance.servers[0].metric("zipnet_attestation_rejected_total", "measurement-unknown") > 0);
 
-    // Its host rolls to the new one.
+    // The server's host upgrades to the new image.
     let late = &mut instance.servers[2];
     late.stop();
     desk.place(late, &new);
@@ -350,7 +351,7 @@ fn an_instance_that_is_gated_throughout_follows_its_manifest() {
         node.stop();
     }
 
-    // The file of what was seen is in the way of older manifests.
+    // The stored record of the newest manifest prevents a rollback to an older one.
     fs::write(desk.path("manifest.json"), &manifest).unwrap();
     let first = &mut instance.servers[0];
     first.begin();
@@ -376,13 +377,13 @@ fn operators_are_told_before_evidence_ends() {
     });
     assert_eq!(server.metric("zipnet_evidence_ending", "collateral-expired"), 1);
 
-    // With new collateral there is nothing to say.
+    // Fresh collateral causes no warning.
     desk.issue_collateral(Date(now().0 - DAY));
     until("nothing ends any more", || (server.metric("zipnet_evidence_ending", "") == 0).then_some(()));
     server.stop();
 }
 
-/// Somebody who says that he is a client, and has a genuine quote.
+/// An unregistered peer that claims to be a client, and has a genuine quote.
 struct Stranger {
     attacker: Attacker,
     boot: BootKey,
@@ -390,7 +391,7 @@ struct Stranger {
 }
 
 impl Stranger {
-    /// Speaks from an address of its own.
+    /// Binds its own loopback address.
     fn new(machine: &Machine, number: u8, image: Measurement) -> Self {
         let from = Ipv4Addr::new(127, 0, 1, number);
         let attacker = Attacker::from(from, &format!("stranger {number}"), Role::Client, None);
@@ -399,7 +400,7 @@ impl Stranger {
         Self { attacker, boot, quote: machine.quote(&Guest::new(image), &data) }
     }
 
-    /// Says hello on a connection, with evidence that is right for it.
+    /// Sends a hello with evidence that is valid for this connection.
     fn greet(&self, connection: &QuicConnection) {
         let (exporter, peer, verifier) = (connection.exporter(), self.attacker.own.peer, connection.peer());
         let link = Prover { exporter: &exporter, role: Role::Client, peer: &peer, verifier: &verifier };
@@ -408,7 +409,7 @@ impl Stranger {
         try_say(connection, &Frame::Hello(Box::new(hello)));
     }
 
-    /// How long it takes from the first packet until it is welcome.
+    /// The time from the first packet to the welcome.
     async fn enter(&self, to: &Address) -> Duration {
         let began = Instant::now();
         let connection = self.attacker.dial(to).await;
@@ -422,8 +423,7 @@ impl Stranger {
     }
 }
 
-/// Until it is stopped, a stranger shows a node a genuine quote of an image that nobody has released, over and over: each costs
-/// the node a verdict.
+/// Repeatedly presents a genuine quote of an unreleased image until `stop` is set. Each costs the node a verification.
 async fn show_quotes(machine: Arc<Machine>, number: u8, to: Address, stop: Arc<AtomicBool>) {
     let stranger = Stranger::new(&machine, number, OLD);
     let moment = Duration::from_secs(2);
@@ -435,7 +435,7 @@ async fn show_quotes(machine: Arc<Machine>, number: u8, to: Address, stop: Arc<A
     }
 }
 
-/// Prints how long: `cargo test moments -- --nocapture`.
+/// Prints the times with `cargo test moments -- --nocapture`.
 #[test]
 #[expect(clippy::print_stderr, reason = "whoever measures wants to read it")]
 fn whoever_shows_a_quote_is_welcome_within_moments() {

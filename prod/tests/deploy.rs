@@ -1,4 +1,4 @@
-//! What operators get around the binaries speaks of metrics, variables and procedures that exist.
+//! The alert rules, dashboards and units in `deploy` name only metrics, variables and procedures that exist.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ const RULES: &str = include_str!("../deploy/prometheus/zipnet.rules.yml");
 const RULES_TEST: &str = include_str!("../deploy/prometheus/zipnet.rules.test.yml");
 const DASHBOARD: &str = include_str!("../deploy/grafana/zipnet.json");
 
-/// The names that the pages of metrics have, with those of the parts of histograms.
+/// The names of all metrics, including the series of histograms.
 fn emitted() -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for line in METRICS.lines() {
@@ -37,7 +37,7 @@ fn named(text: &str) -> BTreeSet<&str> {
     let of_a_name = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == ':';
     text.split(|c| !of_a_name(c))
         .filter(|word| ["zipnet_", "mosaik_", "zipnet:"].iter().any(|prefix| word.starts_with(prefix)))
-        // What a pattern begins with is no name.
+        // The prefix of a pattern is not a name.
         .filter(|word| !word.ends_with(':'))
         .collect()
 }

@@ -1,4 +1,4 @@
-//! A committee that goes on while others do their worst: strangers on the network, and nodes that lie with real keys.
+//! A committee keeps running under attack from unregistered peers, and from Byzantine nodes with real keys.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod admission;

@@ -1,29 +1,11 @@
 //! The integration tests of this package. They are one binary, so that shared code is compiled and linked once.
 
-mod allow_list;
-mod archive;
 mod attestation;
-mod audit;
-mod bench;
-mod cluster;
-mod coded;
-mod collateral;
-mod compat;
-mod containers;
 mod deploy;
-mod deployment;
-mod descriptor;
-mod durability;
 mod format_versions;
-mod gated;
-mod guest;
 mod hostile;
-mod manifests;
 mod migration;
-mod mistakes;
 mod process;
-mod publishing;
-mod relays;
 mod secrets;
 mod stored_formats;
 mod support;

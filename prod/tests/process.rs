@@ -1,5 +1,12 @@
-//! Nodes as operators run them: processes, signals, state folders, exit codes.
+//! Nodes as operators run them: processes, signals, state folders and exit codes. The submodules cover single features.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod allow_list;
+mod coded;
+mod containers;
+mod durability;
+mod mistakes;
+mod relays;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -17,7 +24,7 @@ use crate::support::{
     send_signal, server_variables, time_without_stalls, until, variables,
 };
 
-/// As the operators' document has it.
+/// The command as the operators' guide gives it.
 const ONE_SHOT: &str = r#"ZIPNET_INSTANCE="acme.mainnet" \
 ZIPNET_COMMITTEE_SECRET="your-committee-secret" \
 ZIPNET_SECRET="stable-node-seed" \
@@ -29,7 +36,7 @@ ZIPNET_ROUND_DEADLINE=15s \
 
 /// Runs a line in a shell, in a folder that has the binaries, as a user whose home it is.
 fn shell(name: &str, home: &Path, line: &str) -> Process {
-    // The shell gives way to the node, so that signals reach it.
+    // The node replaces the shell, so that signals reach it.
     let line = line.replace("./zipnet-", "exec ./zipnet-");
     let environment = variables([("HOME", &home.display().to_string()), ("PATH", "/usr/bin:/bin")]);
     Process::start(name, Command::new("sh").arg("-c").arg(line).current_dir(home), &environment)
@@ -44,7 +51,7 @@ fn the_documented_lines_bring_up_a_committee() {
     let first = ONE_SHOT.replace(" --bootstrap <peer_id_of_another_server>", "");
     assert_ne!(first, ONE_SHOT);
     let mut servers = vec![shell("server-1", home.path(), &first)];
-    // What the document says to grab: what stands behind peer= at startup.
+    // The guide tells operators to copy the value of `peer=` at startup.
     let up = servers[0].wait_text("zipnet up: ");
     let peer = up.field("peer").unwrap().to_owned();
     for number in 2..=3 {
@@ -97,7 +104,7 @@ fn the_documented_lines_bring_up_a_committee() {
     aggregator.wait_text("aggregator booting; waiting for collections to come online");
     aggregator.wait_text("registering client bundle client=");
     aggregator.wait_text("aggregator: forwarded aggregate round=r1 participants=2");
-    // Where state lies was chosen by instance and peer.
+    // The default state folder is named after the instance and the peer.
     let state = home.path().join(".local/state/zipnet/acme.mainnet");
     assert!(fs::read_dir(state).unwrap().count() >= 4);
     for mut process in servers.into_iter().chain([aggregator]).chain(clients) {
@@ -105,7 +112,7 @@ fn the_documented_lines_bring_up_a_committee() {
     }
 }
 
-/// The rounds that a server has said it finalized, over all of its lives.
+/// The rounds that a server has logged as finalized, across all its restarts.
 fn finalized(lines: &[Line]) -> Vec<u64> {
     let lines = lines.iter().filter(|line| line.event == "round-finalized");
     lines.map(|line| line.field("round").unwrap().trim_start_matches('r').parse().unwrap()).collect()
@@ -141,7 +148,7 @@ fn stop_promptly(server: &mut Process) {
 #[test]
 fn a_server_that_is_asked_to_stop_leaves_in_order_at_any_moment() {
     let mut instance = Instance::start(3, |_| {});
-    // The leader every other time, and other moments of a round of 300 ms.
+    // Every other turn hits the leader, and each hits another moment of a 300 ms round.
     for (turn, delay) in [0, 170, 40, 260, 110, 220].into_iter().enumerate() {
         instance.wait_linked();
         let leader = instance.leader();
@@ -295,12 +302,12 @@ fn strangers_and_copies_are_refused_and_the_committee_goes_on() {
     assert_eq!(second.code(), 1);
     second.wait_text("another process holds it; stop that one first, or set another ZIPNET_STATE_DIR");
 
-    // The identity of a server that lives.
+    // The identity of a running server.
     let mut copy = begin(&instance, "copy", &[]);
     copy.assert_exits(77);
     copy.wait_text("ZIPNET_SECRET must be unique to each node");
 
-    // Not of this committee.
+    // A server of another committee.
     let mut stranger = begin(
         &instance,
         "stranger",
@@ -315,7 +322,7 @@ fn strangers_and_copies_are_refused_and_the_committee_goes_on() {
         instance.servers.iter().find(|server| server.metric("zipnet_rejected_total", "group-proof") > 0)
     });
 
-    // Nobody resolves the name; the node goes on trying, and says so.
+    // The name does not resolve. The node keeps trying, and logs that.
     let name = format!("{}@no-such-host.invalid:4000", "ab".repeat(32));
     let secret = secret_of("lost");
     let mut lost = begin(&instance, "lost", &[("ZIPNET_SECRET", &secret), ("ZIPNET_BOOTSTRAP", &name)]);
@@ -325,7 +332,7 @@ fn strangers_and_copies_are_refused_and_the_committee_goes_on() {
     assert!(warned.message.contains("the name does not resolve"), "{}", warned.raw);
     lost.stop();
 
-    // A port that somebody has; the saved one is left for another.
+    // Another socket holds the saved port, so the node picks a different one.
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let taken = socket.local_addr().unwrap().to_string();
     let mut listener = begin(&instance, "listener", &[("ZIPNET_SECRET", &secret), ("ZIPNET_LISTEN", &taken)]);
@@ -475,7 +482,7 @@ fn stopped_server(scratch: &Path) -> BTreeMap<String, String> {
     environment
 }
 
-/// Starts a server that cannot go on with what it finds, and gives what it says and its code.
+/// Starts a server that must refuse its state, and returns its exit code and output.
 fn refused_start(environment: &BTreeMap<String, String>) -> (i32, String) {
     let mut server = Process::of("server", &[], environment);
     let code = server.code();
@@ -583,7 +590,7 @@ fn a_folder_that_can_not_be_written_is_named() {
     let folder = scratch.path().join("read-only");
     let mount = Mount::tmpfs(&folder, "ro");
     if mount.is_none() {
-        // Whoever may not mount is held by permissions.
+        // Without the right to mount, permissions make the folder read-only.
         fs::set_permissions(&folder, fs::Permissions::from_mode(0o500)).unwrap();
     }
     let environment = server_variables("server", &folder);
@@ -603,7 +610,7 @@ fn a_full_disk_stops_a_server_with_a_reason_and_loses_nothing() {
     let mut known = BTreeMap::new();
     compare_records(&instance.servers, &mut known);
     let ballast = instance.servers[2].folder.join("ballast");
-    // As much as there is room for, and again for what is freed meanwhile.
+    // Fills the disk, including space that is freed meanwhile.
     let fill = || {
         let mut file = fs::OpenOptions::new().create(true).append(true).open(&ballast).unwrap();
         while std::io::Write::write_all(&mut file, &[7; 4096]).is_ok() {}
@@ -620,7 +627,7 @@ fn a_full_disk_stops_a_server_with_a_reason_and_loses_nothing() {
     let last = finalized(&process.lines()).last().copied().unwrap_or(0);
     assert!(last > 0);
 
-    // Without room it says the same at the start.
+    // A start on a full disk gives the same error.
     instance.servers[2].begin();
     let process = instance.servers[2].process_mut();
     if let Some(status) = process.ended_within(Duration::from_secs(3)) {
@@ -713,7 +720,7 @@ fn every_line_of_standard_input_has_a_fate() {
         [b"one\n\xff\xfe\n", long.as_bytes(), b"\nlast\n", long.as_bytes(), b"\n"].concat().as_slice(),
     )
     .unwrap();
-    // There is no instance: nothing lands, and nothing is told before the end.
+    // No instance runs, so no message lands, and no outcome is printed before the end.
     let mut told = std::io::BufReader::new(client.stdout.take().unwrap());
     // The refusal of the fifth line shows that the fourth was read.
     for line in [3, 5] {
@@ -733,7 +740,7 @@ fn every_line_of_standard_input_has_a_fate() {
 
 #[test]
 fn a_broken_invariant_ends_with_70() {
-    // This very test, as a process of its own, is the one that breaks.
+    // The test binary runs this test again in a child process, which panics.
     if std::env::var_os("ZIPNET_TEST_BREAKS").is_some() {
         let journal =
             zipnet_prod::journal::Journal::start(zipnet_node::config::Format::Json, "info").unwrap();
@@ -749,7 +756,7 @@ fn a_broken_invariant_ends_with_70() {
     assert!(process.wait_event("fatal").message.contains("the rounds of this test went backwards"));
     assert!(process.wait_event("exiting").message.starts_with("exiting code=70: "));
 
-    // Nor does a reader that is stuck keep it from ending.
+    // A stuck consumer of the log does not keep it from exiting either.
     let (reader, writer) = crate::support::full_pipe();
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.args(["--exact", "process::a_broken_invariant_ends_with_70", "--nocapture"]);

@@ -1,4 +1,4 @@
-//! Secrets are printed nowhere, whatever is wrong around them.
+//! No program prints a secret, however malformed the files, arguments or requests around it are.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::collections::BTreeMap;
@@ -15,14 +15,14 @@ use nix::sys::signal::Signal;
 
 use crate::support::{Instance, NAME, Process, command, page, send_signal, variables, zipnet};
 
-/// What every secret has in it: nothing of it is a word of ours.
+/// A marker in every secret, which occurs in no regular output.
 const MARK: &str = "zq7Kx9";
 
 fn secret(of: &str) -> String {
     format!("{MARK}-{of}-0123456789abcdef0123456789abcdef")
 }
 
-/// What a file of variables says, before it is broken.
+/// A valid configuration file.
 fn file() -> String {
     format!(
         "# of this node\nZIPNET_INSTANCE={NAME}\nZIPNET_SECRET={}\nZIPNET_COMMITTEE_SECRET={}\nZIPNET_ROUND_PERIOD=3s\n\
@@ -32,7 +32,7 @@ fn file() -> String {
     )
 }
 
-/// The file in twenty and more ways in which people break one.
+/// More than twenty damaged forms of that file.
 fn broken_files() -> Vec<Vec<u8>> {
     let whole = file();
     let swap = |from: &str, to: &str| {
@@ -78,7 +78,7 @@ fn broken_files() -> Vec<Vec<u8>> {
     ]
 }
 
-/// The content of a file that is a secret, broken.
+/// Damaged forms of a secret file.
 fn broken_secrets() -> Vec<Vec<u8>> {
     let secret = secret("file");
     [
@@ -103,7 +103,7 @@ fn said(role: &str, arguments: &[&str], environment: &BTreeMap<OsString, OsStrin
     told(role, arguments, environment, &[])
 }
 
-/// The same, with this on its standard input.
+/// Like `said`, with this standard input.
 fn told(
     role: &str,
     arguments: &[&str],
@@ -117,7 +117,7 @@ fn told(
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    // Whoever has seen enough does not read all of it.
+    // The process may exit before it has read everything.
     drop(process.stdin.take().unwrap().write_all(input));
     let output = process.wait_with_output().unwrap();
     let text = [output.stdout, output.stderr].concat();
@@ -128,7 +128,7 @@ fn holds_no_secret(what: &str, text: &str) {
     assert!(!text.contains(MARK) && !text.contains("0123456789abcdef"), "{what}: {text}");
 }
 
-/// What answers, and starts nothing that would go on.
+/// The subcommands that print something and exit, without starting a node.
 const QUESTIONS: [&[&str]; 4] =
     [&["check"], &["config", "show"], &["config", "show", "--origin"], &["keys", "id"]];
 
@@ -166,7 +166,7 @@ fn a_broken_file_of_variables_is_named_and_not_repeated() {
         let what = format!("file {number}");
         ask_all(&what, &["--config", path.to_str().unwrap()], &environment);
     }
-    // As a shell or a unit hands over the same, broken, in the environment.
+    // The same damaged values, passed in the environment as a shell or a unit would.
     for (number, text) in broken_files().into_iter().enumerate() {
         let Ok(text) = String::from_utf8(text) else { continue };
         let mut environment = environment.clone();
@@ -237,7 +237,7 @@ fn what_is_given_on_standard_input_is_not_repeated() {
     }
 }
 
-/// Messages that give away their author wherever they are printed, in all kinds of ways that break lines.
+/// Messages that would identify their author if they were printed, with all kinds of line breaks.
 fn telling() -> Vec<Vec<u8>> {
     let secret = secret("message");
     let mut telling: Vec<Vec<u8>> = [
@@ -308,11 +308,11 @@ fn lines_to_publish_are_not_repeated_by_the_client() {
     }
 }
 
-/// Says this to the socket of a node, and gives what it answers until it hangs up or is silent.
+/// Sends raw bytes to a node's admin socket, and returns the response until the node closes it or falls silent.
 fn exchange(folder: &Path, request: &[u8]) -> String {
     let mut stream = UnixStream::connect(folder.join("admin.sock")).unwrap();
     stream.set_read_timeout(Some(Duration::from_millis(300))).unwrap();
-    // It hangs up in the midst of what it does not take.
+    // The node may close the connection in the middle of a request that it rejects.
     drop(stream.write_all(request));
     let mut answer = Vec::new();
     drop(stream.read_to_end(&mut answer));
@@ -341,7 +341,7 @@ fn orders_are_not_repeated_by_whoever_gets_them() {
             "/parts/1",
             "/no-such-page",
         ] {
-            // A retirement of nobody takes its time, and one way to say it is as good as twenty.
+            // A retirement is slow even if it names no server, so one body is enough.
             let most = if path.starts_with("/retire") { 1 } else { bodies.len() };
             for body in &bodies[..most] {
                 let head = format!(
@@ -353,7 +353,7 @@ fn orders_are_not_repeated_by_whoever_gets_them() {
                 holds_no_secret(&format!("{} {path}", node.name), &answer);
             }
         }
-        // What is no request, or says of itself what is not so.
+        // Malformed requests, and requests with false headers.
         for request in [
             format!("POST /publish HTTP/1.1\r\nhost: x\r\ncontent-length: 9\r\n\r\n{secret}"),
             format!("POST /publish HTTP/1.1\r\nhost: x\r\ntransfer-encoding: chunked\r\n\r\n{secret}\r\n"),
@@ -371,7 +371,7 @@ fn orders_are_not_repeated_by_whoever_gets_them() {
             holds_no_secret(&node.name, &exchange(&node.folder, request.as_bytes()));
         }
     }
-    // Some of it was a message.
+    // Some of those requests were valid messages.
     instance.clients[0].process().wait_text("message landed");
     for node in instance.nodes_mut() {
         let lines: String = node.process().lines().into_iter().map(|line| line.raw + "\n").collect();

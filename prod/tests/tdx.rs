@@ -1,5 +1,9 @@
-//! The command `zipnet-tdx`, as a process: what it prints, and how it ends.
+//! The program `zipnet-tdx` as a process: its output and exit codes. The submodules cover its larger subcommands.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod collateral;
+mod guest;
+mod manifests;
 
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -14,8 +18,8 @@ use crate::support::kernel::Kernel;
 use crate::support::{Ended, PATIENCE, run, variables};
 use serde_json::Value;
 use tempfile::TempDir;
-use zipnet_prod::attestation::platform::service::Service;
-use zipnet_prod::attestation::platform::{Platform, QuoteError, Way};
+use zipnet_prod::tdx::platform::service::Service;
+use zipnet_prod::tdx::platform::{Platform, QuoteError, Way};
 use zipnet_tdx::date::Date;
 use zipnet_tdx::measurement::{Measurement, ReportData};
 use zipnet_tdx_mock::firmware::{image, sections};
@@ -33,7 +37,7 @@ pub(crate) fn tool(arguments: &[&str]) -> Ended {
     run("zipnet-tdx", arguments, &variables([]))
 }
 
-/// It did what it was asked, and said so.
+/// Runs a command that must succeed, and returns its output.
 pub(crate) fn done(arguments: &[&str]) -> String {
     let Ended { code, stdout, stderr } = tool(arguments);
     assert_eq!((code, stderr.as_str()), (0, ""), "{arguments:?}: {stdout}");
@@ -87,7 +91,7 @@ impl Fixture {
         text(&self.folder.path().join(name))
     }
 
-    /// Judges the real quote by a manifest of this folder.
+    /// Verifies the real quote against a manifest of this folder.
     fn verify(&self, manifest: &str, more: &[&str]) -> Ended {
         let (quote, collateral) = (real("v4_td10.quote.bin"), real("v4_td10.collateral.json"));
         let manifest = self.file(manifest);
@@ -135,7 +139,7 @@ fn a_real_quote_is_judged() {
         (&Value::from("attested"), &Value::from(MR_TD))
     );
 
-    // Whoever does not ask for whom it speaks is told what that is worth.
+    // `--any-process` warns that the quote is bound to no process.
     let said = desk.verify("signed.json", &["--any-process", "--at", THEN]);
     said.assert_code(0).assert_stderr("any node could present this quote");
     assert!(said.stdout.starts_with("released: v1 on "), "{}", said.stdout);
@@ -162,7 +166,7 @@ fn a_real_quote_is_judged() {
     }
     let said = desk.verify("missing.json", &bound);
     said.assert_code(65).assert_stderr("failed to read ").assert_stderr("missing.json");
-    // One of them has to be said.
+    // One of the flags that choose the report data is required.
     assert_eq!(desk.verify("signed.json", &["--at", THEN]).code, 78);
     assert_eq!(desk.verify("signed.json", &["--any-process", "--att", THEN]).code, 64);
     assert_eq!(desk.verify("signed.json", &["--any-process", "--at", "now"]).code, 78);
@@ -230,7 +234,7 @@ fn a_manifest_is_made_signed_shown_and_checked() {
     let value: Value = serde_json::from_str(&retired).unwrap();
     assert_eq!(value["releases"][0]["standing"], "retired");
 
-    // The next one takes over what the last one says.
+    // The next manifest inherits the content of the previous one.
     let release = format!("v2={}", "2".repeat(96));
     let next = done(&[
         "manifest",
@@ -251,7 +255,7 @@ fn a_manifest_is_made_signed_shown_and_checked() {
         ["manifest", "check", &desk.file("next.json"), "--key", &desk.key, "--after", &signed, "--at", THEN];
     assert_eq!(done(&both), format!("manifest 2 is signed by {}, and admits v1, v2\n", desk.key));
 
-    // The same image again is admitted for longer, and does not stand there twice.
+    // Listing an image again extends its validity, and does not duplicate it.
     let dates = ["--not-before", "2025-06-01", "--not-after", "2027-06-01"];
     let longer = [&["manifest", "new", "--from", &desk.file("next.json"), "--release", &release], &dates[..]];
     let value: Value = serde_json::from_str(&done(&longer.concat())).unwrap();
@@ -281,7 +285,7 @@ fn a_manifest_is_made_signed_shown_and_checked() {
     tool(&["manifest", "show", &changed])
         .assert_code(65)
         .assert_stderr("failed to read the manifest: unknown field `release`");
-    // The secret is not repeated, whatever is wrong with it.
+    // The secret is never echoed, even if it is invalid.
     fs::write(&secret, "nobody may read this").unwrap();
     let said = tool(&["manifest", "sign", &signed, "--secret-file", &secret]);
     assert_eq!(said.code, 65);
@@ -323,7 +327,7 @@ fn real_platforms_stand_as_intel_says() {
     let value = tool(&[&asked[..], &["--format", "json"]].concat()).json();
     assert_eq!(value["quotes"][0]["standard"]["told"]["refused"]["reason"], "tcb-below-every-level");
 
-    // By a manifest that asks for more than the collateral has.
+    // The manifest requires a higher evaluation number than the collateral has.
     let desk = Fixture::new();
     let more = desk.file("more.json");
     fs::write(&more, done(&["manifest", "new", "--at", "2025-01-01", "--evaluation-number-min", "18"]))
@@ -349,7 +353,7 @@ fn quote(report_data: &ReportData) -> Vec<u8> {
     Machine::new(&vendor, "machine", Build::default()).quote(&Guest::new(Measurement([1; 48])), report_data)
 }
 
-/// A platform with this kernel, a service at this socket, and a processor whose report is right where it says for whom it speaks.
+/// A platform with this kernel and this service socket, whose processor's report has the requested report data.
 fn platform(root: &Path, socket: &Path) -> Platform {
     let report = |_: &Path, asked: &ReportData| {
         let mut report = [0; 1024];
@@ -361,7 +365,7 @@ fn platform(root: &Path, socket: &Path) -> Platform {
 
 const WITHIN: Duration = PATIENCE;
 
-/// What a kernel does with what is asked.
+/// How the kernel answers a request.
 type Serve = fn(&ReportData) -> Vec<u8>;
 
 #[test]
@@ -422,7 +426,7 @@ fn serve(listener: &UnixListener, alter: Alter) {
     answer.extend(quote);
     alter(&mut answer);
     let len = answer.len() as u32;
-    // Whoever asked may have heard enough.
+    // The client may have closed the connection.
     drop(stream.write_all(&[&len.to_be_bytes()[..], &answer].concat()));
 }
 
@@ -459,7 +463,7 @@ fn a_quote_comes_straight_from_the_service_and_else_from_the_kernel() {
             assert_eq!(platform.quote(&asked, WITHIN).unwrap(), (quote(&asked), way), "{sentence:?}");
         });
     }
-    // One that speaks for somebody else is none, and one that says nothing is not waited for.
+    // A quote with other report data is rejected, and a silent service times out.
     let other = |_: &Path, _: &ReportData| Ok([0; 1024]);
     thread::scope(|scope| {
         scope.spawn(|| serve(&listener, |_| {}));

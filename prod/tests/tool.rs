@@ -1,5 +1,14 @@
-//! The command `zipnet` and the pages of a node, against a committee that runs.
+//! The program `zipnet` and a node's pages, against a running committee. The submodules cover further subcommands.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod archive;
+mod audit;
+mod bench;
+mod cluster;
+mod compat;
+mod deployment;
+mod descriptor;
+mod publishing;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -25,7 +34,7 @@ fn data(node: &Node, arguments: &[&str]) -> Value {
     asked.json()
 }
 
-/// The tool refuses with a sentence that has this in it.
+/// Asserts that the command failed with this text in its error.
 fn refused(ended: &Ended, sentence: &str) {
     ended.assert_code(1);
     assert!(ended.stderr.starts_with("error: ") && ended.stderr.contains(sentence), "{}", ended.stderr);
@@ -46,7 +55,7 @@ fn a_committee_is_watched_with_the_tool() {
     tail(server, &instance);
     pages(metrics, server);
 
-    // Several nodes of the instance are here: it must be said which one is meant.
+    // Several nodes of the instance run here, so the command must select one.
     let several = variables([("XDG_STATE_HOME", &instance.folder().join("none").display().to_string())]);
     refused(
         &run("zipnet", &["status", "--instance", NAME], &several),
@@ -70,7 +79,7 @@ fn a_committee_is_changed_with_the_tool() {
     retire(&mut instance);
 }
 
-/// What is broadcast is printed, and what does not hold is said.
+/// `zipnet tail` prints the broadcasts, and reports failed checks.
 fn tail(server: &Node, instance: &Instance) {
     let home = instance.folder().join("readers");
     let environment = variables([("XDG_STATE_HOME", &home.display().to_string())]);
@@ -122,7 +131,7 @@ fn tail(server: &Node, instance: &Instance) {
             .spawn()
             .unwrap()
     };
-    // Nobody reads what it prints, and it ends all the same.
+    // It exits even though its output pipe is full.
     let (reader, writer) = crate::support::full_pipe();
     let mut stuck = begin(&server.peer, &pins, writer);
     until("it handles signals", || handles_sigterm(stuck.id()).then_some(()));
@@ -130,7 +139,7 @@ fn tail(server: &Node, instance: &Instance) {
     send_signal(&stuck, Signal::SIGTERM);
     assert_eq!(until("the stuck one ends", || stuck.try_wait().unwrap()).code(), Some(0));
     drop(reader);
-    // Its reader is gone, and it has nothing to print that would tell it so: nobody answers, or not whom it believes.
+    // It notices a closed pipe even with nothing to print, because no node answers or no trusted server does.
     let nowhere = format!("{}@{}", server.id(), reserved_address());
     for bootstrap in [&nowhere, &server.peer] {
         let (reader, writer) = std::io::pipe().unwrap();
@@ -238,7 +247,7 @@ fn watch(server: &Node, instance: &Instance) {
     );
 }
 
-/// What is offered over `ZIPNET_METRICS`.
+/// The pages at `ZIPNET_METRICS`.
 fn pages(address: SocketAddr, server: &Node) {
     let get = |path: &str| {
         let mut stream = TcpStream::connect(address).unwrap();
@@ -275,12 +284,12 @@ fn pages(address: SocketAddr, server: &Node) {
     ] {
         let line = text.lines().find(|line| line.starts_with(name));
         let line = line.unwrap_or_else(|| panic!("{name} is missing: {text}"));
-        // What is said of a process has the names and labels that Prometheus has for it: none.
+        // Process metrics have Prometheus's standard names, and no labels.
         let is_ours = !name.starts_with("process_");
         assert_eq!(line.contains("instance_name=\"acme.tests\""), is_ours, "{line}");
     }
     assert_eq!(get("/nothing").0, 404);
-    // Orders are not given over the network.
+    // Control requests are not served over the network.
     let mut stream = TcpStream::connect(address).unwrap();
     std::io::Write::write_all(
         &mut stream,
@@ -305,7 +314,7 @@ fn stop_and_wipe(instance: &mut Instance) {
     let timed_out = instance.clients[1].tool(&["wait", "ready", "--within", "200ms"]);
     refused(&timed_out, "timed out after 200 ms waiting for ready: no node answers in ");
 
-    // Through a link, the folder is what is wiped.
+    // Given a symbolic link, the command wipes its target.
     let link = folder.with_file_name("link");
     std::os::unix::fs::symlink(&folder, &link).unwrap();
     let path = link.display().to_string();
@@ -335,7 +344,7 @@ fn retire(instance: &mut Instance) {
     let stranger = instance.servers[0].tool(&["retire", "--dead", &"ab".repeat(32)]);
     refused(&stranger, "it has no vote in this committee");
 
-    // One is dead: another one may not leave.
+    // With one server dead, another may not leave.
     instance.servers[2].process_mut().kill();
     until("the link to break", || {
         let members = instance.servers[0].data("/status");
@@ -356,12 +365,12 @@ fn retire(instance: &mut Instance) {
     });
     assert!(awaited.contains("cause: "), "{awaited}");
 
-    // Dead for good: its vote goes, and rounds go on with two.
+    // Once it is retired as dead, it loses its vote, and rounds continue with two servers.
     instance.servers[0]
         .tool(&["retire", "--dead", &ids[2][..8]])
         .assert_code(0)
         .assert_stderr("advice: two servers remain");
-    // The word of one server would do after ten minutes.
+    // A report from one server would suffice only after ten minutes.
     until("the other server to be told", || {
         (instance.servers[1].tool(&["retire", "--dead", &ids[2][..8]]).code == 0).then_some(())
     });
@@ -383,7 +392,7 @@ fn retire(instance: &mut Instance) {
     process.assert_exits(77);
     process.wait_text("give the server a fresh ZIPNET_SECRET and add it again");
 
-    // Two could not agree any more that one of them is gone.
+    // With two servers, no majority could remove one of them.
     refused(&instance.servers[1].tool(&["retire"]), "the majority would be lost");
     let mut added = instance.servers[0].sibling("server-4");
     added.start();
@@ -392,7 +401,7 @@ fn retire(instance: &mut Instance) {
     // The new voter may have linked only with the leader so far.
     until_fits("a safe removal", || instance.servers[1].tool(&["plan", "remove"]), |plan| plan.code == 0);
 
-    // In order: announced, then stopped.
+    // A graceful exit: the server announces its retirement, and then stops.
     instance.servers[1]
         .tool(&["retire"])
         .assert_code(0)
@@ -405,7 +414,7 @@ fn retire(instance: &mut Instance) {
     instance.servers[0].process().wait_for(0, "the leave", told);
     assert_eq!(instance.servers[1].tool(&["stop"]).code, 0);
     instance.servers[1].process_mut().assert_exits(0);
-    // What starts it again is told that it is over.
+    // A retired server refuses to start again.
     instance.servers[1].begin();
     let process = instance.servers[1].process_mut();
     process.assert_exits(77);
@@ -428,7 +437,7 @@ fn the_vote_of_a_lost_disk_is_not_taken_for_that_of_the_new_one() {
     }
     fs::remove_dir_all(&instance.servers[2].folder).unwrap();
     instance.servers[2].start();
-    // With one vote of three, nobody can give that of the old disk to the new one.
+    // One vote of three is no majority, so the old disk's vote cannot move to the new disk.
     instance.servers[2].tool(&["wait", "vote", "--within", "3s"]).assert_code(1);
     instance.servers[1].start();
     instance.servers[2].tool(&["wait", "vote", "--within", "60s"]).assert_code(0);
@@ -599,7 +608,7 @@ fn a_node_is_found_by_who_it_says_it_is() {
         &tool(&["stop", "--state-dir", &path, "--instance", "acme/prod"]),
         "belongs to instance acme:prod, not to",
     );
-    // Somebody moved it to where another instance lies.
+    // The folder is linked into the place of another instance.
     std::os::unix::fs::symlink(instances.join("acme%3Aprod"), instances.join("acme%2Fprod")).unwrap();
     refused(&tool(&["stop", "--instance", "acme/prod"]), "belongs to instance acme:prod, not to acme/prod");
     assert!(colon.ended_within(Duration::from_millis(200)).is_none());
@@ -657,7 +666,7 @@ fn a_client_is_refused_by_the_operator_of_one_server() {
     instance.servers[1].tool(&["status"]).assert_stdout(&line);
     assert_eq!(data(&instance.servers[1], &["status"])["refusals"][server.id()], 1);
 
-    // The file is the truth: it outlives the process, and a person may edit it.
+    // The file is the source of truth: it outlives the process, and the operator may edit it.
     let file = server.folder.join("refused-clients");
     let text = fs::read_to_string(&file).unwrap();
     assert_eq!(text, format!("{client}\n"));
@@ -679,13 +688,13 @@ fn a_client_is_refused_by_the_operator_of_one_server() {
     for _ in 0..4 {
         instance.wait_rounds(8);
     }
-    // The bar is over; whoever comes back is refused again, and was in none of the rounds.
+    // After the ban expires, the client is refused again when it returns, and takes part in no round.
     registered(&instance.servers[1], 2);
     for round in data(&instance.servers[1], &["rounds"]).as_array().unwrap() {
         assert_eq!(round["participants"], 2, "{round}");
     }
 
-    // Withdrawn in the file by hand, and it comes back.
+    // When its line is deleted by hand, the client rejoins.
     fs::write(&file, "# mine\n").unwrap();
     for server in &instance.servers {
         server.process().wait_event("refusal-withdrawn");

@@ -279,7 +279,7 @@ fn impersonate_servers(instance: &Instance, runtime: &Runtime, target: &Node) {
     instance.wait_rounds(2);
 }
 
-/// Everything that a node says on the control channel within a while.
+/// Every frame that a node sends on the control channel within this time.
 async fn overhear(connection: &QuicConnection, within: Duration) -> Vec<Frame> {
     let mut heard = Vec::new();
     let listen = async {

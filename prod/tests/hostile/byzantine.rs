@@ -204,7 +204,7 @@ fn a_server_witnesses_only_members_only_what_they_signed_and_not_too_often() {
         let (process, tree) = (7, Tree::default());
         let origin = Origin::Audit { node: attacker.own.peer, process, file: 0 };
         let signature = Checkpoint { origin, tree }.sign(&attacker.identity);
-        // Only the first is what was signed.
+        // Only the first copy is the one that was signed.
         (0..if role == Role::Client { 1 } else { 40 })
             .for_each(|file| say(&connection, &Frame::Checkpoint { process, file, tree, signature }));
         (attacker, connection)

@@ -162,7 +162,7 @@ fn a_holder_of_the_secret_ends_no_server_by_what_it_sends() {
         runtime.spawn(async move {
             let insider = Attacker::new(&format!("insider {number}"), Role::Server, Some(COMMITTEE_SECRET));
             let mut connections: Vec<Option<QuicConnection>> = targets.iter().map(|_| None).collect();
-            // What the leader and the others say to it, as a server that joins.
+            // What the leader and the other servers send to it while it joins as a server.
             let mut heard: Vec<(Channel, Bytes)> = Vec::new();
             let mut seed: u32 = number;
             let mut sent: u64 = 0;

@@ -1,4 +1,4 @@
-//! Somebody on the network who means no good.
+//! A hostile peer, which sends a node arbitrary frames over a real connection.
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -16,10 +16,10 @@ use zipnet_world::network::{Limits, QuicConnection, QuicLink};
 
 use super::{NAME, Node, PATIENCE, secret_of};
 
-/// What a node of [`Instance`] holds strangers to.
+/// The size limits that the nodes of an [`Instance`] apply.
 pub(crate) const LIMITS: Limits = Limits { vector_bytes: 16 << 10 };
 
-/// Somebody on the network who knows what is public, and perhaps more.
+/// A peer that knows the instance's public settings, and perhaps the committee secret.
 pub(crate) struct Attacker {
     pub(crate) own: Own,
     pub(crate) identity: Identity,
@@ -32,7 +32,7 @@ impl Attacker {
         Self::from(Ipv4Addr::LOCALHOST, name, role, committee_secret)
     }
 
-    /// Who speaks from this address of the loopback network.
+    /// Like `new`, bound to this loopback address.
     pub(crate) fn from(address: Ipv4Addr, name: &str, role: Role, committee_secret: Option<&str>) -> Self {
         let identity = identity(name);
         let build = Build::CURRENT;
@@ -93,7 +93,7 @@ impl Attacker {
         }
     }
 
-    /// Dials, and is let in unless the node is away or going.
+    /// Dials and completes the handshake, unless the node is down or stopping.
     pub(crate) async fn try_enter(&self, to: &Address) -> Option<QuicConnection> {
         let connection = self.link.dial(to).await.ok()?;
         let hello = Frame::Hello(Box::new(self.hello(&connection)));
@@ -108,7 +108,7 @@ impl Attacker {
         Some(connection)
     }
 
-    /// Dials and is let in.
+    /// Dials and completes the handshake.
     pub(crate) async fn enter(&self, to: &Address) -> QuicConnection {
         let connection = self.greet(to).await;
         loop {

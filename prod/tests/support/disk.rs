@@ -1,4 +1,4 @@
-//! The disk of nodes within the test process. It knows what a power failure would leave.
+//! The disk of nodes within the test process, which tracks what would survive a power failure.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -18,7 +18,7 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Whether a disk does what it says.
+/// How a disk handles a sync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Syncs {
     /// Like [`Self::Wait`], without a delay.

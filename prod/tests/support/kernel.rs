@@ -1,4 +1,4 @@
-//! What a guest's kernel does for a quote.
+//! A stand-in for the configfs interface through which a guest's kernel issues quotes.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,10 +9,10 @@ use std::thread;
 use std::time::Duration;
 
 use tempfile::TempDir;
-use zipnet_prod::attestation::platform::kernel::REPORTS;
+use zipnet_prod::tdx::platform::kernel::REPORTS;
 use zipnet_tdx::measurement::ReportData;
 
-/// A kernel that gives quotes, as a folder of files: whoever makes an entry finds its attributes there a moment later.
+/// A folder that imitates configfs: a thread fills each new entry with its attributes shortly after it is created.
 pub(crate) struct Kernel {
     pub(crate) root: TempDir,
     over: Arc<AtomicBool>,
@@ -20,7 +20,7 @@ pub(crate) struct Kernel {
 }
 
 impl Kernel {
-    /// `serve` makes a quote of what is asked.
+    /// `serve` makes the quote for the requested report data.
     pub(crate) fn start(
         provider: &'static str,
         generation: &'static str,
@@ -32,7 +32,7 @@ impl Kernel {
         let over = Arc::new(AtomicBool::new(false));
         let until = Arc::clone(&over);
         let serving = thread::spawn(move || {
-            // Each entry is attended to once: what is put away is not made again.
+            // Each entry is handled once, so that a removed entry is not created again.
             let (mut met, mut answered) = (BTreeSet::new(), BTreeSet::new());
             while !until.load(Ordering::Relaxed) {
                 for entry in fs::read_dir(&reports).unwrap() {
@@ -46,7 +46,7 @@ impl Kernel {
                     if let Some(asked) = asked
                         && answered.insert(entry.clone())
                     {
-                        // It may be put away meanwhile.
+                        // The entry may be removed meanwhile.
                         drop(answer(&entry, generation, &serve(&ReportData(asked))));
                     }
                 }
@@ -56,7 +56,7 @@ impl Kernel {
         Self { root, over, serving: Some(serving) }
     }
 
-    /// What nobody has put away.
+    /// The entries that have not been removed.
     pub(crate) fn entries(&self) -> Vec<PathBuf> {
         let entries = fs::read_dir(self.root.path().join(REPORTS)).unwrap();
         entries.map(|entry| entry.unwrap().path()).collect()

@@ -19,8 +19,8 @@ pub(crate) fn own_host() -> Ipv4Addr {
 /// Its port is below 32768, where the range begins from which Linux picks ports.
 pub(crate) fn reserved_address() -> SocketAddr {
     static NEXT_PORT: AtomicU16 = AtomicU16::new(5_000);
-    // Only a service that listens on all addresses can hold the port. The probe uses another address, because a process that
-    // is being spawned keeps a copy of every socket for a moment.
+    // Only a service that listens on all addresses can hold the port. The probe uses another address, because a process
+    // that is being spawned keeps a copy of every socket for a moment.
     let [_, high, middle, low] = own_host().octets();
     let probe = Ipv4Addr::new(127, 128 | high, middle, low);
     loop {

@@ -1,4 +1,4 @@
-//! Nodes as processes: started, listened to, asked, and never left behind.
+//! Runs nodes as child processes, collects their output, queries them, and kills them when a test ends.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -24,15 +24,16 @@ use zipnet_node::config::parse_peer;
 
 use super::machine::{own_host, reserved_address};
 
-/// How long anything may take on a machine that is busy. Whoever waits goes on as soon as it has happened.
+/// The timeout for anything on a busy machine. A wait ends as soon as its condition holds.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(180);
-/// The timeout of a command that reports a refusal only when its time is up. It leaves room for a handshake to fail once.
+/// The timeout of a command that reports a refusal only when its time is up. It leaves room for a handshake to fail
+/// once.
 pub(crate) const REFUSED_FOR: Duration = Duration::from_secs(15);
 /// The same, as a flag.
 pub(crate) const WITHIN_REFUSED_FOR: &str = "--within=15s";
 /// How long the pipes of a process that has ended are read. Only a child that outlives it keeps them open.
 const LAST_LINES: Duration = Duration::from_secs(20);
-/// How often something is looked at that does not tell by itself.
+/// The polling interval.
 const LOOK: Duration = Duration::from_millis(50);
 
 /// The binaries that are tested.
@@ -60,7 +61,7 @@ pub(crate) fn send_signal(child: &Child, signal: Signal) {
     kill(Pid::from_raw(id), signal).expect("it is a child that was not waited for");
 }
 
-/// A pipe without room, so that whoever writes to it waits for a reader.
+/// A full pipe, so that a writer blocks until it is read.
 pub(crate) fn full_pipe() -> (std::io::PipeReader, std::io::PipeWriter) {
     use std::io::Write as _;
     use std::os::unix::fs::OpenOptionsExt as _;
@@ -104,11 +105,11 @@ pub(crate) fn until_fits<T: Debug>(what: &str, mut look: impl FnMut() -> T, fits
 pub(crate) struct Line {
     /// As it was written.
     pub(crate) raw: String,
-    /// The stable name; empty where lines are for people.
+    /// The stable name of the event. It is empty in the text format.
     pub(crate) event: String,
-    /// The text; the whole line where lines are for people.
+    /// The message, or the whole line in the text format.
     pub(crate) message: String,
-    /// How much it matters; empty where lines are for people.
+    /// The level. It is empty in the text format.
     pub(crate) level: String,
     stream: Stream,
 }
@@ -128,7 +129,7 @@ impl Line {
         Self { event: field("event"), message: field("message"), level: field("level"), raw, stream }
     }
 
-    /// What stands behind `name=` in the text.
+    /// The value after `name=` in the message.
     pub(crate) fn field(&self, name: &str) -> Option<&str> {
         self.message.split_whitespace().find_map(|word| word.strip_prefix(name)?.strip_prefix('='))
     }
@@ -245,7 +246,7 @@ impl Process {
         status.code().unwrap_or_else(|| panic!("{} was ended by signal {:?}", self.name, status.signal()))
     }
 
-    /// Waits for a line with this text, sends SIGTERM, and returns what the command came to.
+    /// Waits for a line with this text, sends SIGTERM, and returns the result.
     pub(crate) fn stop_after(mut self, text: &str) -> Ended {
         self.wait_text(text);
         self.signal(Signal::SIGTERM);
@@ -265,7 +266,7 @@ impl Process {
 
     /// Ends it at once, as a power failure would.
     pub(crate) fn kill(&mut self) {
-        // One that has ended already is as dead.
+        // This fails only if the process has already ended.
         drop(self.child.kill());
         drop(self.child.wait());
         self.read_last_lines();
@@ -308,7 +309,7 @@ fn listen(from: impl Read + Send + 'static, stream: Stream, said: &Arc<Said>) ->
     })
 }
 
-/// What a command came to.
+/// The exit code and the output of a command.
 #[derive(Debug)]
 pub(crate) struct Ended {
     pub(crate) code: i32,
@@ -355,7 +356,7 @@ pub(crate) fn run(name: &str, arguments: &[&str], variables: &BTreeMap<String, S
     let collect = |mut from: Box<dyn Read + Send>| {
         std::thread::spawn(move || {
             let mut text = String::new();
-            // What is no text is no answer, and shows as an empty one.
+            // Output that is not UTF-8 reads as empty.
             drop(from.read_to_string(&mut text));
             text
         })
@@ -380,7 +381,7 @@ pub(crate) fn run(name: &str, arguments: &[&str], variables: &BTreeMap<String, S
     Ended { code, stdout, stderr }
 }
 
-/// A page of the node that uses a state folder: the status and the body. `None` if nobody answers.
+/// A page of the node that uses a state folder: the status and the body. `None` if no node answers.
 pub(crate) fn page(folder: &Path, path: &str) -> Option<(u16, String)> {
     let mut stream = UnixStream::connect(folder.join("admin.sock")).ok()?;
     exchange(&mut stream, path)
@@ -420,7 +421,7 @@ pub(crate) struct Node {
     pub(crate) folder: PathBuf,
     /// Its environment, for the next start as well.
     pub(crate) variables: BTreeMap<String, String>,
-    /// What others write behind `--bootstrap`; empty before the first start.
+    /// Its entry for `--bootstrap`. It is empty before the first start.
     pub(crate) peer: String,
     /// What is run with which arguments, if not the binary of its role.
     pub(crate) program: Option<(PathBuf, Vec<&'static str>)>,
@@ -469,7 +470,7 @@ impl Node {
 
     /// Starts it, again if need be, and does not wait.
     pub(crate) fn begin(&mut self) {
-        // The process before is gone before the next one looks at its folder.
+        // The previous process must be gone before the next one opens its folder.
         self.process = None;
         self.reserve_port();
         let mut command = match &self.program {
@@ -516,7 +517,7 @@ impl Node {
         zipnet(&[arguments, &["--state-dir", &self.folder.display().to_string()]].concat())
     }
 
-    /// A page of data; nothing while it does not answer.
+    /// A JSON page, or null while the node does not answer.
     pub(crate) fn data(&self, path: &str) -> Value {
         let body = self.page(path).filter(|(status, _)| *status == 200).map(|(_, body)| body);
         body.and_then(|body| serde_json::from_str(&body).ok()).unwrap_or_default()
@@ -561,7 +562,7 @@ impl Node {
         until_fits(&format!("{round} in the archive"), archived, |rounds| rounds.contains(&round));
     }
 
-    /// Waits until this server has finalized so many rounds more, counted by what it says itself.
+    /// Waits until this server has logged `count` more finalized rounds.
     pub(crate) fn wait_rounds(&self, count: usize) {
         self.wait_rounds_after(self.process().lines().len(), count);
     }
@@ -616,7 +617,7 @@ impl Instance {
                     set("ZIPNET_ROUND_DEADLINE", "5s");
                 }
                 "aggregator" => set("ZIPNET_FOLD_DEADLINE", "300ms"),
-                // What became of its messages is told to whoever asks.
+                // At this level, a client logs the outcomes of its messages.
                 _ => set("RUST_LOG", "info,zipnet_node::roles::client=debug"),
             }
             let mut node =
@@ -704,7 +705,8 @@ impl Instance {
     }
 }
 
-/// Tunes an instance in which no node fails: a busy machine then neither abandons a round nor leaves a client out of it.
+/// Tunes an instance in which no node fails: a busy machine then neither abandons a round nor leaves a client out of
+/// it.
 pub(crate) fn patient(node: &mut Node) {
     match node.role {
         "server" => node.set("ZIPNET_ROUND_DEADLINE", "2m"),

@@ -1,4 +1,4 @@
-//! A node within the process that tests it, whose words are seen and may be replaced on their way out.
+//! Runs a node within the test process, where its outgoing messages can be observed and replaced.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -24,11 +24,11 @@ use zipnet_world::world::{RealWorld, Sink};
 use super::disk::TestDisk;
 use super::{NAME, secret_of};
 
-/// Sees a message before it leaves, and says what leaves instead; `None` leaves it as it is.
+/// Sees an outgoing message, and returns the messages to send instead. `None` sends it unchanged.
 pub(crate) type Watch = Arc<dyn Fn(PeerId, Channel, &Bytes) -> Option<Vec<Bytes>> + Send + Sync>;
 
-/// The real world, seen on its way out, with a wall clock that can be set. It is not generic, because each
-/// instantiation compiles the node and consensus again.
+/// The real world, with its outgoing messages watched, with a wall clock that can be set. It is not generic, because
+/// each instantiation compiles the node and consensus again.
 #[derive(Clone)]
 pub(crate) struct Seen {
     real: RealWorld<TestDisk>,
@@ -153,7 +153,7 @@ impl Connection for SeenConnection {
 pub(crate) struct Task {
     pub(crate) handle: Handle,
     pub(crate) ahead: Arc<AtomicU64>,
-    /// What others write behind `--bootstrap`.
+    /// Its entry for `--bootstrap`.
     pub(crate) peer: String,
     link: QuicLink,
     node: JoinHandle<Exit>,
@@ -191,7 +191,7 @@ impl Task {
         Self { handle, ahead, peer, link, node }
     }
 
-    /// Stops the node in order.
+    /// Stops the node gracefully.
     pub(crate) async fn stop(self) -> Exit {
         self.handle.stop();
         let exit = self.node.await.expect("a node does not panic");

@@ -1,7 +1,7 @@
-//! What a server says is on its disk before it says it; and rounds do not ask the wall clock.
+//! A server makes its state durable before it sends a message that relies on it, and rounds ignore the wall clock.
 //!
-//! Three servers run on disks whose syncs take their time and are recorded. For every message that leaves, the disk is
-//! looked at as a power failure at this moment would leave it: what the message claims has to be there.
+//! Three servers run on disks whose syncs are slow and recorded. For every outgoing message, the test inspects the disk
+//! as a power failure would leave it at that moment. What the message claims must be there.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -25,23 +25,23 @@ use crate::support::attacker::identity;
 use crate::support::disk::{Kept, Syncs, TestDisk, lock};
 use crate::support::world::{Task, Watch, variables};
 
-/// What is claimed by messages, and looked for on disks.
+/// The kinds of claim that are checked against the disks.
 const CLAIMS: [&str; 5] = ["vote", "append", "commit", "partial", "record"];
 
-/// What is known of all servers together.
+/// The checker's state for all servers.
 #[derive(Default)]
 struct Court {
     disks: BTreeMap<PeerId, TestDisk>,
-    /// By who asks whom under which number: the last entry that is offered, or the vote that is asked for.
+    /// The last offered entry or the requested vote, by sender, recipient and request number.
     offered: BTreeMap<(PeerId, PeerId, u64), u64>,
     asked: BTreeMap<(PeerId, PeerId, u64), Vote>,
-    /// Where each round's aggregate stands in the log.
+    /// The log index of each round's aggregate.
     aggregates: BTreeMap<u64, u64>,
     /// By server and round: the entry that made the record.
     records: BTreeMap<(PeerId, u64), u64>,
-    /// Claims that were looked at, by what they were.
+    /// How many claims of each kind were checked.
     seen: BTreeMap<&'static str, u64>,
-    /// Claims that the disks do not bear out.
+    /// Claims that the disks contradict.
     broken: Vec<String>,
 }
 
@@ -77,9 +77,9 @@ impl Court {
         });
     }
 
-    /// Something is committed: a majority has it.
+    /// Checks that a majority has a committed entry on disk.
     fn committed(&mut self, what: &'static str, index: u64) {
-        // As long as the committee is being put together, fewer are a majority.
+        // While the committee is forming, its majority is smaller.
         if self.disks.len() < 3 || !self.aggregates.values().any(|first| *first <= index) {
             return;
         }
@@ -88,7 +88,7 @@ impl Court {
         self.judge(what, holders >= 2, || format!("{index} is said to be committed, kept are {kept:?}"));
     }
 
-    /// A message leaves a server.
+    /// Checks an outgoing message.
     fn leaves(&mut self, from: PeerId, to: PeerId, channel: Channel, message: &Bytes) {
         match channel {
             Channel::Consensus | Channel::Bulk => match codec::decode_frame(message) {
@@ -108,7 +108,7 @@ impl Court {
     fn asks(&mut self, from: PeerId, to: PeerId, number: u64, request: Request) {
         match request {
             Request::Append { vote, entries, commit, .. } => {
-                // It leads by votes, its own among them.
+                // A leader has voted for itself.
                 self.voted(from, vote);
                 if let Some(commit) = commit {
                     self.committed("commit", commit.index);
@@ -151,8 +151,8 @@ impl Court {
         }
     }
 
-    /// A partial opens a round for ever: what it opens has been agreed on by then, and cannot be lost. Nor does a server
-    /// sign a record that it could make otherwise after a power failure.
+    /// A partial irreversibly opens a round, so the aggregate must be committed first. A server must also not sign a
+    /// record that it could compute differently after a power failure.
     fn proposes(&mut self, from: PeerId, command: &Command) {
         match command {
             Command::SubmitPartial(partial) => {
@@ -160,7 +160,7 @@ impl Court {
                     self.committed("partial", index);
                 }
             }
-            // The leader carries those of others as well.
+            // The leader also forwards the signatures of other servers.
             Command::SignRecord(signed) if signed.server == from => {
                 if let Some(made) = self.records.get(&(from, signed.round.0)).copied() {
                     let kept = self.kept(from).committed;
@@ -178,17 +178,16 @@ fn nothing() -> Watch {
     Arc::new(|_, _, _| None)
 }
 
-/// What happens in the middle.
+/// The event in the middle of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Middle {
-    /// The leader stops in order, and another one is elected.
+    /// The leader stops gracefully, and another one is elected.
     Election,
-    /// Wall clocks go ahead, and some of them come back.
+    /// Wall clocks jump ahead, and some jump back.
     Jumps,
 }
 
-/// A committee within this process, until it has finalized some rounds before and after something happens. The court has
-/// seen all of it.
+/// Runs a committee in this process for some rounds before and after an event, and returns the checker's state.
 async fn rounds(syncs: Syncs, count: u64, middle: Middle) -> Court {
     let scratch = tempfile::tempdir().expect("the machine has a temporary folder");
     let court = Arc::new(Mutex::new(Court::default()));
@@ -294,7 +293,7 @@ async fn nothing_leaves_a_server_before_it_is_on_disk() {
     assert!(court.broken.is_empty(), "{} of {:?}: {:#?}", court.broken.len(), court.seen, court.broken);
 }
 
-/// The test above is able to fail.
+/// Shows that the test above can fail.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn disks_that_lie_are_found_out() {
     let court = rounds(Syncs::Lie, 3, Middle::Election).await;

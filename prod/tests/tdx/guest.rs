@@ -1,5 +1,5 @@
-//! `zipnet-tdx image boot`, with a stand-in for QEMU. The test plays the guest's init process, in front of a real server.
-//! `tdx/image/test` covers real guests.
+//! `zipnet-tdx image boot`, with a stand-in for QEMU. The test plays the guest's init process, in front of a real
+//! server. `tdx/image/test` covers real guests.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::fs;

@@ -1,4 +1,4 @@
-//! `zipnet audit`, with the logs of real processes, and with what those who have something to hide make of them.
+//! `zipnet audit` on the logs of real processes, both unchanged and tampered with.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod verdicts;
@@ -18,12 +18,12 @@ use zipnet_reports::audit_log::{Entry, Header, Reader, Writer};
 use crate::support::attacker::identity;
 use crate::support::{Ended, Instance, NAME, until, zipnet};
 
-/// Whose log is changed. It has one file.
+/// The node whose log is tampered with. It has one file.
 const CULPRIT: &str = "server-1";
 
 static RUN: LazyLock<Run> = LazyLock::new(Run::live);
 
-/// What an instance has left in which `server-3` was killed and started again.
+/// The output of an instance in which `server-3` was killed and restarted.
 #[derive(Clone)]
 struct Run {
     /// By node, the oldest first.
@@ -309,7 +309,7 @@ impl Run {
         self.files.get_mut(node).unwrap()
     }
 
-    /// Writes the files of a node again, with numbers and a chain that fit, and with somebody's signatures.
+    /// Rewrites a node's files with consistent sequence numbers and hash chain, signed with the key of `signer`.
     fn rewrite(&mut self, node: &str, signer: &str, change: impl Fn(&mut AuditLog)) {
         for bytes in self.of(node) {
             let mut log = read(bytes);
@@ -379,7 +379,7 @@ fn end(entries: &mut [Entry]) -> &mut RoundEnd {
     end
 }
 
-/// The audit ends with this code, and judges a check like this, with these words in the line after it.
+/// Asserts the audit's exit code, its verdict on a check, and these words in the following line.
 #[track_caller]
 fn finds(audit: &Ended, code: i32, judgement: &str, check: &str, words: &str) {
     let begin = format!("{judgement:<12} {check} ");

@@ -7,8 +7,8 @@ use std::io::Read as _;
 use nix::pty::{Winsize, openpty};
 
 use super::Folder;
-use crate::descriptor::{assert_lands, init::start, wait_accepted};
 use crate::support::{WITHIN_REFUSED_FOR, command, reserved_address, until_fits};
+use crate::tool::descriptor::{assert_lands, init::start, wait_accepted};
 
 /// What a command prints on a terminal of 80 columns.
 fn on_terminal(folder: &Folder, arguments: &str) -> String {

@@ -1,5 +1,5 @@
-//! A committee whose servers ask each other for evidence: whole nodes on loopback, with simulated platforms, and with the files,
-//! the verifier and the settings of nodes that ship.
+//! A committee whose servers require attestation evidence from each other. The nodes run on loopback with simulated
+//! platforms, and use the shipped files, verifier and settings.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::collections::BTreeMap;
@@ -45,7 +45,7 @@ impl Platform for Host {
     }
 }
 
-/// What the machines are, and who says which images are released.
+/// The simulated vendor, and the release key that signs manifests.
 struct Scene {
     vendor: Vendor,
     now: Date,
@@ -68,7 +68,7 @@ impl Scene {
         self.files.path().join("manifest")
     }
 
-    /// Puts a manifest that admits these images in the place of the last one.
+    /// Replaces the manifest with one that admits these images.
     fn release(&self, number: u64, images: &[Measurement]) {
         let release = |image: &Measurement| Release {
             label: format!("v{}", image.0[0]),
@@ -87,7 +87,7 @@ impl Scene {
         fs::write(self.manifest(), manifest.sign(&self.release).unwrap().to_json()).unwrap();
     }
 
-    /// What a server is started with that runs this image and asks others for theirs.
+    /// Configures a server that runs this image and requires evidence from its peers.
     fn gated(&self, name: &str, image: Measurement, variables: &mut BTreeMap<String, String>) -> Trust {
         let machine = Machine::new(&self.vendor, name, platform::Build::default());
         let files = self.files.path().display().to_string();
@@ -107,13 +107,13 @@ impl Scene {
     }
 }
 
-/// What a node has told of others.
+/// What a node has reported about its peers.
 #[derive(Default)]
 struct Told {
     linked: BTreeMap<PeerId, bool>,
     rejected: Vec<(PeerId, Rejection)>,
     refused_by: Vec<(PeerId, Refusal)>,
-    /// Of what it judges by.
+    /// Its facts about the manifest and collateral.
     criteria: Vec<Fact>,
 }
 
@@ -126,7 +126,8 @@ struct Server {
 }
 
 impl Server {
-    /// Starts a server that runs an image and asks others for theirs, or one that knows nothing of that.
+    /// Starts a server that runs an image and requires evidence or, without an image, one that does not use
+    /// attestation.
     fn start(scene: &Scene, name: &str, bootstrap: Option<&str>, image: Option<Measurement>) -> Self {
         Self::tuned(scene, name, bootstrap, image, |_| {})
     }
@@ -179,7 +180,7 @@ impl Server {
         self.until("it is linked", |told| told.linked.get(&other.peer) == Some(&true)).await;
     }
 
-    /// Whether this one says that files will not do, and that it judges as before.
+    /// Waits until this server reports that it rejects the changed files, and keeps its previous criteria.
     async fn keeps(&self, why: &str) {
         let is_it = |fact: &Fact| match fact {
             Fact::Warning { text } => {
@@ -190,7 +191,7 @@ impl Server {
         self.until(why, |told| told.criteria.iter().any(is_it)).await;
     }
 
-    /// Whether this one refuses the other by name, and the other is told so.
+    /// Waits until this server refuses the other for this reason, and the other learns of it.
     async fn refuses(&self, other: &Self, reason: &str) {
         let is_it =
             |(peer, rejection): &(PeerId, Rejection)| *peer == other.peer && rejection.reason == reason;
@@ -223,14 +224,14 @@ fn a_gated_committee_links_with_released_images_and_parts_from_those_that_are_wi
         assert_eq!(releases.len(), 3, "this node and two others");
         assert!(releases.contains(&"v17".to_owned()) && releases.contains(&"v34".to_owned()), "{releases:?}");
 
-        // Whoever holds the committee secret and shows nothing, or another image, is refused.
+        // A server with the committee secret is refused if it has no evidence, or runs another image.
         let silent = Server::start(&scene, "silent", bootstrap, None);
         let stranger = Server::start(&scene, "stranger", bootstrap, Some(Measurement([0x33; 48])));
         first.refuses(&silent, "evidence-missing").await;
         first.refuses(&stranger, "measurement-unknown").await;
 
-        // A server does not start if it asks for evidence and does not say what it shows itself, or if its program leaves out
-        // what it was told.
+        // A server that requires evidence does not start without a platform of its own, or if its program drops the
+        // settings.
         type Tune = fn(&mut Config);
         let lacking: [Tune; 3] = [
             |config| {
@@ -263,7 +264,7 @@ fn a_gated_committee_links_with_released_images_and_parts_from_those_that_are_wi
         first.keeps("collateral-unsound").await;
         fs::write(&path, genuine).unwrap();
 
-        // Neither half a manifest nor an older one changes anything.
+        // Neither a truncated manifest nor an older one changes anything.
         let whole = fs::read(scene.manifest()).unwrap();
         fs::write(scene.manifest(), &whole[..whole.len() / 2]).unwrap();
         first.keeps("failed to read the manifest").await;
@@ -272,7 +273,7 @@ fn a_gated_committee_links_with_released_images_and_parts_from_those_that_are_wi
         assert_eq!(lock(&first.told).linked.get(&second.peer), Some(&true), "it runs what is released");
         assert_ne!(lock(&first.told).linked.get(&third.peer), Some(&true), "it does not");
 
-        // The collateral ends, and with it every verdict.
+        // The collateral expires, and so does every verdict.
         first.task.ahead.store(40 * DAY, Ordering::Relaxed);
         first.refuses(&second, "collateral-expired").await;
 

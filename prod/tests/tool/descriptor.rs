@@ -38,7 +38,8 @@ impl Operator {
     }
 }
 
-/// Publishes a message and returns its round. Waits for rounds first, because one may be abandoned while servers change.
+/// Publishes a message and returns its round. Waits for rounds first, because one may be abandoned while servers
+/// change.
 #[track_caller]
 pub(crate) fn assert_lands(state: &Path, message: &str) -> String {
     let tool = |words: &[&str]| zipnet(&[words, &["--state-dir", state.to_str().unwrap()]].concat());

@@ -1,4 +1,4 @@
-//! Looking at all nodes, from near and far, and moving leadership and membership.
+//! The commands that list all nodes, locally and through endpoints, and that move leadership and membership.
 
 use std::net::TcpStream;
 

@@ -62,7 +62,8 @@ pub(super) fn write_archive(folder: &Path, rounds: impl Iterator<Item = u64> + C
     positions
 }
 
-/// Serves `<folder>/archive` with these directives, and logs to `<folder>/access.log`. `None` if nginx is not installed.
+/// Serves `<folder>/archive` with these directives, and logs to `<folder>/access.log`. `None` if nginx is not
+/// installed.
 pub(super) fn nginx(folder: &Path, directives: &str) -> Option<(Process, SocketAddr)> {
     let program = ["/usr/sbin/nginx", "/usr/bin/nginx"].into_iter().find(|path| Path::new(path).exists());
     let Some(program) = program else {

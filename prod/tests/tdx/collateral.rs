@@ -300,7 +300,7 @@ fn a_pccs_with_a_private_certificate_is_trusted_only_on_request() {
 fn the_command_of_the_systemd_unit_refreshes_its_folder() {
     let (folder, service) = (Folder::new(), Service::start(Kind::Pccs, genuine()));
     folder.write("standard.json", forged());
-    let unit = include_str!("../deploy/systemd/zipnet-collateral@.service");
+    let unit = include_str!("../../deploy/systemd/zipnet-collateral@.service");
     let command = unit.lines().find_map(|line| line.strip_prefix("ExecStart=/usr/bin/zipnet-tdx ")).unwrap();
     let path = folder.path("");
     let arguments = command.split(' ').flat_map(|word| match word {
