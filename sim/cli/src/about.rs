@@ -9,7 +9,7 @@ use zipnet_reports::Build;
 
 use crate::embedded::{self, Embedded};
 use crate::live::process::own_binary;
-use crate::ui::say;
+use crate::ui::streams;
 
 /// The build of this binary. Reads its file once.
 pub(crate) fn build() -> &'static Build {
@@ -43,12 +43,12 @@ fn version_with(commit: &str) -> String {
 }
 
 /// What `build-info` prints, without the final newline.
-pub(crate) fn build_info(output: say::Format) -> String {
+pub(crate) fn build_info(output: streams::Format) -> String {
     let Build { binary, version, commit, lock, compiler, profile, .. } = build();
     let mut all = [formats::NETWORK, formats::STORED, formats::SIMULATOR].concat();
     all.sort_by_key(|format| format.name);
     match output {
-        say::Format::Human => {
+        streams::Format::Human => {
             let commit = commit.as_deref().unwrap_or("unknown");
             let rows = [
                 ("version", version.as_str()),
@@ -62,7 +62,7 @@ pub(crate) fn build_info(output: say::Format) -> String {
             let formats = all.iter().map(|format| format!("  {format}"));
             rows.chain(["formats".to_owned()]).chain(formats).collect::<Vec<_>>().join("\n")
         }
-        say::Format::Json => {
+        streams::Format::Json => {
             let entry = |format: &Format<'_>, version: u32| (format.name.to_owned(), version.into());
             let migrated = all.iter().filter(|format| format.oldest < format.version);
             json!({
@@ -106,7 +106,7 @@ mod tests {
 
     #[test]
     fn build_info_names_the_build_and_every_format() {
-        let (json, human) = (build_info(say::Format::Json), build_info(say::Format::Human));
+        let (json, human) = (build_info(streams::Format::Json), build_info(streams::Format::Human));
         assert_eq!(&serde_json::from_str::<Build>(&json).unwrap(), build());
         let json: Value = serde_json::from_str(&json).unwrap();
         for format in [formats::NETWORK, formats::STORED, formats::SIMULATOR].concat() {

@@ -18,7 +18,7 @@ use crate::live::process::{self, Guard};
 use crate::search::{branch, crash, explain, shrink};
 use crate::sweep::merge;
 use crate::sweep::one;
-use crate::ui::say::{Format, finish, note, say};
+use crate::ui::streams::{Format, finish, note, to_stdout};
 use crate::ui::terminal;
 
 mod delivery;
@@ -208,7 +208,7 @@ fn execute(command: Command) -> Result<Exit, Exit> {
 }
 
 fn print(text: &str) -> Exit {
-    say(text);
+    to_stdout(text);
     Exit::Held
 }
 

@@ -21,7 +21,7 @@ use self::one::Extra;
 use crate::about;
 use crate::stopwatch::Stopwatch;
 use crate::ui::output;
-use crate::ui::say::{Format, fail, warn};
+use crate::ui::streams::{Format, fail, to_stderr};
 
 pub(crate) mod baselines;
 pub(crate) mod choice;
@@ -174,7 +174,7 @@ pub(crate) fn run(scenarios: Vec<Selected>, options: &Options) -> Result<Exit, E
     let fence = Arc::new(Fence::default());
     let at_interrupt = Arc::clone(&fence);
     if let Err(reason) = ctrlc::set_handler(move || at_interrupt.close(INTERRUPTED)) {
-        warn(&format!("warning: an interrupt will end the sweep without a summary: {reason}"));
+        to_stderr(&format!("warning: an interrupt will end the sweep without a summary: {reason}"));
     }
 
     let mut reporter = Reporter::new(options, &tasks);
@@ -183,7 +183,9 @@ pub(crate) fn run(scenarios: Vec<Selected>, options: &Options) -> Result<Exit, E
     let exit = reporter.conclude(&mut tasks, fence.reason(), fence.unwritten().as_deref());
     match &options.save_baseline {
         Some(path) if exit == Exit::Held => baselines::save(path, &tasks).map_err(misconfigured)?,
-        Some(path) => warn(&format!("{} was not updated, because the sweep did not pass", path.display())),
+        Some(path) => {
+            to_stderr(&format!("{} was not updated, because the sweep did not pass", path.display()))
+        }
         None => {}
     }
     Ok(exit)

@@ -2,6 +2,6 @@
 
 pub(crate) mod input;
 pub(crate) mod output;
-pub(crate) mod say;
+pub(crate) mod streams;
 pub(crate) mod terminal;
 pub(crate) mod values;

@@ -13,7 +13,7 @@ use zipnet_scenarios_format::words::Layout;
 
 use crate::sweep::cores;
 use crate::sweep::process::{self, Fence, Job, Outcome};
-use crate::ui::say::{Format, fail, say, warn};
+use crate::ui::streams::{Format, fail, to_stderr, to_stdout};
 use crate::ui::{output, terminal, values};
 
 mod chart;
@@ -66,7 +66,7 @@ pub(super) fn run(flags: &Flags) -> Result<Exit, Exit> {
         let measured = flags.measure(*point)?;
         if flags.format == Format::Human {
             let done = done.fetch_add(1, Ordering::Relaxed) + 1;
-            warn(&format!("measured {} ({done} of {})", point.name(), points.len()));
+            to_stderr(&format!("measured {} ({done} of {})", point.name(), points.len()));
         }
         Ok(measured)
     };
@@ -84,9 +84,9 @@ pub(super) fn run(flags: &Flags) -> Result<Exit, Exit> {
         }
     }
     match flags.format {
-        Format::Json => all.iter().for_each(|measured| say(&measured.json(flags.seed).to_string())),
+        Format::Json => all.iter().for_each(|measured| to_stdout(&measured.json(flags.seed).to_string())),
         Format::Human if all.is_empty() => {}
-        Format::Human => say(&format!("{}\n{}", chart::table(&all), chart::plot(&all))),
+        Format::Human => to_stdout(&format!("{}\n{}", chart::table(&all), chart::plot(&all))),
     }
     if let Some(out) = flags.out.as_ref().filter(|_| !all.is_empty()) {
         fs::write(out, chart::svg(&all)).map_err(|reason| exit.and(output::refuse(out, &reason)))?;
@@ -95,7 +95,7 @@ pub(super) fn run(flags: &Flags) -> Result<Exit, Exit> {
 }
 
 fn complain(exit: Exit, lead: &str, reason: &str) -> Exit {
-    reason.lines().for_each(|line| warn(&terminal::wrap_to(chart::WIDTH, lead, line)));
+    reason.lines().for_each(|line| to_stderr(&terminal::wrap_to(chart::WIDTH, lead, line)));
     exit
 }
 
@@ -167,7 +167,7 @@ impl Flags {
             Outcome::Cut => return Err(Exit::Inconclusive),
         };
         complain(exit, "error: ", &format!("{name} failed: {reason}"));
-        warn(&match self.scenarios {
+        to_stderr(&match self.scenarios {
             Some(_) => format!("reproduce: {reproduce}"),
             None => "hint: add --scenarios DIR to keep the scenario".to_owned(),
         });

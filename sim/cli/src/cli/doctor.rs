@@ -6,7 +6,7 @@ use zipnet_reports::Exit;
 use zipnet_sim_world::util::count;
 
 use crate::sweep::cores;
-use crate::ui::say::say;
+use crate::ui::streams::to_stdout;
 use crate::ui::{output, terminal};
 use crate::{about, embedded};
 
@@ -51,7 +51,7 @@ pub(crate) fn examine(out: &Path) -> Exit {
 }
 
 fn row(status: &str, what: &str, text: &str) {
-    say(&terminal::wrap(&format!("{status:6}{what:15}"), text));
+    to_stdout(&terminal::wrap(&format!("{status:6}{what:15}"), text));
 }
 
 /// The target of one simulated run, in MiB.

@@ -10,7 +10,7 @@ use zipnet_reports::Exit;
 use crate::embedded;
 use crate::sweep::one::quoted_path;
 use crate::ui::output;
-use crate::ui::say::{say, warn};
+use crate::ui::streams::{to_stderr, to_stdout};
 
 /// Each file's path below the folder, and its template.
 const FILES: [(&str, &str); 2] = [
@@ -53,22 +53,22 @@ pub(crate) fn run(flags: &Flags) -> Exit {
     if let Err(exit) = write_all(&files) {
         return exit;
     }
-    files.iter().for_each(|(path, _)| say(&format!("created {}", path.display())));
-    say("\nNext, check the scenario and run it:\n");
+    files.iter().for_each(|(path, _)| to_stdout(&format!("created {}", path.display())));
+    to_stdout("\nNext, check the scenario and run it:\n");
     if flags.folder != Path::new(".") {
-        say(&format!("    cd {}", quoted_path(&flags.folder)));
+        to_stdout(&format!("    cd {}", quoted_path(&flags.folder)));
     }
-    say("    zipnet-sim check scenarios\n    zipnet-sim run scenarios --seeds 5");
+    to_stdout("    zipnet-sim check scenarios\n    zipnet-sim run scenarios --seeds 5");
     if flags.git.is_none() {
-        say("\nTo run it on GitHub, write the git URL of zipnet into the workflow, between the");
-        say("quotes of ZIPNET_GIT_URL. The flag --git does that for you.");
+        to_stdout("\nTo run it on GitHub, write the git URL of zipnet into the workflow, between the");
+        to_stdout("quotes of ZIPNET_GIT_URL. The flag --git does that for you.");
     }
     Exit::Held
 }
 
 fn write_all(files: &[(PathBuf, String)]) -> Result<(), Exit> {
     if let Some((path, _)) = files.iter().find(|(path, _)| path.symlink_metadata().is_ok()) {
-        warn(&format!("error: {} already exists; nothing was written", path.display()));
+        to_stderr(&format!("error: {} already exists; nothing was written", path.display()));
         return Err(Exit::Configuration);
     }
     files.iter().try_for_each(|(path, _)| output::prepare_file(path))?;

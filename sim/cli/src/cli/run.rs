@@ -13,7 +13,7 @@ use crate::sweep;
 use crate::sweep::choice::{Choice, Permille, Seeds, Shard};
 use crate::sweep::memory::Memory;
 use crate::sweep::{baselines, cores, one};
-use crate::ui::say::fail;
+use crate::ui::streams::fail;
 use crate::ui::values;
 
 #[derive(Debug, Args)]

@@ -12,7 +12,7 @@ use crate::embedded;
 use crate::sweep::report::annotate;
 use crate::sweep::selection::{self, Selected, Unreadable};
 use crate::sweep::variant::Variant;
-use crate::ui::say::{Format, say, warn};
+use crate::ui::streams::{Format, to_stderr, to_stdout};
 use crate::ui::terminal;
 
 #[derive(Debug, Args)]
@@ -54,8 +54,10 @@ pub(super) fn check(flags: &SelectFlags) -> Result<Exit, Exit> {
     let scenarios = select(flags)?;
     for scenario in &scenarios {
         match flags.format {
-            Format::Human => say(&format!("ok    {}", shown(scenario))),
-            Format::Json => say(&serde_json::json!({ "scenario": scenario.path, "valid": true }).to_string()),
+            Format::Human => to_stdout(&format!("ok    {}", shown(scenario))),
+            Format::Json => {
+                to_stdout(&serde_json::json!({ "scenario": scenario.path, "valid": true }).to_string())
+            }
         }
     }
     Ok(Exit::Held)
@@ -70,17 +72,19 @@ pub(super) fn list(flags: &SelectFlags) -> Result<Exit, Exit> {
     for scenario in &scenarios {
         match flags.format {
             Format::Human if is_too_wide => {
-                say(&format!("{}\n{}", shown(scenario), terminal::wrap("    ", &scenario.title)))
+                to_stdout(&format!("{}\n{}", shown(scenario), terminal::wrap("    ", &scenario.title)))
             }
-            Format::Human => say(&format!("{:width$}  {}", shown(scenario), scenario.title)),
-            Format::Json => say(&serde_json::json!({
-                "scenario": scenario.path,
-                "title": scenario.title,
-                "tags": scenario.tags,
-                "canary": scenario.canary.as_ref().map(|planted| &planted.defect),
-                "control": scenario.control.as_ref().map(|planted| &planted.defect),
-            })
-            .to_string()),
+            Format::Human => to_stdout(&format!("{:width$}  {}", shown(scenario), scenario.title)),
+            Format::Json => to_stdout(
+                &serde_json::json!({
+                    "scenario": scenario.path,
+                    "title": scenario.title,
+                    "tags": scenario.tags,
+                    "canary": scenario.canary.as_ref().map(|planted| &planted.defect),
+                    "control": scenario.control.as_ref().map(|planted| &planted.defect),
+                })
+                .to_string(),
+            ),
         }
     }
     Ok(Exit::Held)
@@ -96,8 +100,8 @@ pub(super) fn select(flags: &SelectFlags) -> Result<Vec<Selected>, Exit> {
     let mut paths = flags.paths.clone();
     for name in &flags.builtin {
         let found = embedded::find_scenarios(name).map_err(|reason| {
-            warn(&format!("error: {reason}"));
-            warn(if std::fs::exists(name).unwrap_or(false) {
+            to_stderr(&format!("error: {reason}"));
+            to_stderr(if std::fs::exists(name).unwrap_or(false) {
                 "hint: to select a file or folder as well, name it before --builtin"
             } else {
                 "hint: `zipnet-sim list --builtin SUITE` lists the scenarios of a suite"
@@ -125,7 +129,7 @@ pub(super) fn select(flags: &SelectFlags) -> Result<Vec<Selected>, Exit> {
         let paths = flags.paths.iter().map(|path| path.display().to_string());
         let builtin = flags.builtin.iter().map(|name| format!("--builtin {name}"));
         let paths = paths.chain(builtin).collect::<Vec<_>>().join(", ");
-        warn(&if found == 0 {
+        to_stderr(&if found == 0 {
             format!("error: nothing was selected: there is no scenario file in {paths}")
         } else {
             let tags = flags.tags.join(" or ");
@@ -150,10 +154,10 @@ fn refuse(refusal: &Unreadable, format: Format) {
     match (refusal, format) {
         (Unreadable::Invalid { diagnostics }, Format::Json) => {
             for diagnostic in diagnostics {
-                say(&serde_json::to_string(diagnostic).expect("a diagnostic is plain data"));
+                to_stdout(&serde_json::to_string(diagnostic).expect("a diagnostic is plain data"));
             }
         }
         (Unreadable::Invalid { .. } | Unreadable::Path { .. }, Format::Human)
-        | (Unreadable::Path { .. }, Format::Json) => warn(&refusal.to_string()),
+        | (Unreadable::Path { .. }, Format::Json) => to_stderr(&refusal.to_string()),
     }
 }

@@ -24,7 +24,7 @@ use zipnet_node::integrity;
 use zipnet_reports::Exit;
 use zipnet_reports::broadcast::{Broadcast, Printed};
 
-use crate::ui::say::{fail, say, warn};
+use crate::ui::streams::{fail, to_stderr, to_stdout};
 
 #[derive(Debug, Args)]
 pub(crate) struct Flags {
@@ -64,8 +64,8 @@ pub(crate) fn run(flags: &Flags) -> Result<Exit, Exit> {
     let all = rounds.len();
     let compared: BTreeSet<_> = rounds.into_iter().filter(|place| applied.knows_of(*place)).collect();
     let differences = applied.compare(&seen, &compared);
-    differences.values().for_each(|difference| warn(&format!("error: {difference}")));
-    say(&format!(
+    differences.values().for_each(|difference| to_stderr(&format!("error: {difference}")));
+    to_stdout(&format!(
         "{} commands of {}, {} refused by the rules, make {} records; a reader saw {} of them, {} differ",
         applied.commands,
         flags.state.display(),
@@ -74,15 +74,15 @@ pub(crate) fn run(flags: &Flags) -> Result<Exit, Exit> {
         compared.len(),
         differences.len()
     ));
-    gaps.iter().for_each(|gap| say(&gap.to_string()));
+    gaps.iter().for_each(|gap| to_stdout(&gap.to_string()));
     let older = all - compared.len();
     if older > 0 {
-        say(&format!("{older} records are older than the server's snapshot, and are not compared"));
+        to_stdout(&format!("{older} records are older than the server's snapshot, and are not compared"));
     }
     let Some(((_, first), (_, last))) = compared.first().zip(compared.last()) else {
         return Err(fail(Exit::NothingSelected, "there is nothing to compare"));
     };
-    say(&format!(
+    to_stdout(&format!(
         "compared {} of {all} records with their messages, rounds {first} to {last}",
         compared.len()
     ));

@@ -12,7 +12,7 @@ use zipnet_reports::events::{Event, Events};
 
 use crate::inspect::trace;
 use crate::sweep::process::{self, Fence, Job};
-use crate::ui::say::{fail, warn};
+use crate::ui::streams::{fail, to_stderr};
 
 mod view;
 
@@ -40,7 +40,7 @@ pub(crate) fn run(flags: &Flags) -> Result<Exit, Exit> {
         return Err(fail(Exit::Configuration, "explore needs a terminal; show, query and export do not"));
     }
     if let Some(damage) = &trace.damage {
-        warn(&format!("warning: {damage}"));
+        to_stderr(&format!("warning: {damage}"));
     }
     let events = Events::read(&trace.events);
     let verdict = trace.result.as_ref().map_or("damaged", |result| result.verdict.name());

@@ -15,7 +15,7 @@ use zipnet_reports::{Exit, Seconds, report};
 
 use crate::inspect::trace;
 use crate::ui::output;
-use crate::ui::say::{fail, note};
+use crate::ui::streams::{fail, note};
 use crate::ui::values::{self, Moment};
 
 mod perfetto;

@@ -16,7 +16,7 @@ use zipnet_reports::{Exit, Verdict};
 
 use crate::inspect::export::Exported;
 use crate::inspect::trace;
-use crate::ui::say::{Format, fail, say, warn};
+use crate::ui::streams::{Format, fail, to_stderr, to_stdout};
 use crate::ui::values;
 
 /// What to look for, and where.
@@ -88,7 +88,7 @@ pub(crate) fn run(flags: &Flags) -> Result<Exit, Exit> {
         };
         let name = printable(&file.display().to_string());
         if let Some(damage) = &trace.damage {
-            warn(&format!("warning: {name}: {damage}"));
+            to_stderr(&format!("warning: {name}: {damage}"));
             exit = exit.and(Exit::Inconclusive);
         }
         let share = match &trace.result {
@@ -109,7 +109,7 @@ pub(crate) fn run(flags: &Flags) -> Result<Exit, Exit> {
             print(&name, &trace, &events, &hits, flags.format);
         }
     }
-    let tell = if flags.format == Format::Human { say } else { warn };
+    let tell = if flags.format == Format::Human { to_stdout } else { to_stderr };
     let matching = failing.matching + holding.matching + damaged.matching;
     let shares = [(failing, "that fail"), (holding, "that hold"), (damaged, "that are damaged")];
     let shares = shares.iter().filter(|(share, _)| share.all > 0);
@@ -164,12 +164,12 @@ impl Question {
 fn print(name: &str, trace: &Trace, events: &Events<'_>, hits: &[Hit], format: Format) {
     let verdict = trace.result.as_ref().map_or("damaged", |result| result.verdict.name());
     match (format, hits.first()) {
-        (Format::Human, None) => say(&format!("{verdict:13} {name}")),
+        (Format::Human, None) => to_stdout(&format!("{verdict:13} {name}")),
         (Format::Human, Some(first)) => {
-            say(&format!("{verdict:13} {name}: {}", counted_len(hits.len(), "such event")));
+            to_stdout(&format!("{verdict:13} {name}: {}", counted_len(hits.len(), "such event")));
             for place in [first.after, Some(first.event), first.before].into_iter().flatten() {
                 let mark = if place == first.event { '>' } else { ' ' };
-                say(&format!("{mark}{}", events.words(&events.all()[place])));
+                to_stdout(&format!("{mark}{}", events.words(&events.all()[place])));
             }
         }
         (Format::Json, first) => {
@@ -182,7 +182,7 @@ fn print(name: &str, trace: &Trace, events: &Events<'_>, hits: &[Hit], format: F
                 "events": hits.len(),
                 "first": first.map(|hit| Exported::of(events, hit.event)),
             });
-            say(&printable(&line.to_string()));
+            to_stdout(&printable(&line.to_string()));
         }
     }
 }

@@ -13,7 +13,7 @@ use zipnet_sim_world::util::count;
 use crate::sweep::determinism;
 use crate::sweep::determinism::Parting;
 use crate::sweep::report::describe;
-use crate::ui::say::{fail, say, warn};
+use crate::ui::streams::{fail, to_stderr, to_stdout};
 use crate::ui::terminal;
 
 mod compare;
@@ -59,11 +59,11 @@ pub(crate) fn show(flags: &ShowFlags) -> Result<Exit, Exit> {
     warn_of_damage(&trace);
     if flags.events {
         let events = Events::read(&trace.events);
-        events.all().iter().for_each(|event| say(&events.line(event)));
+        events.all().iter().for_each(|event| to_stdout(&events.line(event)));
     } else if flags.scenario {
-        say(trace.header.text.trim_end());
+        to_stdout(trace.header.text.trim_end());
     } else if flags.choices {
-        trace.result.iter().flat_map(|result| &result.choices).for_each(|choice| say(choice));
+        trace.result.iter().flat_map(|result| &result.choices).for_each(|choice| to_stdout(choice));
     } else {
         introduce(&trace);
         trace.result.iter().for_each(conclude);
@@ -71,7 +71,7 @@ pub(crate) fn show(flags: &ShowFlags) -> Result<Exit, Exit> {
         let failure = trace.result.as_ref().and_then(|result| result.failure.as_ref());
         let end = failure.map_or(u64::MAX, |failure| failure.event);
         failure.inspect(|failure| causal_chain(&events, failure));
-        say("\nthe last log lines and actions:");
+        to_stdout("\nthe last log lines and actions:");
         let notable = events.last(usize::MAX, end).iter().rev().filter(|event| event.is_notable());
         let notable: Vec<_> = notable.take(BEFORE).collect();
         notable.into_iter().rev().for_each(|event| say_event(&events.words(event)));
@@ -86,18 +86,18 @@ pub(crate) fn diff(flags: &DiffFlags) -> Result<Exit, Exit> {
     let (first, second) = (first?, second?);
     let runs = [("first", &first), ("second", &second)];
     for (name, trace) in runs {
-        say(&format!("{name}:"));
+        to_stdout(&format!("{name}:"));
         introduce(trace);
         let failure = |trace: &Trace| trace.result.as_ref().and_then(|result| result.failure.clone());
         if name == "second" && failure(trace).is_some() && failure(trace) == failure(&first) {
-            say("the same failure as the first");
+            to_stdout("the same failure as the first");
         } else {
             trace.result.iter().for_each(conclude);
         }
         warn_of_damage(trace);
     }
     if first.header.text != second.header.text {
-        say("\nThese are runs of two scenarios, or of two versions of one.");
+        to_stdout("\nThese are runs of two scenarios, or of two versions of one.");
     }
     let from = first.header.whole_from.max(second.header.whole_from);
     let window = first
@@ -106,7 +106,7 @@ pub(crate) fn diff(flags: &DiffFlags) -> Result<Exit, Exit> {
         .zip(second.result.as_ref())
         .and_then(|(one, other)| determinism::difference(one, other));
     if let Some(window) = window.filter(|window| window.start < from) {
-        say(&format!("\n{}", somewhere(&window)));
+        to_stdout(&format!("\n{}", somewhere(&window)));
         return Ok(Exit::Diverged);
     }
     let lines = |trace: &Trace| lines(trace, &(from..u64::MAX));
@@ -120,10 +120,10 @@ pub(crate) fn diff(flags: &DiffFlags) -> Result<Exit, Exit> {
     let kept = |trace: &Trace| from.saturating_add(count(lines(trace).len()));
     let ends = |trace: &Trace| trace.damage.is_some() && kept(trace) <= event;
     if let Some((name, _)) = runs.into_iter().find(|(_, trace)| ends(trace)) {
-        say(&format!("\nnot verified: the {name} is cut short at event {event}; earlier events agree"));
+        to_stdout(&format!("\nnot verified: the {name} is cut short at event {event}; earlier events agree"));
         return Ok(Exit::Inconclusive);
     }
-    say(&format!("\nfirst difference at event {event}:\n{}", shown.trim_end()));
+    to_stdout(&format!("\nfirst difference at event {event}:\n{}", shown.trim_end()));
     for (name, trace) in runs {
         led_to(&format!("the causal chain in the {name}:"), &Events::read(&trace.events), event, BEFORE);
     }
@@ -133,7 +133,7 @@ pub(crate) fn diff(flags: &DiffFlags) -> Result<Exit, Exit> {
 /// Compares the results of two traces that have the same events.
 fn diff_results(first: &Trace, second: &Trace, from: u64) -> Exit {
     let (Some(one), Some(other)) = (&first.result, &second.result) else {
-        say("\nthe same events, but a result is missing");
+        to_stdout("\nthe same events, but a result is missing");
         return Exit::Inconclusive;
     };
     // Two files with other names or comments can give the same run.
@@ -151,16 +151,16 @@ fn diff_results(first: &Trace, second: &Trace, from: u64) -> Exit {
     differences.extend((options(&first.header) != options(&second.header)).then(|| "the header".to_owned()));
     if differences.is_empty() {
         if !compare::has_all_events(first, one) || !compare::has_all_events(second, other) {
-            say("\nthe same results, but events are missing or unreadable");
+            to_stdout("\nthe same results, but events are missing or unreadable");
             return Exit::Inconclusive;
         }
-        say(&format!(
+        to_stdout(&format!(
             "\n{}",
             terminal::wrap("", &format!("the same events; compared {}", compare::covered(first, from)))
         ));
         return Exit::Held;
     }
-    say(&format!("\nthe events agree, but the results differ in: {}", differences.join(", ")));
+    to_stdout(&format!("\nthe events agree, but the results differ in: {}", differences.join(", ")));
     Exit::Diverged
 }
 
@@ -175,7 +175,7 @@ pub(crate) fn causal_chain(events: &Events<'_>, failure: &Failure) {
 fn led_to(title: &str, events: &Events<'_>, event: u64, most: usize) {
     let led_to = events.led_to(event);
     if led_to.len() > 1 {
-        say(&format!("\n{title}"));
+        to_stdout(&format!("\n{title}"));
         let left_out = led_to.len().saturating_sub(most);
         led_to.into_iter().skip(left_out).for_each(|event| say_event(&events.words(event)));
     }
@@ -184,8 +184,8 @@ fn led_to(title: &str, events: &Events<'_>, event: u64, most: usize) {
 /// A terminal would break a long line within a word. Scripts get one line for each event.
 fn say_event(words: &str) {
     match words.split_once(" s  ").filter(|_| console::user_attended()) {
-        Some((time, rest)) => say(&terminal::wrap_item(&format!("{time} s  "), rest)),
-        None => say(words),
+        Some((time, rest)) => to_stdout(&terminal::wrap_item(&format!("{time} s  "), rest)),
+        None => to_stdout(words),
     }
 }
 
@@ -210,7 +210,7 @@ pub(crate) fn read(path: &Path) -> Result<Trace, Exit> {
     let trace = Trace::read(file).map_err(|reason| unreadable(reason.to_string()))?;
     let first = trace.header.whole_from;
     if first > 0 {
-        warn(&format!(
+        to_stderr(&format!(
             "note: {name} lacks most events before event {first}; `replay --out FILE` writes all of them"
         ));
     }
@@ -218,7 +218,7 @@ pub(crate) fn read(path: &Path) -> Result<Trace, Exit> {
 }
 
 pub(crate) fn warn_of_damage(trace: &Trace) {
-    trace.damage.iter().for_each(|damage| warn(&format!("warning: the trace is {damage}")));
+    trace.damage.iter().for_each(|damage| to_stderr(&format!("warning: the trace is {damage}")));
 }
 
 /// The exit code of a command that has shown the intact part of a trace.
@@ -229,13 +229,13 @@ pub(crate) const fn exit(trace: &Trace) -> Exit {
 fn introduce(trace: &Trace) {
     let Header { build, scenario, seed, defect, .. } = &trace.header;
     let defect = defect.as_ref().map(|defect| format!(" with the defect {defect}")).unwrap_or_default();
-    say(&terminal::wrap("", &format!("{scenario} seed {seed}{defect}")));
-    say(&terminal::wrap("run by ", &format!("zipnet-sim {build}")));
+    to_stdout(&terminal::wrap("", &format!("{scenario} seed {seed}{defect}")));
+    to_stdout(&terminal::wrap("run by ", &format!("zipnet-sim {build}")));
 }
 
 fn conclude(result: &RunResult) {
-    say(&format!("{} after {} s and {} events", result.verdict, result.simulated_s, result.events));
+    to_stdout(&format!("{} after {} s and {} events", result.verdict, result.simulated_s, result.events));
     if result.failure.is_some() {
-        say(&describe(result));
+        to_stdout(&describe(result));
     }
 }

@@ -16,7 +16,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, getppid};
 use zipnet_reports::Exit;
 
-use crate::ui::say::warn;
+use crate::ui::streams::to_stderr;
 
 /// A process, and whose child it is.
 #[derive(Debug, Args)]
@@ -38,12 +38,12 @@ pub(crate) fn own_binary() -> io::Result<PathBuf> {
 /// Replaces this process with the command. Returns only if that fails.
 pub(crate) fn guard(flags: &Guard) -> Exit {
     if let Err(reason) = tie(flags.parent, Signal::SIGKILL) {
-        warn(&format!("error: failed to tie this process to its parent: {reason}"));
+        to_stderr(&format!("error: failed to tie this process to its parent: {reason}"));
         return Exit::Internal;
     }
     let Some((program, arguments)) = flags.command.split_first() else { return Exit::Usage };
     let reason = Command::new(program).args(arguments).exec();
-    warn(&format!("error: failed to start {}: {reason}", program.display()));
+    to_stderr(&format!("error: failed to start {}: {reason}", program.display()));
     Exit::Internal
 }
 

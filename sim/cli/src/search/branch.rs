@@ -19,7 +19,7 @@ use crate::sweep::process::{self, Fence, Job, Outcome};
 use crate::sweep::report::describe;
 use crate::sweep::{one, selection};
 use crate::ui::input::Input;
-use crate::ui::say::{say, warn};
+use crate::ui::streams::{to_stderr, to_stdout};
 use crate::ui::{output, values};
 
 /// An event that has not occurred after this many seeds counts as unreachable.
@@ -54,7 +54,7 @@ impl Flags {
             scenario.expects.iter().filter(|expect| matches!(expect.what, Expectation::Sometimes { .. }));
         let mut wanted: BTreeSet<&str> = sometimes.map(|expect| &*expect.id).collect();
         if wanted.is_empty() {
-            warn("error: nothing was selected: the scenario has no `sometimes` at which to branch");
+            to_stderr("error: nothing was selected: the scenario has no `sometimes` at which to branch");
             return Err(Exit::NothingSelected);
         }
         self.out.as_deref().map(output::prepare_folder).transpose()?;
@@ -70,7 +70,7 @@ impl Flags {
                 Events::read(&trunk.window.join("\n")).all().iter().filter(|event| event.kind == "note")
             {
                 if let Some(id) = event.detail.strip_prefix("sometimes ").filter(|id| wanted.remove(*id)) {
-                    say(&format!("{id} first happens with seed {seed}, at event {}", event.number));
+                    to_stdout(&format!("{id} first happens with seed {seed}, at event {}", event.number));
                     self.branch(&job, event.number)?;
                 }
             }
@@ -78,7 +78,10 @@ impl Flags {
                 return Ok(Exit::Held);
             }
         }
-        say(&format!("In {SEEDS_MAX} seeds, this never happened: {}", Vec::from_iter(wanted).join(", ")));
+        to_stdout(&format!(
+            "In {SEEDS_MAX} seeds, this never happened: {}",
+            Vec::from_iter(wanted).join(", ")
+        ));
         Ok(Exit::Inconclusive)
     }
 
@@ -93,23 +96,23 @@ impl Flags {
         let results = process::in_parallel(&jobs, self.jobs.count(), || holds.load(Relaxed), run);
         let chains = jobs.iter().zip(results).map(|(job, result)| Ok(self.held(job, result)?.chain));
         let futures = chains.collect::<Result<BTreeSet<_>, Exit>>()?.len();
-        say(&format!("{0} of {0} runs held from there, {futures} of them distinct", self.branches));
+        to_stdout(&format!("{0} of {0} runs held from there, {futures} of them distinct", self.branches));
         Ok(())
     }
 
     /// Returns a passing result, and prints any other.
     fn held(&self, job: &Job, result: Result<RunResult, String>) -> Result<RunResult, Exit> {
-        let mut result = result.inspect_err(|reason| warn(reason)).map_err(|_| Exit::Internal)?;
+        let mut result = result.inspect_err(|reason| to_stderr(reason)).map_err(|_| Exit::Internal)?;
         let Some(failure) = &mut result.failure else { return Ok(result) };
         if let Some(Branch { number, .. }) = job.branch {
             let command = one::command("branch", &job.scenario, job.seed, job.extra, job.defect.as_deref());
             failure.reproduce = format!("{command} --branches {number}");
         }
-        say(&describe(&result));
+        to_stdout(&describe(&result));
         if let Some(out) = &self.out {
             let kept = process::run(&Job { out: Some(out.clone()), ..job.clone() }, &Fence::default());
             if !matches!(kept, Outcome::Finished(_)) || !out.join("result.json").is_file() {
-                warn(&format!("error: failed to write the run into {}", out.display()));
+                to_stderr(&format!("error: failed to write the run into {}", out.display()));
             }
         }
         Err(result.exit())

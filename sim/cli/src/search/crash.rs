@@ -25,7 +25,7 @@ use crate::sweep::process::{self, Fence, Job};
 use crate::sweep::report::describe;
 use crate::sweep::selection;
 use crate::ui::input::Input;
-use crate::ui::say::{say, warn};
+use crate::ui::streams::{to_stderr, to_stdout};
 use crate::ui::{output, values};
 
 /// Models a power failure before, during and after the sync.
@@ -87,7 +87,7 @@ impl<'a> Visit<'a> {
         let scenario = simulated::resolve(&scenario, flags.seed).scenario().clone();
         let steps: Vec<_> = scenario.steps.iter().map(|step| step.id.as_str()).collect();
         if let Some(step) = flags.step.as_deref().filter(|step| !steps.contains(step)) {
-            warn(&format!("error: there is no step `{step}`: expected one of {}", steps.join(", ")));
+            to_stderr(&format!("error: there is no step `{step}`: expected one of {}", steps.join(", ")));
             return Err(Exit::Configuration);
         }
         let out = flags.out.clone().unwrap_or_else(|| failing::named_after(flags.input.path(), "crashed"));
@@ -107,7 +107,7 @@ impl<'a> Visit<'a> {
             Ok(durable(&Events::read(&result.window.join("\n")), &case.victim.to_string(), step))
         })?;
         if found.len() < cases.len() {
-            say("The wall budget ran out before the writes were counted.");
+            to_stdout("The wall budget ran out before the writes were counted.");
             return Ok(Exit::Inconclusive);
         }
         let (mut points, mut writes) = (Vec::new(), 0);
@@ -117,18 +117,18 @@ impl<'a> Visit<'a> {
             points.extend(operations.flat_map(|operation| FATES.map(|fate| Point { case, operation, fate })));
         }
         if points.is_empty() {
-            warn(
+            to_stderr(
                 "error: nothing was selected: no server or aggregator makes a durable write in a step where \
                  it may crash",
             );
             return Err(Exit::NothingSelected);
         }
         let all = writes * FATES.len();
-        say(&format!("{}, so {all} crash points", counted_len(writes, "durable write")));
+        to_stdout(&format!("{}, so {all} crash points", counted_len(writes, "durable write")));
         Random::new(self.flags.seed).fork("crash points").shuffle(&mut points);
         let made = self.each(&points, |point| Ok(self.made(point)?.faults.get(strike::ID) > Some(&0)))?;
         let visited = made.iter().filter(|struck| **struck).count();
-        say(&format!(
+        to_stdout(&format!(
             "{visited} of {all} were visited ({} %), and the procedure held after each",
             100 * visited / all
         ));
@@ -142,7 +142,10 @@ impl<'a> Visit<'a> {
             ),
             (left, "were not tried, because the wall budget ran out"),
         ];
-        others.iter().filter(|(count, _)| *count > 0).for_each(|(count, why)| say(&format!("{count} {why}")));
+        others
+            .iter()
+            .filter(|(count, _)| *count > 0)
+            .for_each(|(count, why)| to_stdout(&format!("{count} {why}")));
         Ok(if left > 0 || visited == 0 { Exit::Inconclusive } else { Exit::Held })
     }
 
@@ -173,16 +176,16 @@ impl<'a> Visit<'a> {
         };
         if !self.has_failed.swap(true, Relaxed) {
             let Point { case, operation, fate } = point;
-            say(&match *operation {
+            to_stdout(&match *operation {
                 NEVER => "The scenario fails even without a crash:".to_owned(),
                 _ => format!(
                     "The scenario fails if {} crashes at disk operation {operation} ({fate}):",
                     case.victim
                 ),
             });
-            say(&said);
+            to_stdout(&said);
             if let Err(reason) = std::fs::write(&self.out, text) {
-                warn(&format!("error: failed to write {}: {reason}", self.out.display()));
+                to_stderr(&format!("error: failed to write {}: {reason}", self.out.display()));
             }
         }
         Err(exit)

@@ -22,7 +22,7 @@ use crate::search::shrink::Shrinker;
 use crate::stopwatch::Stopwatch;
 use crate::sweep::process::{self, Fence, Job};
 use crate::sweep::report::describe;
-use crate::ui::say::{fail, say};
+use crate::ui::streams::{fail, to_stdout};
 use crate::ui::values;
 
 /// The number of evenly spaced fork points in the first pass.
@@ -66,14 +66,14 @@ pub(crate) fn run(flags: &Flags) -> Result<Exit, Exit> {
         }
         Some((Failure::Found { .. }, None)) | None => return Err(failing::holds(&job)),
     };
-    say(&describe(&result));
+    to_stdout(&describe(&result));
     let end = result.failure.as_ref().map_or(0, |failure| failure.event);
     let lines = events_through(&job, end).map_err(|reason| fail(Exit::Internal, reason))?.join("\n");
     let events = Events::read(&lines);
     result.failure.iter().for_each(|failure| trace::causal_chain(&events, failure));
     if let Some(event) = first_effect(&job, &lines, end) {
-        say("\nthe first difference from a run without the planted defect:");
-        events.last(1, event).iter().for_each(|event| say(&events.words(event)));
+        to_stdout("\nthe first difference from a run without the planted defect:");
+        events.last(1, event).iter().for_each(|event| to_stdout(&events.words(event)));
     }
     shortest(&job, jobs, flags)?;
     let at = result.failure.as_ref().map_or(0, |failure| failure.at_s.millis());
@@ -110,9 +110,9 @@ fn first_effect(job: &Job, lines: &str, end: u64) -> Option<u64> {
 fn shortest(job: &Job, jobs: usize, flags: &Flags) -> Result<(), Exit> {
     let mut shrinker = Shrinker::new(job, jobs)?;
     flags.out.as_deref().map(|out| shrinker.write(out)).transpose()?;
-    say("\nthe shortest scenario that fails in the same way:");
+    to_stdout("\nthe shortest scenario that fails in the same way:");
     shrinker.shrink(flags.wall_budget / 3);
-    say(&match shrinker.is_conclusive().then(|| shrinker.nearest_that_holds()) {
+    to_stdout(&match shrinker.is_conclusive().then(|| shrinker.nearest_that_holds()) {
         None => "A larger --wall-budget is needed to name the nearest passing run.".to_owned(),
         Some(Some(lacks)) => format!("The nearest passing run is this one without {lacks}."),
         Some(None) => "Removing any single one of these did not give a passing run.".to_owned(),
@@ -135,20 +135,20 @@ struct Futures {
 
 impl Futures {
     fn explain(&self, events: &Events<'_>, end: u64) {
-        say(&format!(
+        to_stdout(&format!(
             "\nhow often the same failure recurs in {} runs that continue from each point with new random choices:",
             self.count
         ));
         let mut failed = BTreeMap::new();
         for moment in (0..MOMENTS).map(|part| end / MOMENTS * part).collect::<BTreeSet<_>>() {
             let Some(times) = self.failed(moment) else {
-                say("\nThe wall budget ran out before all points were tried.");
+                to_stdout("\nThe wall budget ran out before all points were tried.");
                 return;
             };
             failed.insert(moment, times);
-            say(&self.bar(events, moment, times));
+            to_stdout(&self.bar(events, moment, times));
             if moment == 0 && 4 * times >= 3 * self.count {
-                say(
+                to_stdout(
                     "\nChance has little to do with it: most runs with the same steps and drawn values fail in this way, whatever \
                      else happens.",
                 );
@@ -156,7 +156,7 @@ impl Futures {
             }
         }
         failed.insert(end, self.count);
-        say(&self.bar(events, end, self.count));
+        to_stdout(&self.bar(events, end, self.count));
         let (from, to) = loop {
             let (from, to) = steepest(&failed);
             if to - from <= 1 {
@@ -174,11 +174,11 @@ impl Futures {
         } else {
             format!("\nThe failure became likely gradually, with the largest increase at event {to}:")
         };
-        say(&format!("{what} {before} of {} runs fail before, {behind} after.", self.count));
+        to_stdout(&format!("{what} {before} of {} runs fail before, {behind} after.", self.count));
         let shown = events.last(usize::try_from(2 * AROUND).unwrap_or(usize::MAX), to.saturating_add(AROUND));
         for event in shown {
             let mark = if event.number == to { '>' } else { ' ' };
-            say(&format!("{mark}{}", events.words(event)));
+            to_stdout(&format!("{mark}{}", events.words(event)));
         }
     }
 

@@ -14,7 +14,7 @@ use crate::sweep::process::{self, Fence, Job, Outcome};
 use crate::sweep::selection;
 use crate::sweep::variant::Variant;
 use crate::ui::input::Input;
-use crate::ui::say::warn;
+use crate::ui::streams::to_stderr;
 use crate::ui::{output, values};
 
 /// Which run is meant.
@@ -51,7 +51,7 @@ impl Flags {
     pub(crate) fn job(&self) -> Result<Job, Exit> {
         let Some(seed) = self.seed else {
             if self.input.path().extension().is_some_and(|extension| extension == "toml") {
-                warn("error: a scenario file needs --seed: give the seed with which it fails");
+                to_stderr("error: a scenario file needs --seed: give the seed with which it fails");
                 return Err(Exit::Configuration);
             }
             return Ok(Job::of_trace(&trace::read(self.input.path())?.header));
@@ -77,7 +77,7 @@ pub(crate) fn trace_beside(scenario: &Path) -> PathBuf {
 
 /// Prints why a scenario cannot be read.
 pub(crate) fn refuse(refusal: selection::Unreadable) -> Exit {
-    warn(&refusal.to_string());
+    to_stderr(&refusal.to_string());
     refusal.exit()
 }
 
@@ -120,6 +120,6 @@ pub(crate) fn made(job: &Job) -> Option<(Failure, Option<RunResult>)> {
 /// Reports that there is no failure to investigate.
 pub(crate) fn holds(job: &Job) -> Exit {
     let (scenario, seed) = (job.scenario.display(), job.seed);
-    warn(&format!("error: {scenario} passes with seed {seed}, so there is no failure to investigate"));
+    to_stderr(&format!("error: {scenario} passes with seed {seed}, so there is no failure to investigate"));
     Exit::NothingSelected
 }

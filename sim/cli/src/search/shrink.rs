@@ -32,7 +32,7 @@ use crate::sweep::one;
 use crate::sweep::process::{self, Fence, Job, Outcome};
 use crate::sweep::report::describe;
 use crate::sweep::selection;
-use crate::ui::say::{say, warn};
+use crate::ui::streams::{to_stderr, to_stdout};
 use crate::ui::{terminal, values};
 
 mod choices;
@@ -184,7 +184,7 @@ impl Shrinker {
         while self.fewer_choices() | self.fewer_parts() | self.simpler_choices() {}
         let Case { scenario, .. } = &self.case;
         let (choices, parts) = (self.case.choices(), parts::size(scenario));
-        say(&format!(
+        to_stdout(&format!(
             "{} of {} choices and {parts} of {} parts remain after {}; {} failed differently and were discarded",
             choices.len(),
             before.0,
@@ -193,26 +193,26 @@ impl Shrinker {
             self.otherwise.load(Relaxed),
         ));
         if self.is_spent() {
-            say("The wall budget ran out, so the result may not be minimal.");
+            to_stdout("The wall budget ran out, so the result may not be minimal.");
         }
         if !self.mistakes.is_empty() {
-            say("Likely mistakes, or actions that were not undone (the run passes without any one):");
-            self.mistakes.iter().for_each(|mistake| say(&terminal::wrap("    ", &mistake.to_string())));
+            to_stdout("Likely mistakes, or actions that were not undone (the run passes without any one):");
+            self.mistakes.iter().for_each(|mistake| to_stdout(&terminal::wrap("    ", &mistake.to_string())));
         }
         if self.procedure.is_some() {
-            say("Other seeds fail too, so the procedure's actions and nodes were kept.");
-            say("To remove them as well, run shrink with --remove-actions.");
+            to_stdout("Other seeds fail too, so the procedure's actions and nodes were kept.");
+            to_stdout("To remove them as well, run shrink with --remove-actions.");
         }
-        say("What remains:");
+        to_stdout("What remains:");
         for step in scenario.steps.iter().take(SHOWN_MAX) {
             let verbs = step.acts.iter().map(|act| act.verb.verb());
             let verbs = verbs.chain(step.untils.iter().map(|until| until.condition.verb()));
             let verbs: Vec<_> = verbs.chain(step.checks.iter().map(|check| check.verb.verb())).collect();
-            say(&format!("    step {}: {}", step.id, verbs.join(", ")));
+            to_stdout(&format!("    step {}: {}", step.id, verbs.join(", ")));
         }
-        choices.iter().take(SHOWN_MAX).for_each(|choice| say(&format!("    {choice}")));
+        choices.iter().take(SHOWN_MAX).for_each(|choice| to_stdout(&format!("    {choice}")));
         if choices.len().max(scenario.steps.len()) > SHOWN_MAX {
-            say("    …");
+            to_stdout("    …");
         }
     }
 
@@ -250,14 +250,14 @@ impl Shrinker {
         let fence = Fence::default();
         if let Outcome::Finished(result) = process::run(&Job { trace: Some(trace.clone()), ..alone }, &fence)
         {
-            say(&describe(&result));
+            to_stdout(&describe(&result));
             if let Some(said) = fence.unwritten() {
-                warn(said.trim_end());
+                to_stderr(said.trim_end());
                 return Err(Exit::Configuration);
             }
-            say(&format!("written: {} and {}", out.display(), trace.display()));
+            to_stdout(&format!("written: {} and {}", out.display(), trace.display()));
         }
-        say(&one::reproduce(out, self.case.seed, one::Extra::default(), self.first.defect.as_deref()));
+        to_stdout(&one::reproduce(out, self.case.seed, one::Extra::default(), self.first.defect.as_deref()));
         Ok(())
     }
 
@@ -267,7 +267,7 @@ impl Shrinker {
         let seeds = vec![self.case.seed];
         let text = Scenario { title, runbook: None, seeds, ..self.case.scenario.clone() }.to_toml();
         std::fs::write(out, &text).map(|()| text).map_err(|reason| {
-            warn(&format!("error: failed to write {}: {reason}", out.display()));
+            to_stderr(&format!("error: failed to write {}: {reason}", out.display()));
             Exit::Configuration
         })
     }

@@ -7,7 +7,7 @@ use zipnet_reports::input;
 
 use super::selection::Selected;
 use super::task::Task;
-use crate::ui::say::warn;
+use crate::ui::streams::to_stderr;
 use crate::ui::{output, terminal};
 
 /// Reads a file of baselines.
@@ -53,7 +53,7 @@ pub(super) fn save(path: &Path, tasks: &[Task]) -> Result<(), String> {
                 let runs = results.len();
                 let text =
                     format!("no baseline is saved for {name}: that needs {RUNS_MIN} seeds, not {runs}");
-                warn(&terminal::wrap("warning: ", &text));
+                to_stderr(&terminal::wrap("warning: ", &text));
             }
         }
     }

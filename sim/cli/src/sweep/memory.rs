@@ -11,7 +11,7 @@ use super::selection::Selected;
 use super::task::Task;
 use super::variant::Variant;
 use crate::embedded;
-use crate::ui::say::warn;
+use crate::ui::streams::to_stderr;
 
 /// How many failed runs are remembered of each cluster, scenario and mode.
 const RUNS_MAX: usize = 50;
@@ -45,7 +45,7 @@ impl Memory {
                     Ok(Line::Run(_) | Line::Scenario(_)) => {}
                     // The sweep that wrote it was killed.
                     Err(LineError::Invalid { reason }) if reason.is_eof() && lines.peek().is_none() => {
-                        warn(&format!("warning: the last line of {} is cut short", file.display()));
+                        to_stderr(&format!("warning: the last line of {} is cut short", file.display()));
                     }
                     Err(LineError::Invalid { reason }) => {
                         let (file, mistake) = (file.display(), input::json_mistake(&reason));
@@ -158,7 +158,7 @@ fn locate(path: &str, scenarios: &[Selected]) -> Option<String> {
         if only.is_none()
             && Path::new(".").join(Variant::split(Path::new(path)).1).parent().is_some_and(Path::exists)
         {
-            warn(&format!("warning: {path} does not exist, so its earlier failures are forgotten"));
+            to_stderr(&format!("warning: {path} does not exist, so its earlier failures are forgotten"));
             return None;
         }
         return only.or_else(|| Some(path.to_owned()));

@@ -18,7 +18,7 @@ use super::report::{Reporter, describe};
 use super::selection::{self, Selected};
 use super::task::Task;
 use crate::about;
-use crate::ui::say::{Format, fail, warn};
+use crate::ui::streams::{Format, fail, to_stderr};
 
 mod shards;
 mod sweeps;
@@ -69,11 +69,11 @@ fn merge(flags: &Flags) -> Result<Exit, (Exit, String)> {
     }
     let mut ended = shards.iter().map(Shard::least_exit).fold(Exit::Held, Exit::and);
     for run in unfinished.iter().flat_map(|it| &it.failed) {
-        warn(&format!(
+        to_stderr(&format!(
             "error: in a sweep that did not finish, {} failed with seed {}",
             run.scenario, run.seed
         ));
-        warn(&describe(run));
+        to_stderr(&describe(run));
         ended = ended.and(run.exit());
     }
     let unfinished = unfinished.into_iter().next().map(|it| it.reason);

@@ -24,7 +24,7 @@ use crate::embedded;
 use crate::live::{Binaries, Interrupt};
 use crate::stopwatch::{Stopwatch, processor_time, processor_time_of_children};
 use crate::sweep::selection::{self, Unreadable};
-use crate::ui::say::{fail, warn};
+use crate::ui::streams::{fail, to_stderr};
 use crate::{about, live};
 
 /// How many of the last events a trace has: about a megabyte. The others follow from scenario and choices.
@@ -119,7 +119,7 @@ pub(crate) fn run(flags: &Flags) -> Exit {
     let (scenario, text) = match read(flags) {
         Ok(read) => read,
         Err(refusal) => {
-            warn(&refusal.to_string());
+            to_stderr(&refusal.to_string());
             return refusal.exit();
         }
     };

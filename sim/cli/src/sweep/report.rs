@@ -25,7 +25,7 @@ use super::{INTERRUPTED, Options, memory};
 use crate::about;
 use crate::stopwatch::Stopwatch;
 use crate::sweep::one;
-use crate::ui::say::{Format, say_coloured, say_json, warn, warn_coloured};
+use crate::ui::streams::{Format, colored_to_stderr, colored_to_stdout, json_to_stdout, to_stderr};
 use crate::ui::{output, terminal};
 
 mod counters;
@@ -149,7 +149,7 @@ impl<'o> Reporter<'o> {
         match outcome {
             Outcome::Cut => {}
             Outcome::Broken(broken) => self.progress.suspend(|| {
-                warn(&failure::describe_broken(&task.scenario.path, job.seed, broken));
+                to_stderr(&failure::describe_broken(&task.scenario.path, job.seed, broken));
                 annotate(&task.scenario.path, 1, &broken.what);
             }),
             Outcome::Finished(result) => {
@@ -230,7 +230,9 @@ impl<'o> Reporter<'o> {
             self.written(path, fs::write(path, zipnet_reports::junit(&self.suites)));
         }
         if let Some(sentence) = unwritten {
-            warn(&format!("{sentence}\nThe results of this run, and possibly of others, are incomplete."));
+            to_stderr(&format!(
+                "{sentence}\nThe results of this run, and possibly of others, are incomplete."
+            ));
             self.has_write_error = true;
         }
         let elapsed: Seconds = self.watch.elapsed().into();
@@ -448,15 +450,15 @@ impl<'o> Reporter<'o> {
             self.results.push_str(&line.to_text());
         }
         if self.options.format == Format::Json {
-            self.progress.suspend(|| say_json(&line.to_text()));
+            self.progress.suspend(|| json_to_stdout(&line.to_text()));
         }
     }
 
     /// Prints text for people, which [`Layout`] has made printable: with the results, or beside them if these are JSON.
     fn line(&self, text: &str) {
         self.progress.suspend(|| match self.options.format {
-            Format::Human => say_coloured(text),
-            Format::Json => warn_coloured(text),
+            Format::Human => colored_to_stdout(text),
+            Format::Json => colored_to_stderr(text),
         });
     }
 }

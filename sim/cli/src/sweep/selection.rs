@@ -16,7 +16,7 @@ use zipnet_scenarios_format::{Diagnostic, Scenario, folder};
 use super::names;
 use super::variant::Variant;
 use crate::embedded;
-use crate::ui::say::warn;
+use crate::ui::streams::to_stderr;
 use crate::ui::terminal;
 
 /// The largest scenario file. One that lists the choices of a long run has a few megabytes.
@@ -172,7 +172,7 @@ fn warn_of_left_out(paths: &[PathBuf], selected: &BTreeSet<PathBuf>) {
         .filter(is_scenario);
     let names: Vec<_> = files.map(|file| file.display().to_string()).collect();
     if !names.is_empty() {
-        warn(&terminal::wrap(
+        to_stderr(&terminal::wrap(
             "warning: ",
             &format!("left out (name these files or their folders to include them): {}", names.join(", ")),
         ));

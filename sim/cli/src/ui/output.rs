@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use zipnet_reports::Exit;
 
-use crate::ui::say::fail;
+use crate::ui::streams::fail;
 
 /// Creates the folder of a file and checks that the file can be written, without creating or changing it.
 /// Prints the error if there is one.

@@ -11,7 +11,7 @@ use super::replay::{ReplayFlags, again};
 use crate::about;
 use crate::sweep::one::quoted_path;
 use crate::sweep::process::Job;
-use crate::ui::say::say;
+use crate::ui::streams::to_stdout;
 use crate::ui::terminal;
 
 /// The releases whose traces name no commit, by the first digits of the digest of their lock file.
@@ -20,8 +20,8 @@ const RELEASES: [(&str, &str); 1] = [("53043471d8b94b0a", "8f9bb1c67dc2526cc6256
 /// Says that the build differs, and how to install the one that wrote the trace.
 pub(super) fn introduce(original: &Build) {
     let text = format!("This is a different build, which may behave differently: {}", about::build());
-    say(&format!("\n{}", terminal::wrap("", &text)));
-    say(&match commit(original) {
+    to_stdout(&format!("\n{}", terminal::wrap("", &text)));
+    to_stdout(&match commit(original) {
         Some(commit) => format!(
             "To install the original one as old/bin/zipnet-sim, from zipnet's git URL:\n    \
              RUSTFLAGS=\"--cfg madsim\" cargo install --locked --root old --git URL \\\n        --rev {commit} zipnet-sim\n"
@@ -62,19 +62,19 @@ pub(super) fn replay(
             ("with the seed of the trace", if out.is_some() { again(job, out, false)?.1 } else { seeded })
         }
     };
-    say(&format!("\n{how}:"));
+    to_stdout(&format!("\n{how}:"));
     conclude(&now);
     say_applied(before, &now);
     let mut steps = before.steps.iter().zip(&now.steps);
     if before.strike != now.strike || steps.any(|(one, other)| one.say != other.say) {
-        say("note: this build draws other steps or faults from the seed");
+        to_stdout("note: this build draws other steps or faults from the seed");
     }
     let verdict = match Alike::of(&now) {
         Some(alike) if is_same(&now) => format!("the same failure: {alike}"),
         Some(alike) => format!("another failure: {alike}"),
         None => "no failure".to_owned(),
     };
-    say(&format!("\na different run, now {}\n{verdict}", now.verdict));
+    to_stdout(&format!("\na different run, now {}\n{verdict}", now.verdict));
     Ok(())
 }
 
@@ -98,7 +98,7 @@ pub(super) fn say_applied(before: &RunResult, now: &RunResult) {
     let (applied, all) =
         (chance::applied(&chance::read(&before.choices), &chance::read(&now.choices)), before.choices.len());
     if let Some(percent) = (100 * applied).checked_div(all) {
-        say(&format!("{applied} of the trace's {all} choices applied ({percent} %)"));
+        to_stdout(&format!("{applied} of the trace's {all} choices applied ({percent} %)"));
     }
 }
 

@@ -13,7 +13,7 @@ use super::{compare, conclude, introduce, lines, other_build, read, somewhere, w
 use crate::about;
 use crate::sweep::determinism::{self, Parting};
 use crate::sweep::process::{self, Fence, Job};
-use crate::ui::say::{fail, say, warn};
+use crate::ui::streams::{fail, to_stderr, to_stdout};
 use crate::ui::values::{self, Moment};
 use crate::ui::{output, terminal};
 
@@ -89,7 +89,7 @@ pub(crate) fn replay(flags: &ReplayFlags) -> Result<Exit, Exit> {
             format!("the same run: {} events, chain {}\ncompared {covered}", result.events, result.chain),
         ),
     };
-    say(&format!("\n{last}"));
+    to_stdout(&format!("\n{last}"));
     Ok(exit)
 }
 
@@ -100,7 +100,7 @@ pub(super) fn again(job: &Job, out: Option<&Path>, whole: bool) -> Result<(Trace
     let (job, fence) = (Job { trace_all: whole || out.is_some(), ..job.clone() }, Fence::default());
     let result = process::again_into(&job, &path, &fence).map_err(|reason| fail(Exit::Internal, reason))?;
     if let Some(said) = fence.unwritten() {
-        warn(said.trim_end());
+        to_stderr(said.trim_end());
         return Err(Exit::Configuration);
     }
     let trace = File::open(&path).map_err(TraceError::Io).and_then(Trace::read);
@@ -150,7 +150,7 @@ fn verify_until(trace: &Trace, job: &Job, event: u64) -> Result<(), Exit> {
         }
         None => (Exit::Inconclusive, format!("not verified: the trace lacks event {event}")),
     };
-    warn(&terminal::wrap("error: ", &reason));
+    to_stderr(&terminal::wrap("error: ", &reason));
     Err(exit)
 }
 
@@ -166,9 +166,9 @@ fn at_event(job: &Job, event: u64, only: Option<&String>) -> Result<Exit, Exit> 
         let known = Vec::from_iter(statuses.into_keys()).join(", ");
         return Err(fail(Exit::Configuration, format!("there is no node `{node}`: expected one of {known}")));
     }
-    say(&format!("\nthe same run up to this event\nafter event {event}:"));
+    to_stdout(&format!("\nthe same run up to this event\nafter event {event}:"));
     for (node, status) in statuses.iter().filter(|(node, _)| only.is_none_or(|only| only == *node)) {
-        say(&format!("\n{node}\n{}", status.trim_end()));
+        to_stdout(&format!("\n{node}\n{}", status.trim_end()));
     }
     Ok(Exit::Held)
 }
@@ -177,13 +177,13 @@ fn at_event(job: &Job, event: u64, only: Option<&String>) -> Result<Exit, Exit> 
 fn parted(trace: &Trace, before: &RunResult, now: &RunResult, job: &Job) {
     let Some(window) = determinism::difference(before, now) else { return };
     if window.start < trace.header.whole_from {
-        return say(&somewhere(&window));
+        return to_stdout(&somewhere(&window));
     }
     let Ok(now) = process::again(job, Some(&window), &Fence::default()) else { return };
     let kept = lines(trace, &window);
     if let Some(Parting { event, shown, .. }) =
         determinism::first_line(["trace", "now"], &kept, &now.window, window.start)
     {
-        say(&format!("first difference at event {event} of {}:\n{}", before.events, shown.trim_end()));
+        to_stdout(&format!("first difference at event {event} of {}:\n{}", before.events, shown.trim_end()));
     }
 }

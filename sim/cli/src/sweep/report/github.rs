@@ -5,7 +5,7 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use crate::ui::output;
-use crate::ui::say::workflow_command;
+use crate::ui::streams::workflow_command;
 use crate::ui::terminal::is_set;
 
 /// Marks a line of a file, if this is a job of GitHub Actions.

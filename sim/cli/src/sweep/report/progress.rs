@@ -8,7 +8,7 @@ use zipnet_sim_world::util::count;
 use super::lines::{self, Label};
 use crate::stopwatch::Stopwatch;
 use crate::sweep::task::Task;
-use crate::ui::say::warn;
+use crate::ui::streams::to_stderr;
 use crate::ui::terminal;
 
 /// Without a terminal: when the first line is printed, and how long it is until each further one.
@@ -57,7 +57,7 @@ impl Progress {
         let text = position.describe(self.budget);
         if self.bar.is_hidden() {
             self.next_line = elapsed + INTERVAL;
-            return warn(&format!("{} {} {text}", Label::Running.plain(), lines::clock(elapsed.into())));
+            return to_stderr(&format!("{} {} {text}", Label::Running.plain(), lines::clock(elapsed.into())));
         }
         // Made anew each time, because the terminal may be resized. `wide_msg` cuts the text off at its edge.
         let width = terminal::width().saturating_sub(BESIDE_BAR).clamp(5, 25);

@@ -11,7 +11,6 @@ use zipnet_facts::untrusted;
 use zipnet_reports::Exit;
 use zipnet_sim_world::util::lock;
 
-pub(crate) use self::{to_stderr as warn, to_stdout as say};
 use super::terminal::is_set;
 
 /// How results are printed.
@@ -48,16 +47,16 @@ pub(crate) fn finish(exit: Exit) -> Exit {
 
 /// Prints a line of results to standard output.
 pub(crate) fn to_stdout(line: &str) {
-    say_coloured(&harmless(line));
+    colored_to_stdout(&harmless(line));
 }
 
 /// Prints a line of results that may contain terminal escape sequences.
-pub(crate) fn say_coloured(line: &str) {
+pub(crate) fn colored_to_stdout(line: &str) {
     note(print(io::stdout().lock(), &for_log(line)));
 }
 
 /// Prints a line of JSON. Only its strings can contain the start of a workflow command, and there it can be escaped.
-pub(crate) fn say_json(line: &str) {
+pub(crate) fn json_to_stdout(line: &str) {
     note(print(io::stdout().lock(), &line.trim_end().replace("##[", "#\\u0023[")));
 }
 
@@ -86,7 +85,7 @@ fn without_commands(text: &str) -> String {
 
 /// Prints a diagnostic line to standard error.
 pub(crate) fn to_stderr(line: &str) {
-    warn_coloured(&harmless(line));
+    colored_to_stderr(&harmless(line));
 }
 
 /// Prints an error, and returns the exit code that goes with it.
@@ -96,7 +95,7 @@ pub(crate) fn fail(exit: Exit, reason: impl Display) -> Exit {
 }
 
 /// Prints a diagnostic line that may contain terminal escape sequences.
-pub(crate) fn warn_coloured(line: &str) {
+pub(crate) fn colored_to_stderr(line: &str) {
     drop(print(io::stderr().lock(), &for_log(line)));
 }
 
