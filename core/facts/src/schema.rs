@@ -144,16 +144,14 @@ fn schema() -> Value {
             json!({ "type": "string", "pattern": "^[0-9a-f]{16}$" }),
             "A random id of the process, which changes when the node restarts.",
         ),
-        (
-            "seq",
-            of("u64"),
-            "A counter of the process's events, including those that the log filter drops.",
-        ),
+        ("seq", of("u64"), "A counter of the process's events, including those that the log filter drops."),
         ("message", of("String"), "The event as a sentence. Its wording may change between releases."),
     ];
     let mut whole = object(line.map(|(field, schema, text)| (field, described(schema, text))));
-    whole["properties"]["node"] =
-        described(of("PeerId"), "The peer id of the reporting node. It is absent until the process has loaded its identity.");
+    whole["properties"]["node"] = described(
+        of("PeerId"),
+        "The peer id of the reporting node. It is absent until the process has loaded its identity.",
+    );
     let mut definitions: Map<String, Value> =
         NAMED.iter().map(|name| ((*name).to_string(), definition(name))).collect();
     definitions.insert("fact".to_string(), json!({ "oneOf": facts.collect::<Vec<_>>() }));

@@ -46,9 +46,12 @@ pub fn escape(text: &str) -> Cow<'_, str> {
 }
 
 /// Replaces each hidden character with U+FFFD. The result is one line, and has as many characters as the text.
+///
+/// Joiners and emoji selectors stay, because several scripts and emoji need them and a replacement cannot be undone.
 #[must_use]
 pub fn replace(text: &str) -> String {
-    text.replace(is_hidden, "\u{fffd}")
+    let is_orthographic = |c: char| matches!(c, '\u{200c}' | '\u{200d}' | '\u{fe0e}' | '\u{fe0f}');
+    text.replace(|c| is_hidden(c) && !is_orthographic(c), "\u{fffd}")
 }
 
 #[cfg(test)]
@@ -61,6 +64,13 @@ mod tests {
     fn terminals_are_not_acted_on() {
         assert_eq!(escape("a\tb\nc"), "a\tb\nc");
         assert_eq!(escape("a\x1b[2J\r\u{202e}b"), "a\\u{1b}[2J\\u{d}\\u{202e}b");
+    }
+
+    #[test]
+    fn emoji_and_persian_text_are_not_replaced() {
+        for text in ["\u{2764}\u{fe0f}\u{200d}\u{1f525}", "می\u{200c}رود"] {
+            assert_eq!(replace(text), text);
+        }
     }
 
     #[test]

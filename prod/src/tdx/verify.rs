@@ -161,7 +161,7 @@ fn print_accepted(matches: &ArgMatches, fields: &Value, is_bound: bool) {
     for name in ["status", "evaluation_number", "platform", "fmspc", "mr_td", "report_data"] {
         text.push_str(&format!("  {name:<18} {}\n", field(name)));
     }
-    terminal::to_stdout(&text);
+    terminal::to_stdout(&terminal::escape(&text));
     if !is_bound {
         terminal::to_stderr("the report data was not checked: any node could present this quote");
     }

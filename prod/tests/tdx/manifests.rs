@@ -101,6 +101,13 @@ fn an_image_is_dropped_in_both_page_orders() {
 }
 
 #[test]
+fn a_label_cannot_reorder_the_terminal_output() {
+    let images = Images::new(["old", "a\u{202e}b"]);
+    let shown = done(&["manifest", "show", &images.file("both.json")]);
+    assert!(shown.contains("a\\u{202e}b") && !shown.contains('\u{202e}'), "{shown}");
+}
+
+#[test]
 fn images_with_one_label_cause_a_warning_and_are_dropped_separately() {
     let images = Images::new(["server", "server"]);
     images

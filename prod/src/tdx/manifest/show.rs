@@ -84,6 +84,6 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
         list(manifest.accepted_advisories.clone()),
         manifest.evaluation_number_min,
     ));
-    terminal::to_stdout(&text);
+    terminal::to_stdout(&terminal::escape(&text));
     Ok(0)
 }

@@ -83,6 +83,6 @@ async fn list(folder: &Path, matches: &ArgMatches) -> Outcome {
         };
         writeln!(text, "{client:<66}{state}").expect("writing to a string does not fail");
     }
-    terminal::to_stdout(&text);
+    terminal::to_stdout(&terminal::escape(&text));
     Ok(0)
 }

@@ -33,7 +33,7 @@ pub(super) struct Window {
     pub(super) aggregator_kib: f64,
 }
 
-/// The figures per client and round. `docs/reference/commands.md` describes the fields.
+/// The figures per client and round.
 #[derive(Debug, Deserialize, Serialize)]
 pub(super) struct Cost {
     servers: usize,
