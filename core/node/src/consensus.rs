@@ -9,7 +9,7 @@
 //! - `storage`: the Raft log, which is durable before it is acknowledged
 //! - `machine`: the state machine in memory and its snapshots on disk
 //! - `compaction`: when to purge the entries that a snapshot covers
-//! - `guard`: validation of peers' messages before openraft sees them
+//! - `validation`: validation of peers' messages before openraft sees them
 //! - `network`: Raft RPCs over an unreliable transport
 //! - `pace`: the size and timeout of replication requests
 //! - `timing`: the heartbeat and election timers
@@ -19,7 +19,6 @@
 pub mod codec;
 mod compaction;
 mod database;
-pub mod guard;
 mod machine;
 mod network;
 mod pace;
@@ -28,6 +27,7 @@ mod storage;
 pub(crate) mod stored;
 mod timing;
 pub mod types;
+pub mod validation;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -52,7 +52,6 @@ use zipnet_link::host::lock;
 #[doc(hidden)]
 pub use self::AcceptedSenders as Believed;
 use self::database::Database;
-pub use self::guard::{AcceptedSenders, Refusal};
 pub use self::machine::{
     CorruptSnapshot, FILE as MACHINE_FILE, Machine, MachineStore, SnapshotBuilder, Source,
 };
@@ -60,6 +59,9 @@ pub use self::network::Transport;
 use self::network::{Handler, Network, Raft, Rpc};
 pub use self::storage::{FILE as LOG_FILE, LogStore};
 pub use self::types::{Command, Members, NodeId, Types};
+#[doc(hidden)]
+pub use self::validation as guard;
+pub use self::validation::{AcceptedSenders, Refusal};
 use crate::integrity;
 use crate::tuning::{Tuning, count};
 use crate::world::World;

@@ -1,26 +1,26 @@
 //! The driver of a server, which runs its machine under consensus.
 //!
 //! - `start`, `identity`: reading the state folder
-//! - `member`: the machine as consensus drives it
-//! - `links`: which peers are linked and trusted; `reach`: which servers reach each other
+//! - `state_machine`: the machine as consensus drives it
+//! - `links`: which peers are linked and trusted; `connectivity`: which servers reach each other
 //! - `membership`: who leads and who votes; `unjoined`: what a server without a log does
 //! - `heartbeats`: pings for aggregator failover
 //! - `view`: the status
 
 pub mod accepted_senders;
+mod connectivity;
 pub mod founding;
 mod heartbeats;
 pub(crate) mod identity;
 pub mod kept;
 mod leader_contact;
 mod links;
-mod member;
 pub mod members;
 mod membership;
 pub mod migration;
 pub mod plan;
-mod reach;
 mod start;
+mod state_machine;
 mod unjoined;
 mod view;
 
@@ -44,12 +44,12 @@ use zipnet_link::endpoint::Mailbox;
 use zipnet_link::endpoint::driver::Driver;
 use zipnet_link::host::{Conn, Host, lock};
 
+use self::connectivity::Reach;
 use self::heartbeats::{HEARTBEAT, Heartbeats};
 use self::leader_contact::LeaderContact;
 use self::links::{LinkedServer, Routes};
-use self::member::Member;
 use self::membership::Strangers;
-use self::reach::Reach;
+use self::state_machine::Member;
 use self::unjoined::Founding;
 use crate::admit::{ConnectionId, YIELDS_MAX};
 use crate::config::{Config, PeerAddress, ServerPart};

@@ -14,15 +14,16 @@ use crate::{FetchError, Io, Limits, Settings};
 
 /// The pause after the first failure. It doubles up to the maximum.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(30));
-/// How often anything is retried at least. Even a missing or damaged file may only be in the middle of a copy.
+/// The minimum number of retries. Even a missing or damaged file may only be in the middle of a copy.
 const RETRIES: u32 = 3;
-/// How long a download may take while another archive may be faster, in addition to twice the slowest necessary one.
+/// A download that is not retried is abandoned for the next archive after this time, plus twice the duration of the
+/// slowest required download so far.
 const IMPATIENCE: Duration = Duration::from_secs(60);
-/// The most files in the cache, and the most bytes beside the newest one.
+/// The limits of the cache: its number of files, and its size in bytes without the newest file.
 const CACHE: (usize, usize) = (4, 32 << 20);
 /// The largest file that an archive can make a reader accept by claiming other round parameters.
 const FOREIGN_BYTES_MAX: u64 = 1 << 30;
-/// The most different warnings of one catch-up.
+/// The maximum number of distinct warnings in one catch-up.
 const WARNINGS_MAX: usize = 256;
 
 /// The archives of a reader. A method that returns `None` has reported why.

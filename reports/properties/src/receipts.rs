@@ -15,7 +15,7 @@ use zipnet_facts::Fact;
 
 use super::{Property, Seen, Subject, hash, messages};
 
-/// How many headers and records are remembered. Clients know of no outcome that is older.
+/// How many headers and records are remembered. Clients report no outcomes for older rounds.
 const NEWEST: usize = 128;
 
 /// The number of rounds within which a client must report the outcome of a message whose round has a record.

@@ -1,7 +1,7 @@
 //! Raft RPCs over a transport of unreliable messages. This file holds the state that its three parts share:
 //!
 //! - `outgoing`: sends requests, waits for their replies, and measures round trips
-//! - `incoming`: receives frames, validates requests with `guard`, and passes them to openraft
+//! - `incoming`: receives frames, validates requests with `validation`, and passes them to openraft
 //! - `adapter`: implements openraft's network traits on top of `outgoing`
 
 mod adapter;
@@ -23,9 +23,9 @@ use zipnet_link::host::lock;
 pub(super) use self::adapter::Network;
 pub(super) use self::incoming::Handler;
 use super::codec::{Reply, Request};
-use super::guard::AcceptedSenders;
 use super::machine::MachineStore;
 use super::types::{LogId, Types, Vote};
+use super::validation::AcceptedSenders;
 use crate::tuning::{Tuning, count};
 use crate::world::{Channel, LinkError, World};
 

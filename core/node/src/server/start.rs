@@ -13,13 +13,13 @@ use zipnet_link::control::Exit;
 use zipnet_link::endpoint::{Mailbox, RESEND, Startup};
 use zipnet_link::host::{Host, lock};
 
+use super::connectivity::Reach;
 use super::heartbeats::Heartbeats;
 use super::identity::{self, Settled};
 use super::leader_contact::LeaderContact;
 use super::links::Routes;
-use super::member::Member;
 use super::membership::Strangers;
-use super::reach::Reach;
+use super::state_machine::Member;
 use super::unjoined::Founding;
 use super::{ServerDriver, ServerEvent};
 use crate::config::{Config, PeerAddress, ServerPart};

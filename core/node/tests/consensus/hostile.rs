@@ -10,10 +10,10 @@ use futures_util::future::select;
 use openraft::entry::RaftEntry;
 use zipnet_link::host::lock;
 use zipnet_node::consensus::codec::{Ballot, Frame, Reply, Request, decode_frame};
-use zipnet_node::consensus::guard::{COUNTER_MAX, TERM_AHEAD_MAX};
 use zipnet_node::consensus::types::{
     Entry, LogId, Membership, Payload, SnapshotMeta, StoredMembership, Vote,
 };
+use zipnet_node::consensus::validation::{COUNTER_MAX, TERM_AHEAD_MAX};
 use zipnet_node::consensus::{AcceptedSenders, ChangeError, Command, Event, NodeId, Refusal, Role};
 
 use super::{FOLLOW, Group, Node, block_on, change, eventually, heartbeat, id, send, send_reply};

@@ -26,7 +26,7 @@ use crate::types::id::{
 };
 use crate::types::refused::Refused;
 
-mod header;
+mod header_encoding;
 
 /// A server's lower limits for the rounds in which it takes part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

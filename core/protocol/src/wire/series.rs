@@ -1,6 +1,8 @@
-//! A series: a first round of a coded instance, and the repeats that deliver what did not fit into it.
+//! Schedules the extra rounds that deliver what did not fit into one round of the [coded layout](crate::layout::coded).
 //!
-//! Every repeat has the participants of the first round and covers one range of lots. [`Schedule`] chooses the ranges.
+//! A first round and its repeats form a series. Each message has a random number, its lot. A repeat has the participants
+//! of the first round, and carries only the messages whose lots are in one range. [`Schedule`] chooses the ranges from
+//! the result of decoding each round.
 
 use alloc::vec::Vec;
 
@@ -10,7 +12,7 @@ use crate::layout::coded::{Code, Decoded, ENTRIES_MAX, Entry, LotRange, PIECES_M
 use crate::wire::message::Header;
 pub use crate::wire::message::Repeat;
 
-/// The most repeats of a series.
+/// The maximum number of repeats in a series.
 pub const REPEATS_MAX: u8 = 16;
 
 /// A series ends after this many consecutive unreadable vectors.

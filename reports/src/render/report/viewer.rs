@@ -1,6 +1,6 @@
 //! The event viewer of a run's page: a list to search, and the state of a node before and after the selected event.
 //!
-//! Without scripts, the page lists the last log lines and actions. `viewer.js` replaces that list by one of all events.
+//! Without scripts, the page lists the last log lines and actions. `viewer.js` replaces them with all events.
 
 use maud::{Markup, PreEscaped, html};
 use serde_json::json;
@@ -18,7 +18,7 @@ const LISTED_MAX: usize = 100;
 
 const LETTERS_MAX: usize = 400;
 
-/// The viewer of the events up to the place `last`, which is selected at first.
+/// Renders the viewer for the events up to index `last`, which is initially selected.
 pub(super) fn section(events: &Events<'_>, last: usize) -> Markup {
     let (all, first) = (&events.all()[..=last], (last + 1).saturating_sub(EVENTS_MAX));
     let mut notable: Vec<_> = all.iter().rev().filter(|event| event.is_notable()).take(LISTED_MAX).collect();

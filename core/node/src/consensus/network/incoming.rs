@@ -1,4 +1,4 @@
-//! Incoming Raft frames: matches replies to pending requests, and passes requests to openraft once `guard` has
+//! Incoming Raft frames: matches replies to pending requests, and passes requests to openraft once `validation` has
 //! validated them. Requests that change the log are handled one at a time, so that the log cannot change between
 //! validation and execution.
 
@@ -17,14 +17,14 @@ use zipnet_link::host::lock;
 
 use super::{Raft, Rpc, Transport, channel, has_entries};
 use crate::consensus::codec::{self, Frame, Reply, Request};
-use crate::consensus::guard::{
+use crate::consensus::machine::Machine;
+use crate::consensus::storage::LogStore;
+use crate::consensus::types::{Entry, LogId, NodeId, Snapshot, SnapshotMeta, Types, Vote};
+use crate::consensus::validation::{
     Bounds, FirstRequest, Installation, Known, LocalLog, Refusal, SenderRole, check_numbers,
     check_one_leader, check_reply, check_sender, check_transfer, may_send, validate_append,
     validate_snapshot,
 };
-use crate::consensus::machine::Machine;
-use crate::consensus::storage::LogStore;
-use crate::consensus::types::{Entry, LogId, NodeId, Snapshot, SnapshotMeta, Types, Vote};
 use crate::consensus::{Event, OnEvent, SNAPSHOT_TIMEOUT};
 use crate::world::{Channel, World};
 

@@ -1,4 +1,5 @@
-//! The hardened configuration: a descriptor, floors, named aggregators and allow-lists.
+//! Generates the settings of the nodes in a hardened scenario, as `zipnet init` would: a descriptor, floors, named
+//! aggregators and allow-lists. It extends [`Cast`], the table of a scenario's nodes, and signs the operators' statements.
 //!
 //! Each server that an instance starts with has its own operator. Every process gets the original descriptor, so it has
 //! later statements only from its disk or its peers.
@@ -30,11 +31,11 @@ const FLOOR: u32 = 2;
 pub(super) struct Hardening {
     /// The servers and aggregators that the descriptors name, with their original identities.
     founders: LiteMap<NodeId, PeerId>,
-    /// How many statements each operator has signed since, by its first server.
+    /// The number of later statements of each operator, keyed by its first server.
     signed: LiteMap<NodeId, u64>,
     /// The servers in the last of these statements.
     named: LiteMap<NodeId, Vec<NodeId>>,
-    /// The last records that further statements name.
+    /// The last record of each ended log, which later statements name.
     ended_logs: BTreeMap<LogId, (Round, Digest)>,
     /// The identities that the allow-lists start with: each node's own, and a spare for its next `identity = "fresh"`.
     prepared: Vec<(Role, PeerId)>,
