@@ -352,9 +352,9 @@ pub trait Consumer: Debug + Send + Sync {
     fn report(&self, report: &Report);
     /// Takes the statements that are in force, and the earlier ones that this reader knows.
     fn statements(&self, current: &Operators, former: &[Statement]);
-    /// Takes [`Reader::lacking`] after each step.
+    /// Takes `Reader::lacking` after each step.
     fn lacks(&self, log: Option<LogId>);
-    /// The positions that it has reached without the reader since the last call; see [`Reader::resume_after`].
+    /// The positions that it has reached without the reader since the last call; see `Reader::resume_after`.
     fn take_positions(&self) -> Vec<(LogId, Round, Digest)>;
     /// The reader has ended.
     fn close(&self);
