@@ -30,7 +30,8 @@ mod link {
 }
 
 mod node {
-    use zipnet_node::consensus::{Believed, guard};
+    use zipnet_node::consensus::Believed;
+    use zipnet_node::consensus::guard::{Believed as _, Office};
     use zipnet_node::slots::{Door, Slots, Standing};
     use zipnet_node::{
         admit, allowance, attestation, believed, config, descriptor, founding, frame, kept, members,
