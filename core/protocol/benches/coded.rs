@@ -2,15 +2,20 @@
 //!
 //! `cargo bench -p zipnet-core --bench coded` runs it. Without `--bench`, each case runs once and no limit applies.
 
+#[path = "support/timing.rs"]
+mod timing;
+
 use std::hint::black_box;
 use std::process::ExitCode;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use zipnet_core::crypto::key::{PublicKey, RoundSecret};
 use zipnet_core::crypto::pad::{PadParty, pair_key, xor_pad};
 use zipnet_core::layout::coded::{Code, Decoded, Entry, LotRange, decode, write};
 use zipnet_core::types::id::{Digest, GroupId, PeerId};
 use zipnet_core::wire::broadcast::{Contents, Delivered};
+
+use self::timing::compare;
 
 const HEADER: Digest = Digest([3; 32]);
 
@@ -99,29 +104,6 @@ fn cases() -> Vec<Case> {
             Entry::new(lot(number / 2), if number < 44 { 300 } else { 400 } + u16::from(number % 2 == 1))
         }),
     ]
-}
-
-/// Microseconds per call.
-fn time(calls: u32, operation: &mut dyn FnMut()) -> f64 {
-    let start = Instant::now();
-    (0..calls).for_each(|_| operation());
-    start.elapsed().as_secs_f64() * 1e6 / f64::from(calls)
-}
-
-/// The shortest time of `ours` in microseconds, and its median ratio to the reference. The two alternate in turns of
-/// about equal length, so other load on the machine slows both alike.
-fn compare(budget: Duration, ours: &mut dyn FnMut(), reference: &mut dyn FnMut()) -> (f64, f64) {
-    let once = [time(1, ours).min(time(1, ours)), time(1, reference).min(time(1, reference))];
-    let turn = once[0].max(once[1]).max(200.0);
-    let calls = once.map(|once| (turn / once.max(0.1)).round() as u32);
-    let (start, mut fastest, mut ratios) = (Instant::now(), f64::MAX, Vec::new());
-    while ratios.is_empty() || start.elapsed() < budget {
-        let own = time(calls[0], ours);
-        ratios.push(own / time(calls[1], reference));
-        fastest = fastest.min(own);
-    }
-    ratios.sort_by(f64::total_cmp);
-    (fastest, ratios[ratios.len() / 2])
 }
 
 /// Whether decoding keeps its limit.

@@ -7,10 +7,12 @@
 #[cfg(target_arch = "x86_64")]
 #[path = "primitives/by_hand.rs"]
 mod by_hand;
+#[path = "support/timing.rs"]
+mod timing;
 
 use std::hint::black_box;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use aes::Aes128;
 use aes::cipher::{KeyIvInit, StreamCipher};
@@ -30,6 +32,8 @@ use zipnet_core::machine::{Done, Job};
 use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::types::id::{Digest, Epoch, GroupId, LogId, PeerId, RegistryVersion, Role, Round, UniqueId};
 use zipnet_core::wire::message::{ClientSet, Floors, Header, Previous, Record, RosterServer};
+
+use self::timing::compare;
 
 const PARAMS: RoundParams = RoundParams::DEFAULT;
 const HEADER: Digest = Digest([3; 32]);
@@ -81,10 +85,10 @@ type XorPad = Box<dyn FnMut(&[u8; 32], &mut [u8])>;
 #[cfg(target_arch = "x86_64")]
 fn by_hand() -> Option<(&'static str, XorPad)> {
     let kernel = by_hand::Kernel::detect()?;
-    let target = if kernel.is_vaes() {
-        "<= 1.05 x keyed blake3 + VAES by hand"
-    } else {
-        "<= 1.05 x keyed blake3 + AES-NI by hand"
+    let target = match kernel.width() {
+        by_hand::Width::Vaes512 => "<= 1.05 x keyed blake3 + 512-bit VAES by hand",
+        by_hand::Width::Vaes256 => "<= 1.05 x keyed blake3 + 256-bit VAES by hand",
+        by_hand::Width::AesNi => "<= 1.05 x keyed blake3 + AES-NI by hand",
     };
     let pad = move |key: &[u8; 32], acc: &mut [u8]| {
         let hash = blake3::keyed_hash(key, &HEADER.0);
@@ -375,49 +379,29 @@ fn all() -> [Pair; 11] {
     ]
 }
 
-fn time(calls: u32, operation: &mut dyn FnMut()) -> Duration {
-    let start = Instant::now();
-    for _ in 0..calls {
-        operation();
-    }
-    start.elapsed()
-}
-
-/// Times each operation and its reference alternately, and compares their fastest turns, since other load can only slow
-/// a turn down. Returns whether all pairs marked `even` are within their limit.
-fn ratios(turns: u32) -> bool {
+/// Compares each operation with its reference for `budget`. Returns whether all pairs marked `even` are within their limit.
+fn ratios(budget: Duration) -> bool {
     let mut even = true;
     for mut pair in all() {
-        // A turn lasts about 10 ms, which is long enough for the clock's resolution.
-        let once = time(1, &mut pair.ours).max(Duration::from_nanos(1));
-        let fitting = Duration::from_millis(10).as_nanos() / once.as_nanos();
-        let calls = u32::try_from(fitting).unwrap_or(u32::MAX).clamp(1, 2048);
-        let (mut ours, mut reference) = (Duration::MAX, Duration::MAX);
-        for _ in 0..turns {
-            ours = ours.min(time(calls, &mut pair.ours));
-            reference = reference.min(time(calls, &mut pair.reference));
-        }
-        let each = |total: Duration| total.as_nanos() / u128::from(calls) / u128::from(pair.per_call);
-        let percent = ours.as_nanos() * 100 / reference.as_nanos().max(1);
-        let (ours, reference) = (each(ours), each(reference));
-        let (name, target) = (pair.name, pair.target);
-        report(&format!("{name}: {ours} ns, reference {reference} ns, {percent} % of it (target {target})"));
-        even &= !pair.even || (97..=103).contains(&percent);
+        let (micros, ratio) = compare(budget, &mut pair.ours, &mut pair.reference);
+        let (name, target, nanos) = (pair.name, pair.target, micros * 1e3 / f64::from(pair.per_call));
+        report(&format!("{name}: {nanos:.0} ns, {ratio:.3} x the reference (target {target})"));
+        even &= !pair.even || (0.97..=1.03).contains(&ratio);
     }
     even
 }
 
-#[expect(clippy::print_stdout, reason = "a benchmark talks to whoever started it")]
+#[expect(clippy::print_stdout, reason = "the results are the benchmark's output")]
 fn report(line: &str) {
     println!("{line}");
 }
 
 fn main() {
     if !std::env::args().any(|word| word == "--bench") {
-        ratios(1);
+        ratios(Duration::ZERO);
         return;
     }
-    assert!(ratios(100), "the time tells whether there is a message in an envelope");
+    assert!(ratios(Duration::from_secs(2)), "sealing time reveals whether an envelope has a message");
     let mut criterion = Criterion::default().configure_from_args();
     for mut pair in all() {
         let mut group = criterion.benchmark_group(pair.name);
