@@ -22,13 +22,20 @@ const SHARE: f64 = 0.15;
 const KIB: f64 = 32.0;
 /// It must also have moved by more than this many events per minute, because rare events vary by chance.
 const TIMES: f64 = 0.5;
+/// The least standard deviation that is assumed for a rate, in events per minute. An infrequent event can be constant in
+/// all runs of a baseline, and still occur a few more times on a path that none of them took.
+const DEVIATION_MIN: f64 = 1.0;
 
 /// A steady rate has a standard deviation of at most this share of its mean.
 const STEADY: f64 = 0.2;
 /// A steady rate has at least this many events per minute. Rarer events come in bursts.
 const STEADY_TIMES: f64 = 5.0;
-/// A single run is an outlier if a steady rate is this many times its mean. Random faults can triple a rate.
+/// A run is an outlier if a steady rate is this many times its mean. Random faults can triple a rate.
 const OUTLIER: f64 = 4.0;
+/// Outliers count if there are several, and at least one in this many runs. A rare path of an unchanged build causes fewer.
+const OUTLIER_RUNS: usize = 10;
+/// A single outlier counts if its rate is this many times the mean.
+const EXTREME: f64 = 10.0;
 
 /// The event rates of a scenario, per minute of simulated time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -57,14 +64,17 @@ impl Baseline {
     /// The baseline of these runs. `None` if there are none, or if no time passed in them.
     #[must_use]
     pub fn of(scenario: &str, results: &[&RunResult]) -> Option<Self> {
-        let runs: Vec<_> = results.iter().copied().filter_map(rates).collect();
-        let names: BTreeSet<&String> = runs.iter().flat_map(BTreeMap::keys).collect();
+        let title = results.first().map(|result| result.title.clone());
+        Self::of_rates(scenario, title, &rates_by_seed(results))
+    }
+
+    fn of_rates(scenario: &str, title: Option<String>, runs: &[(u64, Rates)]) -> Option<Self> {
+        let names: BTreeSet<&String> = runs.iter().flat_map(|(_, rates)| rates.keys()).collect();
         // A run omits the kinds of message that it never sent.
         let samples =
-            |name| runs.iter().map(|run| run.get(name).copied().unwrap_or_default()).collect::<Vec<_>>();
+            |name| runs.iter().map(|(_, run)| run.get(name).copied().unwrap_or_default()).collect::<Vec<_>>();
         let rates = names.into_iter().map(|name| (name.clone(), Rate::of(&samples(name)))).collect();
         let runs = u32::try_from(runs.len()).unwrap_or(u32::MAX);
-        let title = results.first().map(|result| result.title.clone());
         (runs > 0).then(|| Self { scenario: scenario.to_owned(), title, runs, rates })
     }
 
@@ -78,14 +88,15 @@ impl Baseline {
     /// some runs raises the variance, and so hides itself from a comparison of the means.
     #[must_use]
     pub fn compare(&self, results: &[&RunResult]) -> Vec<String> {
-        let Some(now) = Self::of(&self.scenario, results) else { return Vec::new() };
-        let runs: Vec<_> = results.iter().filter_map(|result| Some((result.seed, rates(result)?))).collect();
+        let runs = rates_by_seed(results);
+        let Some(now) = Self::of_rates(&self.scenario, None, &runs) else { return Vec::new() };
         let names = self.names(&now).into_iter();
         names.filter_map(|name| self.change(&now, name).or_else(|| self.outliers(&runs, name))).collect()
     }
 
+    /// A kind of message that this entry lacks was never sent. Any other count that it lacks is newer than the entry.
     fn names<'a>(&'a self, now: &'a Self) -> BTreeSet<&'a String> {
-        self.rates.keys().chain(now.rates.keys()).collect()
+        self.rates.keys().chain(now.rates.keys().filter(|name| name.starts_with("sent "))).collect()
     }
 
     fn change(&self, now: &Self, name: &str) -> Option<String> {
@@ -93,7 +104,7 @@ impl Baseline {
         let (before, rate) = (rate(self), rate(now));
         let distance = (rate.mean - before.mean).abs();
         // Use the larger deviation, because a rate that has been constant may have its first exception.
-        let deviation = before.deviation.max(rate.deviation);
+        let deviation = before.deviation.max(rate.deviation).max(DEVIATION_MIN);
         let error = deviation * (f64::from(self.runs).recip() + f64::from(now.runs).recip()).sqrt();
         let notable = if Counts::MEMORY.contains(&name) { KIB } else { SHARE * before.mean };
         let has_changed = distance > ERRORS * error && distance > notable && distance > TIMES;
@@ -108,9 +119,12 @@ impl Baseline {
         let high: Vec<_> = values.filter(|(_, value)| *value >= OUTLIER * before.mean).collect();
         let (seed, most) = high.iter().max_by(|one, other| one.1.total_cmp(&other.1))?;
         let (some, all, mean) = (high.len(), runs.len(), before.mean);
-        Some(format!(
-            "{name}: up to {most:.1} a minute (seed {seed}) in {some} of {all} runs, before {mean:.1}"
-        ))
+        let is_frequent = some > 1 && some * OUTLIER_RUNS >= all;
+        (is_frequent || *most >= EXTREME * mean).then(|| {
+            format!(
+                "{name}: up to {most:.1} a minute (seed {seed}) in {some} of {all} runs, before {mean:.1}"
+            )
+        })
     }
 
     /// Why this entry cannot have come from a sweep, if that is so.
@@ -125,6 +139,10 @@ impl Baseline {
 
 /// The rates of one run, by name.
 type Rates = BTreeMap<String, f64>;
+
+fn rates_by_seed(results: &[&RunResult]) -> Vec<(u64, Rates)> {
+    results.iter().filter_map(|result| Some((result.seed, rates(result)?))).collect()
+}
 
 /// `None` if no time passed in the run.
 fn rates(result: &RunResult) -> Option<Rates> {
@@ -285,18 +303,36 @@ mod tests {
         silent.rates.remove("sent append");
         assert_eq!(before.changes(&silent), ["sent append: 0.0 a minute, before 60.0"]);
         assert_eq!(silent.changes(&before), ["sent append: 60.0 a minute, before 0.0"]);
+        let mut older = sweep(1_000);
+        older.rates.remove("messages");
+        assert_eq!(older.changes(&before), [""; 0], "an earlier release had fewer counts");
     }
 
     #[test]
-    fn a_storm_is_found_in_any_number_of_runs() {
+    fn a_storm_is_found_in_a_tenth_of_the_runs_and_an_extreme_one_in_any() {
         let before = sweep(1_000);
-        for stormy in 0..=20 {
-            let mut runs = runs(1_000);
-            runs[..stormy].iter_mut().for_each(|run| run.counts.messages *= 5);
-            let found = before.compare(&runs.iter().collect::<Vec<_>>());
-            assert_eq!(found.len(), usize::from(stormy > 0), "{stormy}: {found:?}");
-            assert!(found.iter().all(|change| change.starts_with("messages: ")));
+        for (factor, fewest) in [(5, 2), (11, 1)] {
+            for stormy in 0..=20 {
+                let mut runs = runs(1_000);
+                runs[..stormy].iter_mut().for_each(|run| run.counts.messages *= factor);
+                let found = before.compare(&runs.iter().collect::<Vec<_>>());
+                assert_eq!(found.len(), usize::from(stormy >= fewest), "{factor} in {stormy}: {found:?}");
+                assert!(found.iter().all(|change| change.starts_with("messages: ")));
+            }
         }
+    }
+
+    #[test]
+    fn a_few_more_of_an_infrequent_event_are_not_a_change() {
+        let entry = |runs, mean, deviation| Baseline {
+            runs,
+            rates: [("sent aggregate".to_owned(), Rate { mean, deviation })].into(),
+            ..sweep(5)
+        };
+        let before = entry(40, 10.2, 0.5);
+        assert_eq!(before.changes(&entry(5, 12.2, 0.8)), [""; 0]);
+        assert_eq!(before.changes(&entry(5, 13.0, 0.8)).len(), 1);
+        assert_eq!(before.changes(&entry(40, 12.2, 0.8)).len(), 1, "more runs show smaller changes");
     }
 
     #[test]
