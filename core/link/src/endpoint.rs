@@ -36,7 +36,6 @@ use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::{AbortHandle, Either, join_all, select};
 use openraft_rt::AsyncRuntime;
@@ -64,11 +63,11 @@ use crate::config::{Config, PeerAddress};
 use crate::connection::admit::counterparts::Counterparts;
 use crate::connection::admit::duplicates::CHALLENGE;
 use crate::connection::admit::{Admission, Duplicates, Own};
-use crate::connection::frame::{Farewell, Frame, Refusal, Stage};
+use crate::connection::frame::{Farewell, Refusal, Stage};
 use crate::connection::gossip::book::PeerBook;
 use crate::connection::gossip::{self, FailureDetector};
 use crate::connection::rate_limit::RateLimiter;
-use crate::connection::transport::{Address, Channel, LinkError};
+use crate::connection::transport::{Address, LinkError};
 use crate::control::{Control, Controls, Exit, NoTransfer};
 use crate::endpoint::driver::Driver;
 use crate::event::Event;
@@ -78,6 +77,10 @@ use crate::status::Nodes;
 
 /// The interval of periodic work on links, peers and membership.
 pub const HOUSEKEEPING: Duration = Duration::from_millis(500);
+/// The same interval for a node that only dials, while nothing changes.
+const QUIET_HOUSEKEEPING: Duration = Duration::from_secs(8);
+/// How long after the last change of a peer or a connection that interval applies.
+const QUIET_AFTER: Duration = Duration::from_secs(5);
 /// How long the status page shows that a peer refused this node.
 const REFUSAL_SHOWN: Duration = Duration::from_secs(60);
 
@@ -158,6 +161,8 @@ pub struct Endpoint<H: Host> {
     /// When the event loop began.
     pub started: Time,
     housekeeping_at: Time,
+    /// Housekeeping does not slow down before this time.
+    active_until: Time,
     announce_at: Time,
     /// Whether an orderly stop was requested.
     pub stopping: bool,
@@ -178,6 +183,11 @@ impl<H: Host> Endpoint<H> {
             self.tick(driver, now);
             self.run_effects(driver);
             self.follow_counterparts(driver, now);
+            if self.housekeeping_at > now.after(HOUSEKEEPING)
+                && !self.is_quiet(driver, now, self.housekeeping_at)
+            {
+                self.stay_active(now);
+            }
             if let Some(exit) = self.end.take() {
                 self.close(driver).await;
                 return exit;
@@ -209,19 +219,12 @@ impl<H: Host> Endpoint<H> {
 
     /// The endpoint's own next deadline.
     fn due(&self) -> Time {
-        self.gossip_due().min(self.housekeeping_at).min(self.duplicates.deadline())
-    }
-
-    fn gossip_due(&self) -> Time {
-        self.listener.as_ref().map_or(Time::NEVER, |listener| listener.gossip.deadline())
+        self.housekeeping_at.min(self.duplicates.deadline())
     }
 
     fn tick(&mut self, driver: &mut dyn Driver<H>, now: Time) {
         if driver.deadline() <= now {
             self.feed(driver, Input::Tick);
-        }
-        if self.gossip_due() <= now {
-            self.gossip(gossip::Input::Tick);
         }
         if self.duplicates.deadline() <= now {
             let mut orders = Vec::new();
@@ -230,8 +233,31 @@ impl<H: Host> Endpoint<H> {
         }
         if self.housekeeping_at <= now {
             self.housekeeping_at = now.after(HOUSEKEEPING);
+            self.tick_gossip(now);
             self.housekeep(driver, now);
+            let later = now.after(QUIET_HOUSEKEEPING).min(self.announce_at);
+            if self.is_quiet(driver, now, later) {
+                self.housekeeping_at = self.housekeeping_at.max(later);
+            }
         }
+    }
+
+    /// Whether housekeeping has nothing to do until `later`, unless a peer or a connection changes. The answer must not
+    /// depend on a client's messages, because it moves the times at which the client sends.
+    fn is_quiet(&self, driver: &dyn Driver<H>, now: Time, later: Time) -> bool {
+        self.listener.is_none()
+            && self.active_until <= now
+            && self.pending_exit.is_none()
+            && self.config.attestation.gate.is_none()
+            && self.attesting.boot().is_none()
+            && self.links.iter().all(|(_, entry)| entry.stage() == Stage::Linked)
+            && driver.is_quiet_until(self, later)
+    }
+
+    /// Keeps housekeeping at its full rate after a peer or a connection has changed.
+    fn stay_active(&mut self, now: Time) {
+        self.active_until = now.after(QUIET_AFTER);
+        self.housekeeping_at = self.housekeeping_at.min(now.after(HOUSEKEEPING));
     }
 
     /// Runs a task and queues its result for the event loop, unless that has ended.
@@ -385,11 +411,7 @@ impl<H: Host> Endpoint<H> {
             self.book.expire(now);
             driver.announced(self, now);
             self.refusals.retain(|_, (.., at)| now.since(*at) < REFUSAL_SHOWN);
-            let frame: Bytes = Frame::PeersWanted { have: self.book.digest() }.encode().into();
-            for (peer, _) in self.links.listeners() {
-                self.links.send_to(peer, Channel::Control, frame.clone());
-                self.request_statements(peer);
-            }
+            self.pull(now);
         }
         self.dial(driver, now);
         driver.housekeep(self, now);

@@ -296,6 +296,7 @@ fn tolerate(result: Result<(), foca::Error>) {
 }
 
 /// foca's settings, for a small committee of hosts in data centres. All nodes detect a failure within about 8 s.
+/// The endpoint runs the timers with its housekeeping, so each is a multiple of that interval.
 fn config() -> foca::Config {
     const ONE: NonZeroUsize = NonZeroUsize::MIN;
     const THREE: NonZeroUsize = NonZeroUsize::new(3).expect("three is not zero");

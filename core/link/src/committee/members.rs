@@ -38,8 +38,8 @@ pub fn cut_links(
         let missed = [reaches(one, other), reaches(other, one)].contains(&Some(false));
         let is_bridge =
             |bridge: &PeerId| reaches(bridge, one) == Some(true) && reaches(bridge, other) == Some(true);
-        one < other && missed && voters.iter().any(is_bridge)
+        missed && voters.iter().any(is_bridge)
     };
     let pairs = voters.iter().flat_map(|one| voters.iter().map(move |other| (one, other)));
-    pairs.filter(is_cut).map(|(one, other)| (*one, *other)).collect()
+    pairs.filter(|(one, other)| one < other).filter(is_cut).map(|(one, other)| (*one, *other)).collect()
 }

@@ -182,6 +182,15 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
         self.warnings.check_setting(&endpoint.host, no_participant_floor(self.floors()));
     }
 
+    fn is_quiet_until(&self, endpoint: &Endpoint<H>, later: Time) -> bool {
+        let client = &self.runner.machine;
+        self.routing.is_none()
+            && client.is_enrolled()
+            && client.wanted_aggregator().is_none()
+            && endpoint.links.peers(Role::Aggregator).next().is_some()
+            && !self.is_stalled(endpoint, later)
+    }
+
     fn check(&self, endpoint: &Endpoint<H>, ticked: Time) {
         self.runner.check(endpoint.host.now(), ticked);
     }

@@ -37,18 +37,19 @@ pub(crate) fn finds_aggregator<H: Host>(endpoint: &Endpoint<H>, wanted: Option<P
 /// Warns once per outage that the instance does not answer, and once about the role's unsafe setting.
 #[derive(Debug)]
 pub(crate) struct Warnings {
-    connected_at: Time,
+    /// `None` while the node is connected.
+    disconnected_at: Option<Time>,
     is_outage_logged: bool,
     is_setting_logged: bool,
 }
 
 impl Warnings {
     pub(crate) const fn new(now: Time) -> Self {
-        Self { connected_at: now, is_outage_logged: false, is_setting_logged: false }
+        Self { disconnected_at: Some(now), is_outage_logged: false, is_setting_logged: false }
     }
 
     pub(crate) fn disconnected_for(&self, now: Time) -> Duration {
-        now.since(self.connected_at)
+        self.disconnected_at.map_or(Duration::ZERO, |at| now.since(at))
     }
 
     /// The node counts as connected while the peer that it needs `answers` and it `is_enrolled`, which a reader always
@@ -61,8 +62,10 @@ impl Warnings {
         is_enrolled: bool,
     ) {
         if answers && is_enrolled {
-            (self.connected_at, self.is_outage_logged) = (now, false);
-        } else if self.disconnected_for(now) >= CONNECT_TIMEOUT && !self.is_outage_logged {
+            (self.disconnected_at, self.is_outage_logged) = (None, false);
+        } else if now.since(*self.disconnected_at.get_or_insert(now)) >= CONNECT_TIMEOUT
+            && !self.is_outage_logged
+        {
             self.is_outage_logged = true;
             endpoint.host.observe(Event::Warned(connect_timeout(endpoint.config.instance.name(), answers)));
         }

@@ -2,7 +2,7 @@
 
 use zipnet_core::types::time::Time;
 
-use super::{Endpoint, HOUSEKEEPING};
+use super::{Endpoint, QUIET_HOUSEKEEPING};
 use crate::host::Host;
 
 impl<H: Host> Endpoint<H> {
@@ -11,7 +11,7 @@ impl<H: Host> Endpoint<H> {
     pub(super) fn check(&self, ticked: Time) {
         let now = self.host.now();
         assert!(self.due() > ticked, "a timer was missed");
-        assert!(self.housekeeping_at <= now.after(HOUSEKEEPING), "housekeeping is scheduled too late");
+        assert!(self.housekeeping_at <= now.after(QUIET_HOUSEKEEPING), "housekeeping is scheduled too late");
         assert!(
             self.announce_at <= now.after(self.config.announce_interval),
             "the announcement is scheduled too late"

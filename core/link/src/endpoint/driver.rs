@@ -71,6 +71,12 @@ pub trait Driver<H: Host>: Handshake<H> + Peers<H> + Counterparts<H> + Status<H>
     /// All other periodic work. Called twice a second.
     fn housekeep(&mut self, endpoint: &mut Endpoint<H>, now: Time);
 
+    /// Whether the calls that come twice a second may pause until this time, as long as no link changes. Asked again
+    /// after every event during the pause, and only of a node that does not listen.
+    fn is_quiet_until(&self, _: &Endpoint<H>, _: Time) -> bool {
+        false
+    }
+
     /// Asserts the driver's invariants, after everything that was due at `ticked` has been done.
     fn check(&self, endpoint: &Endpoint<H>, ticked: Time);
 

@@ -343,6 +343,7 @@ impl<H: Host> Endpoint<H> {
     fn drop_connection(&mut self, driver: &mut dyn Driver<H>, id: ConnectionId, reason: Option<Farewell>) {
         let Some(gone) = self.links.close(id, reason) else { return };
         let peer = gone.peer;
+        self.stay_active(self.host.now());
         driver.unlinked(self, &gone);
         self.host.observe(Event::Unlinked { peer, role: gone.role, farewell: gone.farewell });
         if self.listener.as_mut().is_some_and(|listener| listener.contacts.remove(&peer)) {

@@ -12,6 +12,7 @@ use zipnet_core::types::time::Time;
 use super::dial::{BACKOFF_MAX, Dial};
 use super::inbox::LoopEvent;
 use super::{Endpoint, HOUSEKEEPING};
+use crate::config::tuning::count;
 use crate::connection::frame::{FRAME_BYTES_MAX, Frame};
 use crate::connection::gossip::book::{DIGEST_LEN_MAX, ENTRIES_LEN_MAX, EntryRefused, PeerEntry, Source};
 use crate::connection::rate_limit::{Rate, RequestKind};
@@ -19,6 +20,7 @@ use crate::connection::transport::{ADDRESS_LEN_MAX, Address, Channel, Connection
 use crate::endpoint::driver::{Driver, Peers};
 use crate::event::Event;
 use crate::host::{Conn, Host};
+use crate::state_files::statement_store::Statements;
 use crate::status::CONNECT_TIMEOUT;
 use crate::{connection::gossip, state_files::remembered};
 
@@ -97,7 +99,7 @@ impl<H: Host> Endpoint<H> {
                 listener.gossip.set_members(members.clone());
             }
             let fresh = self.book.set_precious(members);
-            self.spread(None, &fresh);
+            self.spread(&fresh, |_, _| true);
         }
         let Some(listener) = &self.listener else { return };
         let new = self.links.listeners().filter(|(peer, _)| !listener.contacts.contains(peer));
@@ -116,23 +118,42 @@ impl<H: Host> Endpoint<H> {
         }
     }
 
-    /// Signs and spreads a listening node's own entry. A stopping node withdraws its address.
+    /// Signs and sends a listening node's own entry. A stopping node withdraws its address. Clients get only changes.
     pub(super) fn announce(&mut self) {
         let Some(address) = self.address() else { return };
         let address = (!self.stopping).then(|| address.clone());
         let sequence = self.book.next_sequence().max(self.host.wall_clock());
         let entry = PeerEntry::sign(&self.identity, self.own.instance, self.own.role, address, sequence);
+        let is_change = !self.book.is_renewal(&entry);
         self.book.announce(self.host.now(), entry.clone());
-        self.spread(None, &[entry]);
+        self.spread(&[entry], |_, role| is_change || role != Role::Client);
     }
 
-    /// Forwards entries to every linked peer except their sender. Clients only pull entries.
-    pub(super) fn spread(&self, from: Option<PeerId>, entries: &[PeerEntry]) {
+    /// Asks every linked server and aggregator for entries and statements if any may be missing. Otherwise a listening
+    /// node asks one of them, which repairs a lost frame.
+    pub(super) fn pull(&mut self, now: Time) {
+        let mut peers = Vec::from_iter(self.links.listeners().map(|(peer, _)| *peer));
+        if self.book.is_current(now) && !self.statements.as_ref().is_some_and(Statements::is_behind) {
+            if self.listener.is_none() || peers.is_empty() {
+                return;
+            }
+            let chosen = count(self.random.below(peers.len() as u64));
+            peers = vec![peers[chosen]];
+        }
+        let frame: Bytes = Frame::PeersWanted { have: self.book.digest() }.encode().into();
+        for peer in &peers {
+            self.links.send_to(peer, Channel::Control, frame.clone());
+            self.request_statements(peer);
+        }
+    }
+
+    /// Sends entries to the linked peers that `needs` them. Clients forward nothing.
+    fn spread(&self, entries: &[PeerEntry], needs: impl Fn(&PeerId, Role) -> bool) {
         if entries.is_empty() || self.listener.is_none() {
             return;
         }
         let frame: Bytes = Frame::Peers { entries: entries.to_vec() }.encode().into();
-        for (peer, _) in self.links.linked().filter(|(peer, _)| Some(**peer) != from) {
+        for (peer, _) in self.links.linked().filter(|(peer, hello)| needs(peer, hello.role)) {
             self.links.send_to(peer, Channel::Control, frame.clone());
         }
     }
@@ -152,7 +173,9 @@ impl<H: Host> Endpoint<H> {
                 self.rejected("peer-entry", reason, from);
                 continue;
             }
+            let is_renewal = self.book.is_renewal(&entry);
             match self.book.receive_with(self.host.checks(), now, entry.clone(), source) {
+                Ok(()) if is_renewal => {}
                 Ok(()) if self.book.hands_on(&entry.peer) => fresh.push(entry),
                 Ok(()) => learned = true,
                 // Duplicates are normal in gossip.
@@ -161,7 +184,11 @@ impl<H: Host> Endpoint<H> {
             }
         }
         if learned || !fresh.is_empty() {
-            self.spread(Some(from), &fresh);
+            // Servers are all linked with each other, so the first one that hears of a change tells the rest.
+            let is_relayed = (role, self.own.role) == (Role::Server, Role::Server)
+                && fresh.iter().all(|entry| entry.peer != from);
+            self.spread(&fresh, |peer, role| *peer != from && !(is_relayed && role == Role::Server));
+            self.stay_active(now);
             self.dial(driver, now);
         }
     }
@@ -195,9 +222,21 @@ impl<H: Host> Endpoint<H> {
     }
 
     pub(super) fn gossip(&mut self, input: gossip::Input) {
+        self.gossip_at(self.host.now(), input);
+    }
+
+    /// Runs the failure detector's timers. They are multiples of the housekeeping interval, and need no alarm of their
+    /// own if both count from the same `now`.
+    pub(super) fn tick_gossip(&mut self, now: Time) {
+        if self.listener.as_ref().is_some_and(|listener| listener.gossip.deadline() <= now) {
+            self.gossip_at(now, gossip::Input::Tick);
+        }
+    }
+
+    fn gossip_at(&mut self, now: Time, input: gossip::Input) {
         let Some(listener) = &mut self.listener else { return };
         let mut effects = Vec::new();
-        listener.gossip.handle(self.host.now(), input, &mut effects);
+        listener.gossip.handle(now, input, &mut effects);
         for effect in effects {
             match effect {
                 gossip::Effect::Send { to, bytes } => self.links.send_to(&to, Channel::Datagram, bytes),
@@ -260,12 +299,13 @@ impl<H: Host> Endpoint<H> {
             }
         }
         // Drop unused dial state, or a peer that keeps announcing new addresses would exhaust memory.
-        let listed = |address: &Address| wanted.iter().any(|(_, wanted)| wanted == address);
-        self.dials.retain(|address, dial| dial.is_active(now) || listed(address));
+        let listed: BTreeSet<&Address> = wanted.iter().map(|(_, address)| address).collect();
+        self.dials.retain(|address, dial| dial.is_active(now) || listed.contains(address));
         for (peer, address) in wanted {
             if peer == self.own.peer || self.links.is_connected(&peer) || driver.is_retired(&peer) {
                 continue;
             }
+            self.stay_active(now);
             let dial = self.dials.entry(address.clone()).or_default();
             if (dial.has_failed() && !self.host.checks().enforce(Check::DialsAgain)) || !dial.begin(now) {
                 continue;

@@ -196,6 +196,7 @@ impl<H: Host> Startup<H> {
             stalls: Stalls { logged: Vec::new(), explained_at: now, unagreed_at: now },
             started: now,
             housekeeping_at: now,
+            active_until: now,
             announce_at: now,
             stopping: false,
             end: None,

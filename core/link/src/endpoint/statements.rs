@@ -90,7 +90,7 @@ impl<H: Host> Endpoint<H> {
         let Some(statements) = &mut self.statements else { return };
         let saved = statements.saving.take().expect("a write ended without being started");
         if let Err(why) = result {
-            // Peers offer it again in the next announce interval.
+            // This node is behind, so it asks again in the next announce interval.
             statements.newest = statements.current.clone();
             return self.host.observe(Event::Warned(format!(
                 "a new operator statement is not used, because it could not be saved: {why}"
@@ -115,6 +115,7 @@ impl<H: Host> Endpoint<H> {
             ));
         }
         self.use_statements(driver, &before, &saved);
+        self.stay_active(self.host.now());
         self.save_statements();
     }
 

@@ -1,8 +1,9 @@
 //! The address book: self-signed entries that say where peers listen.
 //!
-//! Servers and the aggregator each sign an entry and renew it every announce interval. Linked nodes exchange digests
-//! ([`PeerBook::digest`]) and send what the other lacks ([`PeerBook::missing`]), so entries spread despite message loss.
-//! Clients only pull: they have no entry, so their addresses stay private.
+//! Servers and the aggregator each sign an entry and renew it every announce interval. A change is forwarded to all nodes,
+//! but a renewal reaches only the linked servers and aggregators. The others send a digest ([`PeerBook::digest`]) when an
+//! entry ages, and get what they lack ([`PeerBook::missing`]).
+//! Clients have no entry, so their addresses stay private.
 //!
 //! Identities are free to create, so entries have three ranks. *Precious* entries ([`PeerBook::set_precious`]) are never
 //! evicted for other peers. *Vouched* entries came from a trusted peer, and are forwarded like precious ones. The rest are
@@ -260,6 +261,19 @@ impl PeerBook {
         self.kept.get(&entry.peer).is_none_or(|kept| kept.entry.sequence < entry.sequence)
     }
 
+    /// Whether an entry only repeats the address and role of one that has been forwarded already.
+    pub(crate) fn is_renewal(&self, entry: &PeerEntry) -> bool {
+        let is_same = |known: &PeerEntry| known.address == entry.address && known.role == entry.role;
+        self.hands_on(&entry.peer) && self.get(&entry.peer).is_some_and(is_same)
+    }
+
+    /// Whether other peers have entries that are forwarded, and none of these has missed its last renewal.
+    pub(crate) fn is_current(&self, now: Time) -> bool {
+        let others = self.kept.iter().filter(|(peer, _)| **peer != self.own && self.hands_on(peer));
+        let oldest = others.map(|(_, kept)| kept.since).min();
+        oldest.is_some_and(|since| now.since(since) < self.lifetime / INTERVALS_MAX * 3 / 2)
+    }
+
     /// Adds an entry from a trusted peer.
     ///
     /// # Errors
@@ -441,6 +455,22 @@ mod tests {
         for entry in from.missing(&to.digest()) {
             to.receive(Time(0), entry).expect("it was missing");
         }
+    }
+
+    #[test]
+    fn a_renewal_is_not_a_change_and_keeps_the_book_current() {
+        let (mut book, at) = (book(1), |intervals| Time(0).after(INTERVAL * intervals));
+        assert!(!book.is_current(at(0)) && !book.is_renewal(&entry(2, 1)));
+        book.receive(at(0), entry(2, 1)).unwrap();
+        assert!(book.is_renewal(&entry(2, 2)));
+        assert!(!book.is_renewal(&PeerEntry { address: None, ..entry(2, 2) }), "a departure");
+        assert!(book.is_current(at(1)) && !book.is_current(at(2)));
+        book.receive(at(2), entry(2, 2)).unwrap();
+        assert!(book.is_current(at(3)));
+
+        book.receive_from(at(0), entry(3, 1), Source { from: identity(3).peer(), vouches: false }).unwrap();
+        assert!(!book.is_renewal(&entry(3, 2)), "an unvouched entry has not been forwarded");
+        assert!(book.is_current(at(3)), "and no peer would renew it");
     }
 
     #[test]
