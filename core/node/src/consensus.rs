@@ -146,7 +146,7 @@ struct Inner<W: World, M: Machine, T> {
     rpc: Rpc<T>,
     log: LogStore<W>,
     snapshots: Database<W>,
-    proposals: Mutex<mpsc::Sender<Command>>,
+    proposals: Mutex<mpsc::Sender<Vec<Command>>>,
     failure: Arc<Mutex<Option<String>>>,
     stopping: Arc<AtomicBool>,
     fresh: bool,
@@ -223,9 +223,14 @@ impl<W: World, M: Machine, T: Transport> Consensus<W, M, T> {
     /// Proposes a command. Returns `false` if this node is not the leader, the command is too long, or the queue is
     /// full. A queued command may still be lost; only the state machine learns whether it was committed.
     pub fn propose(&self, command: Vec<u8>) -> bool {
-        command.len() <= codec::COMMAND_BYTES_MAX
-            && self.is_leader()
-            && lock(&self.0.proposals).try_send(Command(command.into())).is_ok()
+        self.propose_all(vec![command])
+    }
+
+    /// Proposes all of these commands or none, as [`Self::propose`] does. They are written and replicated together.
+    pub(crate) fn propose_all(&self, commands: Vec<Vec<u8>>) -> bool {
+        let fit = commands.iter().all(|command| command.len() <= codec::COMMAND_BYTES_MAX);
+        let commands = commands.into_iter().map(|command| Command(command.into())).collect();
+        fit && self.is_leader() && lock(&self.0.proposals).try_send(commands).is_ok()
     }
 
     /// Handles a message that a peer sent through its [`Transport`], on either channel.
@@ -427,6 +432,7 @@ fn config(tuning: &Tuning) -> Result<Arc<Config>, OpenError> {
         heartbeat_interval: milliseconds(heartbeat * network::HEARTBEAT_TIMEOUT),
         election_timeout_min: lease.saturating_sub(1),
         election_timeout_max: lease,
+        enable_tick: false,
         enable_heartbeat: false,
         enable_elect: false,
         install_snapshot_timeout: milliseconds(SNAPSHOT_TIMEOUT),
@@ -487,11 +493,13 @@ async fn watch<W: World, M: Machine>(
     on_event(Event::Failed { fault: Fault::Core, reason });
 }
 
-/// Forwards proposals to openraft in order.
-async fn forward<W: World, M: Machine>(raft: Raft<W, M>, mut proposals: mpsc::Receiver<Command>) {
-    while let Some(command) = proposals.next().await {
-        if raft.client_write_ff(command, None).await.is_err() {
-            break;
+/// Forwards proposals to openraft in order. It appends those that wait in its queue as one batch.
+async fn forward<W: World, M: Machine>(raft: Raft<W, M>, mut proposals: mpsc::Receiver<Vec<Command>>) {
+    while let Some(commands) = proposals.next().await {
+        for command in commands {
+            if raft.client_write_ff(command, None).await.is_err() {
+                return;
+            }
         }
     }
 }

@@ -4,10 +4,12 @@
 //! - `state_machine`: the machine as consensus drives it
 //! - `links`: which peers are linked and trusted; `connectivity`: which servers reach each other
 //! - `membership`: who leads and who votes; `unjoined`: what a server without a log does
+//! - `batch`: which proposals the leader appends together
 //! - `heartbeats`: pings for aggregator failover
 //! - `view`: the status
 
 pub mod accepted_senders;
+mod batch;
 mod connectivity;
 pub mod founding;
 mod heartbeats;
@@ -44,6 +46,7 @@ use zipnet_link::endpoint::Mailbox;
 use zipnet_link::endpoint::driver::Driver;
 use zipnet_link::host::{Conn, Host, lock};
 
+use self::batch::{Batch, Share};
 use self::connectivity::Reach;
 use self::heartbeats::{HEARTBEAT, Heartbeats};
 use self::leader_contact::LeaderContact;
@@ -166,10 +169,11 @@ struct ServerDriver<W: Observer, C: Checks> {
     leader: Option<PeerId>,
     led_since: Time,
     leader_contact: LeaderContact,
+    batch: Batch,
     /// Whether a membership change is in progress.
     changing: bool,
-    /// The voters that the linked servers were last told, and the index of the entry that made them voters.
-    told_voters: (Option<u64>, BTreeSet<RaftId>),
+    /// The voters that the linked servers were last told.
+    told_voters: BTreeSet<RaftId>,
     reach: Reach,
 
     strangers: Strangers,
@@ -196,10 +200,22 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         }
     }
 
-    fn propose(&self, node: &Node<W, C>, command: Command) {
+    fn append(&self, commands: Vec<Vec<u8>>) {
+        if !commands.is_empty() {
+            self.raft.propose_all(commands);
+        }
+    }
+
+    fn propose(&mut self, node: &Node<W, C>, command: Command) {
         if self.raft.is_leader() {
-            self.raft.propose(wire::encode_command(&command).to_vec());
-            return;
+            let share = Share::of(&command, lock(&self.member).server.committee());
+            let has_backlog = || {
+                let state = self.raft.state();
+                state.applied < state.last_log
+            };
+            let ready =
+                self.batch.add(node.host.now(), wire::encode_command(&command).to_vec(), share, has_backlog);
+            return self.append(ready);
         }
         let leader = lock(&self.member).server.leader();
         if let Some(leader) = leader.filter(|leader| *leader != self.me.peer) {
@@ -211,10 +227,14 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
 
 impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
     fn deadline(&self) -> Time {
-        lock(&self.member).server.deadline().at
+        lock(&self.member).server.deadline().at.min(self.batch.deadline())
     }
 
-    fn step(&mut self, _: &NodeHost<W, C>, input: Input) {
+    fn step(&mut self, host: &NodeHost<W, C>, input: Input) {
+        if self.batch.deadline() <= host.now() {
+            let late = self.batch.release();
+            self.append(late);
+        }
         lock(&self.member).handle(input);
     }
 
@@ -304,7 +324,8 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
             Frame::Pong { nonce: HEARTBEAT } => self.heartbeat_answered(id, peer),
             Frame::Members { log, index, voters } => self.voters_named(node, peer, log, index, voters),
             Frame::Reach { servers } if self.servers.contains_key(&peer) => {
-                self.servers.get_mut(&peer)?.reach = servers
+                self.servers.get_mut(&peer)?.reach = servers;
+                self.reach.searched = None;
             }
             Frame::QuotesWanted { peers } => self.quotes_wanted(node, id, peer, &peers),
             Frame::Checkpoint { process, file, tree, signature } => {

@@ -29,7 +29,7 @@ const ELECTION_TIMEOUT_MIN: u32 = 3;
 /// Caps the election timeout, so that neither a slow path nor deliberately late replies postpone elections further.
 const ELECTION_TIMEOUT_MAX: u32 = 12;
 
-const _: () = assert!(SILENCE + ELECTION_TIMEOUT_MIN > LEASE, "whoever is asked first would refuse");
+const _: () = assert!(SILENCE + ELECTION_TIMEOUT_MIN > LEASE, "the first voter that is asked would refuse");
 
 /// The randomized election timeout, if a majority replies within `round_trip`. `jitter` is in thousandths.
 fn election_timeout(heartbeat: Duration, round_trip: Duration, jitter: u32) -> Duration {

@@ -51,7 +51,10 @@ pub fn named(
     pointed: &BTreeSet<RaftId>,
 ) -> BTreeSet<RaftId> {
     let believed = linked.iter().filter(|(id, _)| voters.contains(id) || pointed.contains(id));
-    believed.filter_map(|(_, named)| *named).flatten().copied().collect()
+    let mut reports = Vec::from_iter(believed.filter_map(|(_, named)| *named));
+    // Most servers report the same voters.
+    reports.dedup();
+    reports.into_iter().flatten().copied().collect()
 }
 
 #[cfg(test)]

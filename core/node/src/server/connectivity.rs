@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use zipnet_core::checks::Checks;
-use zipnet_core::types::id::{PeerId, Role};
+use zipnet_core::types::id::{PeerId, RaftId, Role};
 use zipnet_core::types::time::Time;
 use zipnet_link::connection::transport::IDLE_TIMEOUT;
 use zipnet_link::endpoint::BACKOFF_MAX;
@@ -36,6 +36,8 @@ pub(super) struct Reach {
     outreached_since: Option<Time>,
     /// When each link between voters went down. The lower peer id comes first.
     cut: BTreeMap<(PeerId, PeerId), Time>,
+    /// The voters among which `cut` was searched. `None` if a link or a report has changed since.
+    pub(super) searched: Option<BTreeSet<PeerId>>,
 }
 
 impl Reach {
@@ -100,13 +102,18 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
     /// server reaches more voters.
     pub(super) fn review_reach(&mut self, node: &Node<W, C>, now: Time) {
         self.tell_reach(node);
-        let mut reach = self.reach();
-        let own = reach.remove(&node.own.peer).unwrap_or_default();
         let state = self.raft.state();
-        if state.role != consensus::Role::Leader || node.stopping {
+        let is_reached =
+            |voter: &RaftId| voter.peer == node.own.peer || self.reach.told.contains(&voter.peer);
+        if state.role != consensus::Role::Leader
+            || node.stopping
+            || state.members.voters.iter().all(is_reached)
+        {
             self.reach.outreached_since = None;
             return;
         }
+        let mut reach = self.reach();
+        let own = reach.remove(&node.own.peer).unwrap_or_default();
         // A candidate must have the store that holds its vote, be caught up, and respond.
         let committed = state.committed.unwrap_or(0);
         let can_lead = |peer: &PeerId| {
@@ -130,11 +137,14 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         }
     }
 
-    /// Records which links between voters are down.
+    /// Records which links between voters are down. The search is quadratic, so it runs only after a change.
     pub(super) fn look_for_cut_links(&mut self, now: Time) {
         let voters = self.raft.state().members.voters.iter().map(|voter| voter.peer).collect();
-        let cut = cut_links(&voters, &self.reach());
-        self.reach.set_down(now, cut);
+        if self.reach.searched.as_ref() != Some(&voters) {
+            let cut = cut_links(&voters, &self.reach());
+            self.reach.set_down(now, cut);
+            self.reach.searched = Some(voters);
+        }
     }
 }
 

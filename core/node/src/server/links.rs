@@ -190,6 +190,7 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for ServerDriver<W, C> {
         let id = RaftId { peer, store };
         lock(&self.routes.0).insert(id, entry.connection.clone());
         self.servers.insert(peer, LinkedServer { id, voters: None, reach: BTreeSet::new() });
+        self.reach.searched = None;
         self.name_voters(node, connection);
         node.links.send(connection, &Frame::Reach { servers: self.reach.told.clone() });
         self.update_trusted(node);
@@ -212,6 +213,7 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for ServerDriver<W, C> {
         if let Some(LinkedServer { id, .. }) = self.servers.remove(&gone.peer) {
             lock(&self.routes.0).remove(&id);
             self.raft.parted(id);
+            self.reach.searched = None;
             self.update_trusted(node);
             // If this waited for a timer that is late, the others would take a dead server for a cut link.
             self.tell_reach(node);

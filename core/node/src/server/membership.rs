@@ -14,6 +14,7 @@ use zipnet_link::control::NoTransfer;
 use zipnet_link::endpoint::HOUSEKEEPING;
 use zipnet_link::host::{Host, lock};
 
+use super::batch::Batch;
 use super::leader_contact::LeaderContact;
 use super::{ServerDriver, ServerEvent, view};
 use crate::admit::ConnectionId;
@@ -98,6 +99,8 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
     pub(super) fn led(&mut self, node: &mut Node<W, C>, leader: Option<PeerId>) {
         if self.leader != leader {
             self.led_since = node.host.now();
+            // The servers resend their commands to the next leader.
+            self.batch = Batch::default();
         }
         self.leader = leader;
         self.leader_contact = LeaderContact::new(node.host.now());
@@ -117,7 +120,7 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
 
     /// Sends the voter set to all linked servers if it has changed.
     pub(super) fn tell_voters(&mut self, node: &Node<W, C>) {
-        let voters = self.raft.voters();
+        let (_, voters) = self.raft.voters();
         if voters != self.told_voters {
             self.told_voters = voters;
             for id in node.links.of_role(Role::Server) {
