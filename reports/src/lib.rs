@@ -25,5 +25,5 @@ pub use zipnet_reports_format::{
     Build, Checkpoint, Class, ClusterResult, Counts, Exit, FailedRun, Failure, Finding, Hunt, Line,
     LineError, Measured, Mode, Plan, Related, RunResult, ScenarioResult, Scope, Seconds, SecondsError, Seen,
     Step, StepOutcome, SweepResult, Trend, Verdict, audit_log, baseline, broadcast, coverage, delivery,
-    input, trace, words,
+    input, run::idle, trace, words,
 };

@@ -467,6 +467,19 @@ fn a_run_that_goes_on_after_its_procedure_ends_within_its_limit() {
 }
 
 #[test]
+fn idle_time_has_a_part_of_the_counts_and_none_of_the_envelopes() {
+    let (code, lines) = run(&[&scenario("idle", ""), "--seed", "0"]);
+    assert_eq!(code, 0);
+    let line = &lines[0];
+    let count = |name: &str| line["counts"][name].as_u64().unwrap_or_default();
+    assert!(count("idle_ms") >= 1_000 && count("idle_timers") > 0, "{line}");
+    for name in ["timers", "writes", "syncs", "messages"] {
+        assert!(count(&format!("idle_{name}")) < count(name), "{name}: {line}");
+    }
+    assert!(line["sent"]["envelope"].is_u64() && line["idle_sent"]["envelope"].is_null(), "{line}");
+}
+
+#[test]
 fn what_is_read_is_not_written_over() {
     let file = scenario("kept", "");
     let traces = scratch("kept").display().to_string();

@@ -157,6 +157,7 @@ $",
         0,
     );
     has(&verbose.out, "rounds finalized ");
+    has(&verbose.out, "per idle second");
     has(&verbose.out, "\x1b[32m\x1b[1m   PASS\x1b[0m");
     verbose.fits();
 

@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 use crate::delivery::{Delivery, Verdicts};
 use crate::{Exit, Seconds, Verdict, sweep};
 
+pub mod idle;
+
 /// The result of one run of one scenario with one seed, written as one line of JSON.
 ///
 /// Everything except `cpu_s` and `wall_s` is the same on every machine and in every repetition.
@@ -64,6 +66,9 @@ pub struct RunResult {
     /// How many messages of each kind nodes have sent over simulated links.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub sent: BTreeMap<String, u64>,
+    /// The part of `sent` that was sent in idle time.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub idle_sent: BTreeMap<String, u64>,
     /// How often each fault of the scenario fired, by its id. A fault that never fired has the count zero.
     #[serde(default)]
     pub faults: BTreeMap<String, u64>,
@@ -168,6 +173,27 @@ pub struct Counts {
     pub messages_landed: u64,
     /// Published messages that collided, were dropped, or have an unknown outcome.
     pub messages_lost: u64,
+    /// Timers that ran out in simulated nodes.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub timers: u64,
+    /// Writes to a simulated disk.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub writes: u64,
+    /// Milliseconds of idle time, which is the time between rounds without a margin of at least 100 ms at each end.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub idle_ms: u64,
+    /// Messages sent in idle time.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub idle_messages: u64,
+    /// Timers that ran out in idle time.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub idle_timers: u64,
+    /// Writes in idle time.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub idle_writes: u64,
+    /// Syncs in idle time.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub idle_syncs: u64,
 }
 
 /// Why a run did not hold.
@@ -317,6 +343,11 @@ const fn is_false(flag: &bool) -> bool {
     !*flag
 }
 
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes fields by reference")]
+const fn is_zero(count: &u64) -> bool {
+    *count == 0
+}
+
 impl RunResult {
     /// The result as one line of JSON, line end included.
     #[must_use]
@@ -366,7 +397,8 @@ impl Counts {
     /// The names of the memory of each role at the end of a run, in KiB.
     pub(crate) const MEMORY: [&'static str; 3] = ["KiB in servers", "KiB in aggregators", "KiB in clients"];
 
-    /// The counts with their names, in the order in which they are shown.
+    /// The counts with their names, in the order in which they are shown. Timers, writes and the counts of idle time
+    /// are only in [`Self::caused_by_nodes`].
     #[must_use]
     pub const fn named(&self) -> [(&'static str, u64); 19] {
         let Self {
@@ -389,6 +421,7 @@ impl Counts {
             dials,
             messages_landed,
             messages_lost,
+            ..
         } = *self;
         let [in_servers, in_aggregators, in_clients] = Self::MEMORY;
         [
@@ -417,7 +450,15 @@ impl Counts {
     /// The counts that result from the nodes' behavior, rather than from injected faults.
     pub fn caused_by_nodes(&self) -> impl Iterator<Item = (&'static str, u64)> {
         let others = ["opened", "drops", "duplicates", "crashes", "starts"];
-        self.named().into_iter().filter(move |(name, _)| !others.contains(name))
+        let work = [
+            ("timers", self.timers),
+            ("writes", self.writes),
+            ("idle messages", self.idle_messages),
+            ("idle timers", self.idle_timers),
+            ("idle writes", self.idle_writes),
+            ("idle syncs", self.idle_syncs),
+        ];
+        self.named().into_iter().filter(move |(name, _)| !others.contains(name)).chain(work)
     }
 
     /// Adds the counts of another run.
@@ -442,6 +483,13 @@ impl Counts {
             dials,
             messages_landed,
             messages_lost,
+            timers,
+            writes,
+            idle_ms,
+            idle_messages,
+            idle_timers,
+            idle_writes,
+            idle_syncs,
         } = other;
         self.elections = self.elections.saturating_add(*elections);
         self.syncs = self.syncs.saturating_add(*syncs);
@@ -462,6 +510,13 @@ impl Counts {
         self.dials = self.dials.saturating_add(*dials);
         self.messages_landed = self.messages_landed.saturating_add(*messages_landed);
         self.messages_lost = self.messages_lost.saturating_add(*messages_lost);
+        self.timers = self.timers.saturating_add(*timers);
+        self.writes = self.writes.saturating_add(*writes);
+        self.idle_ms = self.idle_ms.saturating_add(*idle_ms);
+        self.idle_messages = self.idle_messages.saturating_add(*idle_messages);
+        self.idle_timers = self.idle_timers.saturating_add(*idle_timers);
+        self.idle_writes = self.idle_writes.saturating_add(*idle_writes);
+        self.idle_syncs = self.idle_syncs.saturating_add(*idle_syncs);
     }
 }
 
@@ -550,11 +605,29 @@ mod tests {
             dials: 13,
             messages_landed: 14,
             messages_lost: 15,
+            timers: 20,
+            writes: 21,
+            idle_ms: 22,
+            idle_messages: 23,
+            idle_timers: 24,
+            idle_writes: 25,
+            idle_syncs: 26,
         };
         let mut sum = one;
         sum.add(&one);
-        for ((name, twice), (_, once)) in sum.named().into_iter().zip(one.named()) {
-            assert_eq!(twice, once * 2, "{name}");
+        let [sum, one] = [sum, one].map(|counts| serde_json::to_value(counts).unwrap());
+        for (name, once) in one.as_object().unwrap() {
+            assert_eq!(sum[name], once.as_u64().unwrap() * 2, "{name}");
         }
+    }
+
+    #[test]
+    fn timers_writes_and_idle_counts_are_caused_by_nodes() {
+        let line =
+            r#"{"timers":1,"writes":2,"idle_messages":3,"idle_timers":4,"idle_writes":5,"idle_syncs":6}"#;
+        let counts: Counts = serde_json::from_str(line).unwrap();
+        let names = ["timers", "writes", "idle messages", "idle timers", "idle writes", "idle syncs"];
+        let caused = counts.caused_by_nodes().filter(|(_, count)| *count > 0);
+        assert_eq!(Vec::from_iter(caused), Vec::from_iter(names.into_iter().zip(1..)));
     }
 }

@@ -33,6 +33,7 @@ pub(crate) fn run() -> RunResult {
         unlinked: false,
         lingered_s: Seconds::ZERO,
         sent: [("append".into(), 5)].into(),
+        idle_sent: [].into(),
         counts: Counts { elections: 1, syncs: 2, messages: 3, drops: 4, ..Counts::default() },
         faults: [("lossy".into(), 0)].into(),
         situations: ["crash leader after round-opened".into()].into(),

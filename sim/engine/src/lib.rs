@@ -9,7 +9,7 @@
 //! - `act`, `condition`, `examine`: a step's actions, waits and checks
 //! - `select`: resolves node names and selectors
 //! - `fault`, `firing`, `workload`: background faults and traffic
-//! - `witness`: the state of the run, as the nodes report it
+//! - `witness`: the state of the run, as the nodes report it; `idle`: what they do between rounds
 //! - `story`, `oversights`, `usage`: explain the cause of a failure
 //! - [`site`]: the interface to the nodes, and what both backends share
 //! - [`generate`], [`strike`], [`swarm`]: procedures and faults that are drawn from the seed
@@ -43,6 +43,7 @@ mod examine;
 mod fault;
 mod firing;
 pub mod generate;
+mod idle;
 mod oversights;
 mod procedure;
 mod select;
@@ -56,6 +57,7 @@ mod workload;
 
 use condition::Wait;
 use fault::Faults;
+use idle::Idle;
 use story::Action;
 use witness::{Mark, Witness};
 
@@ -214,6 +216,8 @@ struct Run<'a, S> {
     lingers: bool,
     /// The counters at the end of the procedure, and the time of that end.
     counted: Option<(Counts, BTreeMap<String, u64>, Time)>,
+    /// Stops changing once `counted` is set.
+    idle: Idle,
 }
 
 /// An `eventually` whose timeout has started.
@@ -266,6 +270,7 @@ impl<'a, S: Site> Run<'a, S> {
                     end.count(Aspect::Lingers, |random| random.fork(&scenario.title).permille(250).into()) > 0
                 }),
             counted: None,
+            idle: Idle::default(),
         }
     }
 
@@ -380,6 +385,9 @@ impl<'a, S: Site> Run<'a, S> {
     fn look(&mut self) -> Going {
         self.take_in()?;
         let now = self.now();
+        if self.counted.is_none() {
+            self.idle.look(now, self.witness.pause(), || self.site.counted());
+        }
         let limits = self.scenario.limits;
         let limit = if self.site.events() > limits.max_events {
             Some(("max_events", format!("more than {} events happened", limits.max_events)))
@@ -613,7 +621,8 @@ impl<'a, S: Site> Run<'a, S> {
         let now = self.now();
         let verdict = found.as_ref().map_or(Verdict::Held, |found| found.verdict);
         let failure = found.map(|found| self.failure(found));
-        let (counts, sent, counted_at) = self.counted.take().unwrap_or_else(|| self.count());
+        let (mut counts, sent, counted_at) = self.counted.take().unwrap_or_else(|| self.count());
+        let idle_sent = self.idle.report(&mut counts);
         let Outcome {
             live,
             chain,
@@ -657,6 +666,7 @@ impl<'a, S: Site> Run<'a, S> {
             unlinked: held_back > 0,
             counts,
             sent,
+            idle_sent,
             lingered_s: Seconds::from_nanos(now.since(counted_at).as_nanos().try_into().unwrap_or(u64::MAX)),
             faults: self.faults.counts(),
             situations: self.situations.clone(),

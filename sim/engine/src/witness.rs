@@ -129,6 +129,8 @@ pub(super) struct Witness {
     opened: Vec<Opened>,
     /// The index into `opened` of each header.
     headers: BTreeMap<Digest, usize>,
+    /// By deployment: the newest header, until a node reports the end of its round.
+    open: LiteMap<usize, Digest>,
     live: BTreeSet<Digest>,
     /// By deployment: the roster of the last header that became live.
     rosters: LiteMap<usize, Vec<PeerId>>,
@@ -300,6 +302,11 @@ impl Witness {
         self.leader_changed
     }
 
+    /// The number of rounds so far, if there was one and none is open.
+    pub(super) fn pause(&self) -> Option<usize> {
+        (self.open.is_empty() && !self.opened.is_empty()).then_some(self.opened.len())
+    }
+
     /// Counts over all nodes.
     pub(super) fn totals(&self) -> Totals {
         let outcomes = || self.nodes.iter().flat_map(|known| known.published.values());
@@ -381,6 +388,7 @@ impl Witness {
                 known.open.insert(*header, now);
                 if !self.headers.contains_key(header) {
                     self.headers.insert(*header, self.opened.len());
+                    self.open.insert(home, *header);
                     let (log, round, roster) = (*log, *round, servers.clone());
                     self.opened.push(Opened { seq, home, log, round, header: *header, roster });
                 }
@@ -395,6 +403,7 @@ impl Witness {
             }
             Fact::RoundFinalized { end: RoundEnd { log, round, header, participants, .. } }
             | Fact::RoundApplied { end: RoundEnd { log, round, header, participants, .. } } => {
+                self.open.retain(|_, open| open != header);
                 if let Some(opened) = known.open.remove(header) {
                     known.longest_round = known.longest_round.max(Some(now.since(opened)));
                 }
@@ -407,6 +416,7 @@ impl Witness {
             }
             Fact::RoundAbandoned { header, .. } => {
                 known.open.remove(header);
+                self.open.retain(|_, open| open != header);
                 if self.abandoned.insert(*header) {
                     self.abandoned_last = seq;
                     self.last_round.iter_mut().for_each(|last| last.abandoned_since += 1);
@@ -638,6 +648,24 @@ mod tests {
         assert_eq!(witness.totals().finalized, 1);
         assert_eq!(witness.finalized_at(0), [Time(SECOND)]);
         assert_eq!(witness.of(0).longest_round, None);
+    }
+
+    #[test]
+    fn a_pause_lasts_from_the_first_report_of_an_end_to_the_next_round() {
+        let mut witness = witness();
+        for (node, fact, pause) in [
+            (0, booting(), None),
+            (0, opened(1), None),
+            (0, finalized(1), Some(1)),
+            // This server lags behind.
+            (1, opened(1), Some(1)),
+            (0, opened(2), None),
+            (1, finalized(1), None),
+            (0, finalized(2), Some(2)),
+        ] {
+            tell(&mut witness, node, 1, fact);
+            assert_eq!(witness.pause(), pause);
+        }
     }
 
     #[test]

@@ -993,6 +993,8 @@ impl Site for Machines {
         let network = self.simulation.network().counts();
         let disks = || self.machines.iter().map(|machine| machine.host.platter());
         let counts = Counts {
+            timers: self.simulation.recorder().timers(),
+            writes: disks().map(|disk| disk.counts().writes).sum(),
             syncs: disks().map(|disk| disk.counts().syncs).sum(),
             written_bytes: disks().map(|disk| disk.counts().bytes).sum(),
             kept_bytes: disks().map(DiskImage::kept_bytes).sum(),

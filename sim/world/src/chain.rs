@@ -256,7 +256,8 @@ impl Recorder {
                 let parts: Vec<&[u8]> = about.iter().copied().chain([&len[..]]).collect();
                 self.inner().record(at, node, kind, &parts, detail);
             }
-            (View::Outside, Kind::Timer | Kind::DiskWrite | Kind::DiskSync | Kind::DiskCrash, _) => {}
+            (View::Outside, Kind::Timer, _) => self.inner().hidden_timers += 1,
+            (View::Outside, Kind::DiskWrite | Kind::DiskSync | Kind::DiskCrash, _) => {}
             (View::Whole | View::Outside, ..) => self.inner().record(at, node, kind, body, detail),
         }
     }
@@ -276,6 +277,13 @@ impl Recorder {
     #[must_use]
     pub fn counts(&self) -> BTreeMap<Kind, u64> {
         self.inner().counts.clone()
+    }
+
+    /// How many timers ran out, whether or not the view records them.
+    #[must_use]
+    pub fn timers(&self) -> u64 {
+        let inner = self.inner();
+        inner.hidden_timers + inner.counts.get(&Kind::Timer).copied().unwrap_or_default()
     }
 
     /// The chain over all events up to this moment.
@@ -363,6 +371,8 @@ struct Inner {
     /// When the last event happened. Never moves back.
     time: Time,
     counts: BTreeMap<Kind, u64>,
+    /// The timers that the view leaves out.
+    hidden_timers: u64,
     /// One for every finished block.
     checkpoints: Vec<Checkpoint>,
     /// Machine names, keyed by the text form of their [`NodeIndex`].
@@ -385,6 +395,7 @@ impl Inner {
             events: 0,
             time: Time::default(),
             counts: BTreeMap::new(),
+            hidden_timers: 0,
             checkpoints: Vec::new(),
             names: BTreeMap::new(),
             log,
@@ -517,4 +528,19 @@ pub(crate) fn without_digests(text: &str) -> String {
         },
     )
     .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timers_are_counted_in_every_view() {
+        for (view, events) in [(View::Whole, 2), (View::Outside, 1)] {
+            let recorder = Recorder::with_view(Log::Off, view);
+            recorder.note(Time(0), NodeIndex(0), Kind::Timer, "");
+            recorder.note(Time(0), NodeIndex(0), Kind::Note, "start");
+            assert_eq!((recorder.timers(), recorder.events()), (1, events), "{view:?}");
+        }
+    }
 }

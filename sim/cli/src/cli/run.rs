@@ -77,7 +77,8 @@ pub(super) struct RunFlags {
     /// Save a baseline if the sweep passes with at least five seeds. Entries of scenarios that were not run are kept.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["live", "strike", "swarm", "defect", "seed", "baseline", "shard"], help_heading = "Earlier sweeps")]
     save_baseline: Option<PathBuf>,
-    /// Print the counters of each scenario: rounds, messages, faults, and where planted defects were found.
+    /// Print the counters of each scenario: rounds, faults, where planted defects were found, and messages, timers,
+    /// writes and syncs per round and per idle second.
     #[arg(long, short, help_heading = "Output")]
     verbose: bool,
     /// Write the result lines, as --format json prints them. This may be the file of --previous.

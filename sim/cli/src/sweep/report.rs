@@ -411,6 +411,7 @@ impl<'o> Reporter<'o> {
             let (time, cpu) = (short_time(sums.simulated), short_time(sums.cpu));
             prose.push(format!("{}, {time} {passed}, {cpu} of CPU time", counted_len(seeds(task), "seed")));
             prose.push(sums.to_string());
+            prose.extend(sums.rates());
         }
         if self.options.unlink && !task.scenario.has_messages {
             prose.push("not compared: --unlink needs a workload or a `publish` step".to_owned());

@@ -75,6 +75,7 @@ pub(crate) fn result(seed: u64, verdict: Verdict) -> RunResult {
         unlinked: false,
         lingered_s: Seconds::ZERO,
         sent: BTreeMap::new(),
+        idle_sent: BTreeMap::new(),
         counts: Counts::default(),
         faults: [].into(),
         sometimes: [].into(),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use zipnet_reports::idle::MARGIN;
 use zipnet_reports::{Counts, RunResult, Seconds};
 
 /// The totals over the runs of a scenario.
@@ -10,6 +11,9 @@ pub(super) struct Sums {
     pub(super) simulated: Seconds,
     pub(super) cpu: Seconds,
     pub(super) counts: Counts,
+    /// Messages by kind, in all and in idle time.
+    sent: BTreeMap<String, u64>,
+    idle_sent: BTreeMap<String, u64>,
     faults: BTreeMap<String, u64>,
     /// Coded rounds by kind and verdict.
     verdicts: BTreeMap<String, u64>,
@@ -27,14 +31,10 @@ impl Sums {
             sums.cpu = sums.cpu + result.cpu_s;
             sums.counts.add(&result.counts);
             sums.live |= result.live;
-            for (fault, times) in &result.faults {
-                let sum = sums.faults.entry(fault.clone()).or_default();
-                *sum = sum.saturating_add(*times);
-            }
-            for (name, rounds) in result.verdicts.named() {
-                let sum = sums.verdicts.entry(name).or_default();
-                *sum = sum.saturating_add(rounds);
-            }
+            add(&mut sums.sent, result.sent.clone());
+            add(&mut sums.idle_sent, result.idle_sent.clone());
+            add(&mut sums.faults, result.faults.clone());
+            add(&mut sums.verdicts, result.verdicts.named());
             for what in &result.not_controlled {
                 if !sums.not_controlled.contains(what) {
                     sums.not_controlled.push(what.clone());
@@ -42,6 +42,43 @@ impl Sums {
             }
         }
         sums
+    }
+
+    /// A table of what all nodes did, per finalized round and per idle second. The first column includes idle time.
+    /// What never happened or was not counted has no row, so live runs have no table.
+    pub(super) fn rates(&self) -> Vec<String> {
+        let counts = &self.counts;
+        let totals = [
+            ("timers", counts.timers, counts.idle_timers),
+            ("writes", counts.writes, counts.idle_writes),
+            ("syncs", counts.syncs, counts.idle_syncs),
+            ("messages sent", self.sent.values().copied().fold(0, u64::saturating_add), counts.idle_messages),
+        ];
+        let kinds = self.sent.iter().map(|(kind, all)| {
+            (format!("  {kind}"), *all, self.idle_sent.get(kind).copied().unwrap_or_default())
+        });
+        let rate = |count: u64, divisor: f64| {
+            if divisor > 0.0 { format!("{:.2}", count as f64 / divisor) } else { "-".to_owned() }
+        };
+        let (rounds, seconds) = (counts.rounds_finalized as f64, counts.idle_ms as f64 / 1e3);
+        let row = |name: &str, round: &str, idle: &str| format!("{name:<24} {round:>10} {idle:>16}");
+        let rows = totals.into_iter().map(|(name, all, idle)| (name.to_owned(), all, idle)).chain(kinds);
+        let mut rows: Vec<_> = rows
+            .filter(|(_, all, _)| *all > 0)
+            .map(|(name, all, idle)| row(&name, &rate(all, rounds), &rate(idle, seconds)))
+            .collect();
+        if !rows.is_empty() {
+            rows.insert(0, row("all nodes", "per round", "per idle second"));
+            rows.push(format!("idle for {seconds:.1} s: between rounds, and at least {MARGIN:?} from both"));
+        }
+        rows
+    }
+}
+
+fn add(sums: &mut BTreeMap<String, u64>, counts: impl IntoIterator<Item = (String, u64)>) {
+    for (name, count) in counts {
+        let sum = sums.entry(name).or_default();
+        *sum = sum.saturating_add(count);
     }
 }
 
@@ -84,6 +121,35 @@ mod tests {
             "{sums}"
         );
         assert!(Sums::of(&[&result(0, Verdict::Held)]).to_string().contains("syncs"));
+    }
+
+    #[test]
+    fn counts_are_divided_by_rounds_and_by_idle_time() {
+        let idle = Counts { idle_ms: 2_000, idle_timers: 6, idle_messages: 1, ..Counts::default() };
+        let one = RunResult {
+            counts: Counts { rounds_finalized: 4, timers: 40, writes: 30, syncs: 10, ..idle },
+            sent: [("append".to_owned(), 8), ("gossip".to_owned(), 2)].into(),
+            idle_sent: [("gossip".to_owned(), 1)].into(),
+            ..result(0, Verdict::Held)
+        };
+        let table = "\
+all nodes                 per round  per idle second
+timers                        10.00             3.00
+writes                         7.50             0.00
+syncs                          2.50             0.00
+messages sent                  2.50             0.50
+  append                       2.00             0.00
+  gossip                       0.50             0.50
+idle for 4.0 s: between rounds, and at least 100ms from both";
+        assert_eq!(Sums::of(&[&one, &one]).rates().join("\n"), table);
+    }
+
+    #[test]
+    fn a_rate_needs_a_count_and_a_divisor() {
+        let mut one = result(0, Verdict::Held);
+        assert_eq!(Sums::of(&[&one]).rates(), [""; 0]);
+        one.counts.syncs = 3;
+        assert_eq!(Vec::from_iter(Sums::of(&[&one]).rates()[1].split_whitespace()), ["syncs", "-", "-"]);
     }
 
     #[test]
