@@ -32,6 +32,10 @@ fn load_reports_full_rounds_landed_messages_and_the_cost_of_each_process() {
     {
         assert!(is_positive(&cost[field]), "{field}: {cost}");
     }
+    let per_round = cost["activity"]["per_round"].as_object().unwrap();
+    assert_eq!(Vec::from_iter(per_round.keys()), ["aggregator-1", "client-1", "server-1", "server-2"]);
+    assert!(per_round.values().all(|rates| is_positive(&rates["cpu_us"])), "{cost}");
+    assert!(is_positive(&per_round["server-1"]["wakeups"]), "{cost}");
 }
 
 #[test]

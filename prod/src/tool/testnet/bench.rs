@@ -6,7 +6,7 @@
 //! - `instance`: the node processes; `rounds`: what they log about rounds
 //! - `generator`: the clients, which run in this process; `workers`: their threads and addresses; `ledger`: their
 //!   messages
-//! - `usage`: what the operating system reports about a process
+//! - `usage`: what the operating system reports about a process; `activity`: its rates per round and idle second
 
 use std::collections::BTreeMap;
 use std::pin::{Pin, pin};
@@ -22,6 +22,7 @@ use crate::error::{CliError, Outcome, bail};
 use crate::tool::{parameters, signals};
 use crate::{flags, lines, terminal};
 
+mod activity;
 mod cost;
 mod generator;
 mod growth;

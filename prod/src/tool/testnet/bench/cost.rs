@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::Shape;
+use super::activity::Activity;
 use super::ledger::Ledger;
 use super::reference::Reference;
 use super::rounds::Rounds;
@@ -29,6 +30,7 @@ pub(super) struct Window {
     pub(super) ledger: Ledger,
     /// By process name.
     pub(super) cpu: BTreeMap<String, Duration>,
+    pub(super) activity: Activity,
     /// How much the aggregator has grown since it had no clients.
     pub(super) aggregator_kib: f64,
 }
@@ -57,6 +59,8 @@ pub(super) struct Cost {
     ratio_to_bare_quinn: f64,
     aggregator_kib_per_client: f64,
     bare_quinn_kib_per_client: f64,
+    #[serde(default)]
+    activity: Activity,
     pub(super) failures: Vec<String>,
 }
 
@@ -97,6 +101,7 @@ impl Cost {
             cpu_us_per_client_round: cpu,
             aggregator_kib_per_client: window.aggregator_kib / clients,
             bare_quinn_kib_per_client: reference.kib / clients,
+            activity: window.activity.clone(),
             failures,
         }
     }
@@ -139,7 +144,8 @@ impl fmt::Display for Cost {
         }
         writeln!(f, "CPU time per round\n  {:<13} {:8.1} µs", "zipnet-client", self.client_cpu_us_per_round)?;
         writeln!(f, "memory per client\n  {AGGREGATOR:<13} {:8.1} KiB", self.aggregator_kib_per_client)?;
-        writeln!(f, "  {BARE_QUINN:<13} {:8.1} KiB", self.bare_quinn_kib_per_client)
+        writeln!(f, "  {BARE_QUINN:<13} {:8.1} KiB", self.bare_quinn_kib_per_client)?;
+        write!(f, "{}", self.activity)
     }
 }
 
@@ -163,6 +169,7 @@ mod tests {
             rounds,
             ledger: Ledger::default(),
             cpu: cpu.map(|(name, time)| (name.to_owned(), ms(time))).into(),
+            activity: Activity::default(),
             aggregator_kib: 640_000.0,
         };
         let cost = Cost::new(&window, &Reference { cpu: ms(3_000), kib: 320_000.0 });

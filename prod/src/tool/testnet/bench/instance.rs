@@ -122,10 +122,11 @@ impl Instance {
         Ok(said.and_then(|(name, line)| self.rounds.hear(&name, &line)))
     }
 
-    /// Waits until a round opens or ends.
-    pub(super) async fn next_step(&mut self) -> Result<Step, CliError> {
+    /// Waits until a round opens or ends. Calls `waiting` before each [`Self::poll`].
+    pub(super) async fn next_step(&mut self, mut waiting: impl FnMut(&[Node])) -> Result<Step, CliError> {
         let since = Instant::now();
         while since.elapsed() < self.patience {
+            waiting(&self.nodes);
             if let Some(step) = self.poll().await? {
                 return Ok(step);
             }

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use clap::{Arg, ArgMatches, Command};
 
+use super::activity::Watch;
 use super::cost::{AGGREGATOR, Cost, GENERATOR, Window};
 use super::generator::Generator;
 use super::instance::Instance;
@@ -118,8 +119,10 @@ async fn measure_instance(plan: &Plan, instance: &mut Instance) -> Result<Window
     // A message fills its slot, so that a record's size depends only on the number of used slots.
     let bytes = if params.code().is_some() { MESSAGE } else { params.payload_bytes() };
     let mut turns = (0..clients - 1).cycle();
-    let mut next_round = async |instance: &mut Instance| loop {
-        match instance.next_step().await? {
+    let mut next_round = async |instance: &mut Instance, watch: &mut Watch| loop {
+        let step = instance.next_step(|nodes| watch.look(nodes)).await?;
+        watch.set_open(matches!(step, Step::Opened { .. }));
+        match step {
             Step::Opened { .. } => return Ok::<_, CliError>(()),
             Step::Finalized => {
                 turns.by_ref().take(plan.writers).for_each(|client| generator.publish(client, bytes))
@@ -127,19 +130,24 @@ async fn measure_instance(plan: &Plan, instance: &mut Instance) -> Result<Window
             Step::Abandoned => {}
         }
     };
+    let mut watch = Watch::start(&instance.nodes);
     for _ in 0..=plan.warm_up {
-        next_round(instance).await?;
+        next_round(instance, &mut watch).await?;
     }
     instance.rounds.reset();
+    watch = Watch::start(&instance.nodes);
     let (started, before) = (Instant::now(), cpu_times(instance)?);
     terminal::to_stderr(&format!("measuring {} rounds", plan.rounds));
     let mut loaded_kib = idle_kib;
     for _ in 0..plan.rounds {
-        next_round(instance).await?;
+        next_round(instance, &mut watch).await?;
         loaded_kib = loaded_kib.max(resident_kib(aggregator)?);
     }
     let (elapsed, mut cpu) = (started.elapsed(), cpu_times(instance)?);
     cpu.iter_mut().for_each(|(name, time)| *time = time.saturating_sub(before[name]));
+    // The generator is this process, which also takes the readings.
+    cpu.entry(GENERATOR.to_owned()).and_modify(|time| *time = time.saturating_sub(watch.overhead));
+    let activity = watch.finish(&instance.nodes, plan.rounds);
     let rounds = core::mem::take(&mut instance.rounds);
 
     instance.settle(&generator).await?;
@@ -153,6 +161,7 @@ async fn measure_instance(plan: &Plan, instance: &mut Instance) -> Result<Window
         rounds,
         ledger,
         cpu,
+        activity,
         aggregator_kib: loaded_kib - idle_kib,
     })
 }
