@@ -1,6 +1,6 @@
 //! Implements openraft's async runtime on madsim, using only madsim's tasks and virtual time.
 
-use core::cell::RefCell;
+use core::cell::{Cell, RefCell};
 use core::fmt;
 use core::future::{Future, pending};
 use core::ops::{Add, AddAssign, Sub, SubAssign};
@@ -69,6 +69,18 @@ thread_local! {
     static LOCALS: RefCell<BTreeMap<madsim::task::NodeId, Local>> = const { RefCell::new(BTreeMap::new()) };
     /// The clock of the running simulation. Asking madsim for it takes four atomic operations.
     static TIME: RefCell<Option<TimeHandle>> = const { RefCell::new(None) };
+    /// How many more tasks are spawned before the finished ones are released.
+    static SPAWNS_LEFT: Cell<usize> = const { Cell::new(0) };
+}
+
+/// The fewest spawns between two releases. The finished tasks of that time take about 160 KiB.
+const SPAWNS_MIN: usize = 1_024;
+
+/// madsim keeps an allocation for each finished task of a node until the node is killed or its tasks are counted.
+/// Counting visits every running task, so it waits for as many spawns. It has no effect on the schedule.
+fn release_finished_tasks() {
+    let count = || madsim::runtime::Handle::current().metrics().num_tasks().max(SPAWNS_MIN);
+    SPAWNS_LEFT.set(SPAWNS_LEFT.get().checked_sub(1).unwrap_or_else(count));
 }
 
 /// Registers the context of a madsim node. It persists across restarts.
@@ -128,6 +140,7 @@ impl AsyncRuntime for SimRuntime {
         // With its type erased, madsim's task code is compiled once per output type instead of once per future.
         let future: Pin<Box<dyn Future<Output = T::Output> + Send>> = Box::pin(future);
         if let Some(processor) = processor() {
+            release_finished_tasks();
             madsim::task::spawn(processor.runs(panics::contained(future)))
         } else {
             madsim::task::spawn(future)
