@@ -5,6 +5,7 @@
 //! replayed. For those, the node's last lines about the rounds or peers that the violation names are listed instead.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use zipnet_core::types::time::Time;
 use zipnet_facts::{Fact, Level};
@@ -14,6 +15,10 @@ use super::{Property, Seen, Start, Subject};
 
 /// How many observations are kept: about half an hour of a small instance.
 const KEPT: usize = 50_000;
+
+/// How far back an equal fact is looked for. All servers report the same entries at about the same time: with seven
+/// of them, four in five facts are found.
+const SHARED_WITHIN: usize = 64;
 
 /// The most observations that one search may replay in total.
 const EFFORT: usize = 30_000_000;
@@ -35,7 +40,7 @@ struct Observation {
     event: u64,
     at: Time,
     subject: usize,
-    what: What,
+    what: Arc<What>,
 }
 
 /// The part of [`Seen`] that can be kept.
@@ -50,7 +55,13 @@ impl History {
     /// Keeps an observation, which belongs to the event with this number.
     pub fn add(&mut self, event: u64, at: Time, subject: &Subject, seen: Seen<'_>) {
         let what = match seen {
-            Seen::Fact(fact) => What::Fact(fact.clone()),
+            Seen::Fact(fact) => {
+                let mut recent = self.kept.iter().rev().take(SHARED_WITHIN).map(|it| &it.what);
+                match recent.find(|what| matches!(&***what, What::Fact(other) if other == fact)) {
+                    Some(equal) => return self.keep(event, at, subject, Arc::clone(equal)),
+                    None => What::Fact(fact.clone()),
+                }
+            }
             Seen::Started(start) => What::Started(start),
             Seen::Killed => What::Other(Seen::Killed, "is killed or loses power"),
             Seen::DiskLost => What::Other(Seen::DiskLost, "loses its disk"),
@@ -65,6 +76,10 @@ impl History {
             Seen::OpensRepeat(round) => What::Other(Seen::OpensRepeat(round), "opens a repeat"),
             _ => return,
         };
+        self.keep(event, at, subject, Arc::new(what));
+    }
+
+    fn keep(&mut self, event: u64, at: Time, subject: &Subject, what: Arc<What>) {
         let known = self.subjects.iter().position(|known| known.node == subject.node && known == subject);
         let subject = known.unwrap_or_else(|| {
             self.subjects.push(subject.clone());
@@ -97,7 +112,7 @@ impl History {
             (needed(all, violates), LISTED_MAX)
         } else {
             let subjects = subjects_of(detail);
-            let is_about = |it: &Observation| match &it.what {
+            let is_about = |it: &Observation| match &*it.what {
                 What::Fact(fact) if fact.level() < Level::Trace => {
                     self.kept.back().is_some_and(|last| last.event == it.event)
                         || words(&fact.text()).any(|word| subjects.contains(&word))
@@ -114,7 +129,7 @@ impl History {
         // No property needs the crash between two votes, but it explains the second vote.
         let nodes: Vec<_> = about.iter().map(|it| (self.subjects[it.subject].node, it.event)).collect();
         let crashes = self.kept.iter().filter(|it| {
-            matches!(it.what, What::Other(Seen::Killed | Seen::DiskLost, _))
+            matches!(*it.what, What::Other(Seen::Killed | Seen::DiskLost, _))
                 && nodes.iter().any(|(node, event)| is_at(it, *node) && *event < it.event)
         });
         about.extend(crashes.rev().take(LAST_LINES));
@@ -124,7 +139,7 @@ impl History {
     }
 
     fn related(&self, observation: &Observation) -> Related {
-        let text = match &observation.what {
+        let text = match &*observation.what {
             What::Fact(fact) => fact.text(),
             What::Started(_) => "starts".to_owned(),
             What::Other(_, text) => (*text).to_owned(),
@@ -147,15 +162,15 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
 
 impl Observation {
     fn is_setup(&self) -> bool {
-        match self.what {
+        match *self.what {
             What::Other(Seen::Paces { .. }, _) => true,
             What::Started(_) => self.at == Time::default(),
             What::Fact(_) | What::Other(..) => false,
         }
     }
 
-    const fn seen(&self) -> Seen<'_> {
-        match &self.what {
+    fn seen(&self) -> Seen<'_> {
+        match &*self.what {
             What::Fact(fact) => Seen::Fact(fact),
             What::Started(start) => Seen::Started(*start),
             What::Other(seen, _) => *seen,
@@ -200,6 +215,22 @@ mod tests {
         }
         let related = history.behind(|| None, server.node, "server-3 signed twice (during r7)");
         assert_eq!(related.iter().map(|it| it.event).collect::<Vec<_>>(), [0, 3]);
+    }
+
+    #[test]
+    fn equal_facts_are_stored_once_and_keep_their_own_node_and_event() {
+        let mut history = History::default();
+        let signed = |round| Fact::HeaderSigned { round: Round(round), header: Digest::default() };
+        let told = [("server-1", signed(7)), ("server-1", signed(8)), ("server-2", signed(7))];
+        for (event, (name, fact)) in (0..).zip(&told) {
+            history.add(event, Time(event), &subject(name), Seen::Fact(fact));
+        }
+        assert!(Arc::ptr_eq(&history.kept[0].what, &history.kept[2].what));
+        for (event, (name, fact)) in (0..).zip(&told) {
+            let oldest = history.kept.pop_front().unwrap();
+            let related = history.related(&oldest);
+            assert_eq!((related.event, &*related.node, related.text), (event, *name, fact.text()));
+        }
     }
 
     #[test]
