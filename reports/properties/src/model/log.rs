@@ -77,6 +77,7 @@ impl Open {
 
 #[derive(Clone, Debug)]
 pub(super) struct Kept {
+    /// Without its broadcast, which is checked when the record is made, and which every snapshot would keep alive.
     pub(super) record: Arc<Record>,
     pub(super) digest: Digest,
     pub(super) unsigned: Vec<PeerId>,
@@ -158,7 +159,7 @@ impl Log {
                 self.decode(&code, open, record)?;
             }
             self.records.push_back(Kept {
-                record: Arc::clone(record),
+                record: Arc::new(Record { broadcast: Vec::new(), ..Record::clone(record) }),
                 digest: *digest,
                 unsigned: record.servers.clone(),
             });
