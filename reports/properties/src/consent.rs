@@ -9,11 +9,11 @@ use litemap::LiteMap;
 use zipnet_core::checks::{Mixed, Mixture};
 use zipnet_core::machine::{Effect, Job};
 use zipnet_core::step::Step;
-use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
+use zipnet_core::types::id::{LogId, PeerId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
-use super::{Property, Seen, Subject};
+use super::{Fingerprint, Property, Seen, Subject, fingerprint};
 
 /// Checks the premise of `anonymity`: that the client could count on an honest server in the roster.
 ///
@@ -23,7 +23,8 @@ use super::{Property, Seen, Subject};
 #[derive(Debug, Default)]
 pub struct Consent {
     clients: LiteMap<usize, Client>,
-    signed: BTreeSet<(Digest, PeerId)>,
+    /// Each header with each server that has signed it.
+    signed: BTreeSet<Fingerprint>,
     /// The Byzantine nodes, which may sign without reporting it.
     liars: BTreeSet<PeerId>,
     farewells: BTreeSet<PeerId>,
@@ -47,7 +48,7 @@ impl Consent {
     fn sealed(&mut self, node: usize, mixed: &Mixed<'_>, writes: bool) -> Result<(), String> {
         let (client, header) = (self.clients.entry(node).or_default(), mixed.header);
         let roster: BTreeSet<_> = header.servers.iter().map(|server| server.peer).collect();
-        let has_signed = |server: &PeerId| self.signed.contains(&(mixed.digest, *server));
+        let has_signed = |server: &PeerId| self.signed.contains(&fingerprint(&[&mixed.digest.0, &server.0]));
         if let Some(server) = roster.difference(&self.liars).find(|server| !has_signed(server)) {
             return Err(format!("under a header that {} has not signed", server.short()));
         }
@@ -113,7 +114,9 @@ impl Property for Consent {
                 return judged
                     .map_err(|how| format!("in {}, {} seals {how}", mixed.header.round, subject.name));
             }
-            (_, Some(Fact::HeaderSigned { header, .. })) => self.signed.extend([(*header, subject.peer)]),
+            (_, Some(Fact::HeaderSigned { header, .. })) => {
+                self.signed.extend([fingerprint(&[&header.0, &subject.peer.0])])
+            }
             (_, Some(Fact::ServerLeaving { server } | Fact::ServerRetired { server, forced: false })) => {
                 self.farewells.insert(*server);
             }

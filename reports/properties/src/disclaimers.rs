@@ -6,18 +6,18 @@
 
 use std::collections::BTreeSet;
 
-use zipnet_core::types::id::{Digest, PeerId};
+use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use super::recent::Recent;
-use super::{Property, Seen, Subject};
+use super::{Fingerprint, Property, Seen, Subject, fingerprint};
 
 /// Compares each server's disclaimers with its partials. A disclaimer binds the server across restarts.
 #[derive(Debug, Default)]
 pub struct Disclaimers {
     /// By server and header: whether it has made a partial, and whether it has disclaimed the round.
-    said: Recent<(PeerId, Digest), (bool, bool)>,
+    said: Recent<Fingerprint, (bool, bool)>,
     byzantine: BTreeSet<PeerId>,
     cases: u64,
 }
@@ -45,7 +45,7 @@ impl Property for Disclaimers {
             _ => return Ok(()),
         };
         self.cases += 1;
-        let (has_made, has_disclaimed) = self.said.entry((server, *header)).or_default();
+        let (has_made, has_disclaimed) = self.said.entry(fingerprint(&[&server.0, &header.0])).or_default();
         *has_made |= is_partial;
         *has_disclaimed |= !is_partial;
         if subject.liar || !(*has_made && *has_disclaimed) {

@@ -11,7 +11,7 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use super::recent::Recent;
-use super::{Property, Seen, Subject};
+use super::{Fingerprint, Property, Seen, Subject, fingerprint};
 
 /// Checks that a client seals one vector per header, a server unblinds one aggregate per header, and every header has a
 /// fresh nonce. That suffices because a pad is a function of client, server and header.
@@ -22,9 +22,9 @@ pub struct KeystreamOnce {
     /// By client: the headers under which its process has sealed.
     sealed: LiteMap<usize, BTreeSet<Digest>>,
     /// By client and header: the hash of the first vector.
-    vectors: BTreeMap<(PeerId, Digest), [u8; 32]>,
+    vectors: BTreeMap<Fingerprint, [u8; 32]>,
     /// By server and header: the first aggregate.
-    unblinded: Recent<(PeerId, Digest), Digest>,
+    unblinded: Recent<Fingerprint, Digest>,
     nonces: BTreeMap<[u8; 32], Digest>,
     byzantine: BTreeSet<PeerId>,
     cases: u64,
@@ -34,7 +34,7 @@ impl KeystreamOnce {
     /// Whether the server has unblinded another aggregate under this header.
     fn is_second(&mut self, server: PeerId, header: &Digest, aggregate: &Digest) -> bool {
         self.cases += 1;
-        self.unblinded.entry((server, *header)).or_insert(*aggregate) != aggregate
+        self.unblinded.entry(fingerprint(&[&server.0, &header.0])).or_insert(*aggregate) != aggregate
     }
 
     fn see_mixed(&mut self, subject: &Subject, mixed: &Mixed<'_>) -> Result<(), String> {
@@ -55,7 +55,9 @@ impl KeystreamOnce {
         // Partials are checked through their facts.
         if let Mixture::Envelope { .. } = mixed.what {
             let vector = *blake3::hash(mixed.body).as_bytes();
-            if *self.vectors.entry((subject.peer, mixed.digest)).or_insert(vector) != vector {
+            if *self.vectors.entry(fingerprint(&[&subject.peer.0, &mixed.digest.0])).or_insert(vector)
+                != vector
+            {
                 return Err(format!("{} sealed two vectors under the header of {round}", subject.name));
             }
         }

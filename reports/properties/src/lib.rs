@@ -334,9 +334,9 @@ impl<'a> Seen<'a> {
         matches!(self, Self::Started(_) | Self::Fact(Fact::Spawning { .. }))
     }
 
-    /// Whether `property` receives this observation. Most observations are steps, which few properties need.
-    fn is_for(self, property: &dyn Property) -> bool {
-        !matches!(self, Self::Step(_) | Self::Acknowledges { .. }) || property.follows_steps()
+    /// Whether a property receives this observation. Most observations are steps, which few properties need.
+    fn is_for(self, follows_steps: bool) -> bool {
+        follows_steps || !matches!(self, Self::Step(_) | Self::Acknowledges { .. })
     }
 
     /// The header and the entry of a coded envelope that a client's keyring has made.
@@ -411,6 +411,18 @@ pub trait Property: std::fmt::Debug + Send {
 /// Identifies a payload by its hash.
 fn hash(payload: &[u8]) -> Digest {
     Digest(*blake3::hash(payload).as_bytes())
+}
+
+/// Stands for a longer key in what is remembered of every round. A collision takes about 2^64 keys.
+type Fingerprint = [u8; 16];
+
+/// The fingerprint of a key whose parts have fixed lengths.
+fn fingerprint(parts: &[&[u8]]) -> Fingerprint {
+    let mut hasher = blake3::Hasher::new();
+    for part in parts {
+        hasher.update(part);
+    }
+    *hasher.finalize().as_bytes().first_chunk().expect("a hash has 32 bytes")
 }
 
 /// The position of each message of a record, by the hash of its payload.
@@ -488,6 +500,8 @@ pub fn sentence(name: &str) -> Option<&'static str> {
 #[derive(Debug)]
 pub struct Watch {
     properties: Vec<Box<dyn Property>>,
+    /// For each of them, whether it [follows steps](Property::follows_steps).
+    follow_steps: Vec<bool>,
     /// The properties that have been switched off.
     waived: BTreeSet<&'static str>,
     named: Named,
@@ -503,8 +517,9 @@ impl Watch {
     /// Watches the properties that are always enabled, and the `named` ones.
     #[must_use]
     pub fn new(named: Named) -> Self {
-        let properties = all().into_iter().chain(named.properties()).collect();
-        Self { properties, waived: BTreeSet::new(), named }
+        let properties: Vec<_> = all().into_iter().chain(named.properties()).collect();
+        let follow_steps = properties.iter().map(|property| property.follows_steps()).collect();
+        Self { properties, follow_steps, waived: BTreeSet::new(), named }
     }
 
     /// A fresh instance of the watched property with this name.
@@ -524,8 +539,10 @@ impl Watch {
     /// # Errors
     /// The first violation.
     pub fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), Violation> {
-        for property in self.properties.iter_mut().filter(|property| seen.is_for(property.as_ref())) {
-            if let Err(detail) = property.see(now, subject, seen) {
+        for (property, follows_steps) in self.properties.iter_mut().zip(&self.follow_steps) {
+            if seen.is_for(*follows_steps)
+                && let Err(detail) = property.see(now, subject, seen)
+            {
                 let rule = property.rule().unwrap_or_else(|| seen.kind().to_owned());
                 return Err(Violation { property: property.name(), detail, rule });
             }
@@ -536,14 +553,10 @@ impl Watch {
     /// Stops checking a property, because the scenario opts out of it or has a Byzantine node against which it is not
     /// guaranteed.
     pub fn waive(&mut self, name: &str) {
-        let waived = &mut self.waived;
-        self.properties.retain(|property| {
-            let stays = property.name() != name;
-            if !stays {
-                waived.insert(property.name());
-            }
-            stays
-        });
+        if let Some(place) = self.properties.iter().position(|property| property.name() == name) {
+            self.follow_steps.remove(place);
+            self.waived.insert(self.properties.remove(place).name());
+        }
     }
 
     /// Why a property has not been able to check anything so far, if that is the case.

@@ -10,14 +10,15 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use super::recent::Recent;
-use super::{Property, Seen, Subject};
+use super::{Fingerprint, Property, Seen, Subject, fingerprint};
 
 /// Checks leaders, votes and applied entries. Terms and indexes belong to a log, whose id a server learns from the log
 /// itself, so its earlier reports are checked as soon as that id is known.
 #[derive(Debug, Default)]
 pub struct OneLeader {
     leaders: BTreeMap<(LogId, u64), RaftId>,
-    commands: Recent<(LogId, u64), (u64, Digest)>,
+    /// By log and index: the term and digest of the command.
+    commands: Recent<Fingerprint, (u64, Digest)>,
     votes: BTreeMap<(PeerId, StoreId, u64), RaftId>,
     servers: LiteMap<PeerId, Server>,
     /// The state of a server's earlier processes, by store. A server may return to a log that it had set aside.
@@ -56,7 +57,10 @@ impl OneLeader {
                 }
             }
             Claim::Applied { index, term, digest } => {
-                let first = self.commands.entry((log, index)).or_insert((term, digest));
+                let first = self
+                    .commands
+                    .entry(fingerprint(&[&log.0, &index.to_le_bytes()]))
+                    .or_insert((term, digest));
                 if *first != (term, digest) {
                     return Err(format!(
                         "{name} applied a different command at index {index}: term {term} {}, elsewhere term {} {}",

@@ -39,7 +39,11 @@ impl<P: Property> Judge<P> {
     }
 
     pub(super) fn see(&mut self, name: &str, seen: Seen<'_>) -> Result<(), String> {
-        if seen.is_for(&self.property) { self.property.see(self.now, &subject(name), seen) } else { Ok(()) }
+        if seen.is_for(self.property.follows_steps()) {
+            self.property.see(self.now, &subject(name), seen)
+        } else {
+            Ok(())
+        }
     }
 
     #[expect(clippy::needless_pass_by_value, reason = "tests make facts where they tell them")]

@@ -8,13 +8,13 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 
 use litemap::LiteMap;
-use zipnet_core::types::id::{Digest, LogId, PeerId, Role, StoreId};
+use zipnet_core::types::id::{LogId, PeerId, Role, StoreId};
 use zipnet_core::types::time::Time;
 use zipnet_facts::{Change, Fact};
 
 use super::faults::Faults;
 use super::recent::Recent;
-use super::{Property, Seen, Subject, hash};
+use super::{Fingerprint, Property, Seen, Subject, fingerprint, hash};
 
 /// Checks the membership changes that each server applies, in its own order. Checking stops once a node is Byzantine,
 /// because Raft trusts its leader.
@@ -25,7 +25,7 @@ pub struct Votes {
     disks: LiteMap<PeerId, StoreId>,
     kept: LiteMap<(PeerId, StoreId), u64>,
     /// By log, index and digest of a command: the membership entry in force at the first server that applied it.
-    members: Recent<(LogId, u64, Digest), u64>,
+    members: Recent<Fingerprint, u64>,
     /// The membership entry in force at each server.
     members_of: LiteMap<usize, u64>,
     /// Every server that has had a vote.
@@ -197,7 +197,10 @@ impl Property for Votes {
                 // Blank entries are the same in every log.
                 if let Some(own) = self.members_of.get(&subject.node)
                     && let Some(log) = applied.log
-                    && let first = self.members.entry((log, *index, *digest)).or_insert(*own)
+                    && let first = self
+                        .members
+                        .entry(fingerprint(&[&log.0, &index.to_le_bytes(), &digest.0]))
+                        .or_insert(*own)
                     && first != own
                     && *digest != hash(&[])
                 {

@@ -1,15 +1,17 @@
 //! Predicates on signed messages that the models share: live headers, delegations, disclaimers and record signatures.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use zipnet_core::crypto::tree::Tree;
 use zipnet_core::signatures::delegation::Delegation;
-use zipnet_core::types::id::{Digest, PeerId};
+use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::wire::broadcast;
 use zipnet_core::wire::message::{
     AnnouncedState, Announcement, Disclaimer, Header, LiveHeader, Message, Record, RecordSignature,
 };
 
 use super::signatures::{is_record_signed, is_signed, is_signed_by};
+use crate::{Fingerprint, fingerprint};
 
 pub(super) const fn are_most(some: usize, all: usize) -> bool {
     2 * some > all
@@ -103,23 +105,77 @@ pub(super) fn signatures(message: &Message) -> &[RecordSignature] {
     }
 }
 
-/// The record signatures that a node has received.
+/// Identifies a signer and everything that its record signature says.
+fn statement(server: &PeerId, log: LogId, round: Round, record: Digest, messages: Tree) -> Fingerprint {
+    let (round, size) = (round.0.to_le_bytes(), messages.size.to_le_bytes());
+    fingerprint(&[&server.0, &log.0, &round, &record.0, &size, &messages.root.0])
+}
+
+/// The [`statement`]s of the valid record signatures that a node has received.
 #[derive(Debug, Default)]
-pub(super) struct Shown(BTreeMap<Digest, Vec<RecordSignature>>);
+pub(super) struct Shown(BTreeSet<Fingerprint>);
 
 impl Shown {
     pub(super) fn add(&mut self, message: &Message) {
         for one in signatures(message) {
-            let known = self.0.entry(one.record).or_default();
-            if !known.contains(one) {
-                known.push(*one);
+            let said = statement(&one.server, one.log, one.round, one.record, one.messages);
+            if !self.0.contains(&said) && is_record_signed(one) {
+                self.0.insert(said);
             }
         }
     }
 
     /// Whether the signatures suffice: all of the roster for a confirmed record, and a majority for a provisional one.
     pub(super) fn suffice(&self, record: &Record, digest: Digest, confirmed: bool) -> bool {
-        let signed = self.0.get(&digest).map_or(0, |shown| signers(shown, record, digest).len());
+        let has_signed = |server: &&PeerId| {
+            self.0.contains(&statement(server, record.log, record.round, digest, record.messages))
+        };
+        let signed = record.servers.iter().filter(has_signed).collect::<BTreeSet<_>>().len();
         are_most(signed, record.servers.len()) && (!confirmed || signed == record.servers.len())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zipnet_core::crypto::key::{Identity, NodeSecret, Signature};
+
+    use super::*;
+
+    #[test]
+    fn only_a_valid_signature_of_the_very_record_counts() {
+        let [server, stranger] =
+            [1, 2].map(|byte| Identity::from_secret(&NodeSecret::from_bytes([byte; 32])));
+        let record = Record { servers: vec![server.peer()], ..crate::sample::record(1, Digest::default()).0 };
+        let (Record { log, round, messages, .. }, digest) = (record.clone(), record.digest());
+        let unsigned = RecordSignature {
+            log,
+            round,
+            record: digest,
+            messages,
+            server: server.peer(),
+            signature: Signature([0; 64]),
+        };
+        let sign = |by: &Identity, one: RecordSignature| RecordSignature {
+            signature: one.checkpoint().sign(by),
+            ..one
+        };
+        let wrong = vec![
+            unsigned,
+            sign(&stranger, unsigned),
+            sign(&stranger, RecordSignature { server: stranger.peer(), ..unsigned }),
+            sign(&server, RecordSignature { log: LogId([99; 32]), ..unsigned }),
+            sign(&server, RecordSignature { round: Round(2), ..unsigned }),
+            sign(&server, RecordSignature { record: Digest([99; 32]), ..unsigned }),
+            sign(&server, RecordSignature { messages: Tree { size: 99, ..messages }, ..unsigned }),
+            sign(
+                &server,
+                RecordSignature { messages: Tree { root: Digest([99; 32]), ..messages }, ..unsigned },
+            ),
+        ];
+        let mut shown = Shown::default();
+        shown.add(&Message::RecordSigned { signatures: wrong });
+        assert!(!shown.suffice(&record, digest, false));
+        shown.add(&Message::RecordSigned { signatures: vec![sign(&server, unsigned)] });
+        assert!(shown.suffice(&record, digest, true));
     }
 }
