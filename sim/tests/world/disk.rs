@@ -196,3 +196,24 @@ fn a_full_disk_keeps_what_it_has_and_a_failing_one_takes_nothing() {
         commit(&database, last + 1, false).unwrap_err();
     });
 }
+
+#[test]
+fn the_chain_tells_apart_writes_that_differ_only_in_their_padding() {
+    let chain = |data: &[u8]| {
+        run(1, async |simulation| {
+            let host = host(&simulation, 0);
+            host.platter().mount().open("file").unwrap().write(0, data).unwrap();
+            simulation.recorder().chain()
+        })
+    };
+    let with_one = |at: usize| {
+        let mut page = vec![0; 4_096];
+        page[at] = 1;
+        page
+    };
+    let zeros = [0, 1, 256, 4_096, 8_192].map(|len| vec![0; len]);
+    let writes = [zeros, [0, 255, 256, 3_840, 4_095].map(with_one)].concat();
+    let chains: std::collections::BTreeSet<_> = writes.iter().map(|data| chain(data)).collect();
+    assert_eq!(chains.len(), writes.len());
+    assert!(chains.contains(&chain(&with_one(0))));
+}

@@ -420,7 +420,9 @@ impl redb::StorageBackend for SimBackend {
             state.room(offset.saturating_add(len) > file.len())?;
             state.counts.writes += 1;
             state.counts.bytes += len;
-            state.record(Kind::DiskWrite, &self.name, b"write", [&offset.to_le_bytes(), data], || {
+            let place = [offset.to_le_bytes(), len.to_le_bytes()];
+            let body = [place.as_flattened(), without_padding(data)];
+            state.record(Kind::DiskWrite, &self.name, b"write", body, || {
                 format!("{} write {offset}+{}", self.name, data.len())
             });
             if let Some(history) = &mut state.history {
@@ -555,6 +557,15 @@ impl State {
     fn note(&self, kind: Kind, text: &str) {
         self.recorder.note(crate::runtime::now(), self.node, kind, text);
     }
+}
+
+/// Cuts off the blocks of zeros with which redb fills its pages. The rest and the length identify the data, and are
+/// cheaper to hash.
+fn without_padding(data: &[u8]) -> &[u8] {
+    const BLOCK: usize = 256;
+    let (_, blocks) = data.as_rchunks::<BLOCK>();
+    let zeros = blocks.iter().rev().take_while(|block| **block == [0; BLOCK]).count();
+    &data[..data.len() - zeros * BLOCK]
 }
 
 fn power_failure() -> io::Error {
