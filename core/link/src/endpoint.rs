@@ -63,7 +63,7 @@ use crate::config::{Config, PeerAddress};
 use crate::connection::admit::counterparts::Counterparts;
 use crate::connection::admit::duplicates::CHALLENGE;
 use crate::connection::admit::{Admission, Duplicates, Own};
-use crate::connection::frame::{Farewell, Refusal, Stage};
+use crate::connection::frame::{Farewell, Frame, Refusal, Stage};
 use crate::connection::gossip::book::PeerBook;
 use crate::connection::gossip::{self, FailureDetector};
 use crate::connection::rate_limit::RateLimiter;

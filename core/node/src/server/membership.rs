@@ -30,6 +30,9 @@ use crate::server::members::{Membership, membership_plan};
 /// new one.
 const CONTACT_TIMEOUT: Duration = Duration::from_secs(6);
 
+/// The pause between two membership changes. A majority commits a change, but the next one needs it on every voter.
+const CHANGE_PAUSE: Duration = Duration::from_millis(100);
+
 const _: () =
     assert!(HOUSEKEEPING.as_millis() < CONTACT_TIMEOUT.as_millis(), "the timeout is checked in time");
 
@@ -289,14 +292,14 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         self.changing = true;
         let (raft, voters) = (self.raft.clone(), state.members.voters);
         self.mailbox.spawn(async move {
-            // A change that fails is planned again.
-            match change {
-                Some(Change::AddLearner(id)) => drop(raft.add_learner(id).await),
-                Some(Change::RemoveLearner(id)) => drop(raft.remove_learners(BTreeSet::from([id])).await),
-                Some(change) => drop(raft.change_voters(change.voters(&voters), false).await),
-                None => drop(raft.complete_change().await),
-            }
-            Some(ServerEvent::ChangeEnded)
+            let result = match change {
+                Some(Change::AddLearner(id)) => raft.add_learner(id).await,
+                Some(Change::RemoveLearner(id)) => raft.remove_learners(BTreeSet::from([id])).await,
+                Some(change) => raft.change_voters(change.voters(&voters), false).await,
+                None => raft.complete_change().await,
+            };
+            W::Runtime::sleep(CHANGE_PAUSE).await;
+            Some(ServerEvent::ChangeEnded { plans_next: result.is_ok() })
         });
     }
 }
