@@ -171,6 +171,32 @@ mod tests {
         database.begin_read()?.open_table(ROWS)?.iter()?.map(|row| Ok(row?.1.value().to_vec())).collect()
     }
 
+    /// This is why durable transactions pay for a second sync.
+    #[test]
+    fn only_a_two_phase_commit_tells_damage_from_a_torn_write_after_a_crash() {
+        for two_phase in [false, true] {
+            let folder = Folder::default();
+            let database = open(file(&folder), 0).unwrap();
+            for row in &rows()[..2] {
+                let mut writing = database.begin_write().unwrap();
+                writing.set_two_phase_commit(two_phase);
+                writing.open_table(ROWS).unwrap().insert(row[0], &row[..]).unwrap();
+                writing.commit().unwrap();
+            }
+            let mut bytes = vec![0; file(&folder).len().unwrap().try_into().unwrap()];
+            file(&folder).read(0, &mut bytes).unwrap();
+            let newest = bytes.windows(1_500).position(|row| row == rows()[1]).unwrap();
+            bytes[newest + 700] ^= 1;
+
+            let crashed = Folder::default();
+            file(&crashed).set_len(bytes.len().try_into().unwrap()).unwrap();
+            file(&crashed).write(0, &bytes).unwrap();
+            let found = open(file(&crashed), 0).and_then(read);
+            let found = found.map(|rows| rows.len()).map_err(|error| fault_of(&error));
+            assert_eq!(found, if two_phase { Err(Fault::Data) } else { Ok(1) });
+        }
+    }
+
     #[test]
     fn a_flipped_bit_is_harmless_or_reported_as_damage() {
         let sound = written();

@@ -174,6 +174,8 @@ struct ServerDriver<W: Observer, C: Checks> {
     changing: bool,
     /// The voters that the linked servers were last told.
     told_voters: BTreeSet<RaftId>,
+    /// The voters that trusted servers have reported.
+    named: BTreeSet<RaftId>,
     reach: Reach,
 
     strangers: Strangers,

@@ -197,14 +197,16 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for ServerDriver<W, C> {
     }
 
     /// Two servers may link before they have logs, and then join different ones. A new handshake makes one of them
-    /// yield.
+    /// yield. For a server that the leader reaches, the leader's link is enough.
     fn stale_links(&self, node: &Node<W, C>) -> Vec<ConnectionId> {
         let Some(own) = self.log() else { return Vec::new() };
         let members = self.raft.state().members;
         let is_stale = |Linked { entry, hello, .. }: &Linked<'_, _>| {
-            let Some(LinkedServer { id, .. }) = self.servers.get(&entry.peer) else { return false };
+            let Some(LinkedServer { id, reach, .. }) = self.servers.get(&entry.peer) else { return false };
+            let reaches_leader =
+                self.leader.is_some_and(|leader| leader != self.me.peer && reach.contains(&leader));
             let is_member = members.voters.contains(id) || members.learners.contains(id);
-            hello.log.map_or(entry.said != Some(own) && !is_member, |log| log != own)
+            hello.log.map_or(entry.said != Some(own) && !is_member && !reaches_leader, |log| log != own)
         };
         node.links.linked_entries().filter(is_stale).map(|link| link.id).collect()
     }
@@ -215,8 +217,10 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for ServerDriver<W, C> {
             self.raft.parted(id);
             self.reach.searched = None;
             self.update_trusted(node);
-            // If this waited for a timer that is late, the others would take a dead server for a cut link.
-            self.tell_reach(node);
+            // If this waited for a timer that is late, the others would take a dead voter for a cut link.
+            if self.told_voters.iter().any(|voter| voter.peer == id.peer) {
+                self.tell_reach(node);
+            }
         }
     }
 

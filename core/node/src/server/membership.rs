@@ -30,8 +30,10 @@ use crate::server::members::{Membership, membership_plan};
 /// new one.
 const CONTACT_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// The pause between two membership changes. A majority commits a change, but the next one needs it on every voter.
-const CHANGE_PAUSE: Duration = Duration::from_millis(100);
+/// How often a leader looks whether its last membership change has reached every member.
+const CHANGE_POLL: Duration = Duration::from_millis(25);
+/// After this many looks, it plans without the members that lag.
+const CHANGE_POLLS_MAX: u32 = 12;
 
 const _: () =
     assert!(HOUSEKEEPING.as_millis() < CONTACT_TIMEOUT.as_millis(), "the timeout is checked in time");
@@ -147,8 +149,13 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         if is_other_log || claims.voters.as_ref().is_some_and(|(known, _)| *known > index) {
             return;
         }
+        // Every server reports each new voter, and only the first report changes which senders are accepted.
+        let only_adds = claims.voters.as_ref().is_none_or(|(_, before)| before.is_subset(&voters));
+        let is_known = only_adds && voters.is_subset(&self.named);
         claims.voters = Some((index, voters));
-        self.update_trusted(node);
+        if !is_known {
+            self.update_trusted(node);
+        }
     }
 
     /// The settings that decide which servers are trusted, given these bootstrap peers.
@@ -164,13 +171,14 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
     }
 
     /// Sets the servers whose Raft messages are accepted in addition to those of the log's voters.
-    pub(super) fn update_trusted(&self, node: &Node<W, C>) {
+    pub(super) fn update_trusted(&mut self, node: &Node<W, C>) {
         let (_, voters) = self.raft.voters();
         let linked: BTreeMap<_, _> =
             self.servers.values().map(|it| (it.id, it.voters.as_ref().map(|(_, voters)| voters))).collect();
         let pointers = self.pointers(node, &node.bootstrap, !voters.is_empty());
         let pointed = pointers.pointed(&linked.keys().copied().collect());
         let mut named = named(&linked, &voters, &pointed);
+        self.named.clone_from(&named);
         let is_fresh = voters.is_empty();
         if is_fresh {
             let listed = |id: &&RaftId| self.is_listed(&id.peer);
@@ -298,7 +306,14 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
                 Some(change) => raft.change_voters(change.voters(&voters), false).await,
                 None => raft.complete_change().await,
             };
-            W::Runtime::sleep(CHANGE_PAUSE).await;
+            // A majority has committed the change, but the next one is planned only when the others have it too.
+            let is_everywhere = |index| raft.state().followers.values().all(|it| it.matched >= Some(index));
+            for _ in 0..CHANGE_POLLS_MAX {
+                if result.as_ref().ok().is_none_or(|index| is_everywhere(*index)) {
+                    break;
+                }
+                W::Runtime::sleep(CHANGE_POLL).await;
+            }
             Some(ServerEvent::ChangeEnded { plans_next: result.is_ok() })
         });
     }

@@ -121,7 +121,7 @@ pub(super) async fn start<W: Observer, C: Checks>(
         started.map_err(|error| Exit::broken(Fault::Disk, &format!("start a group: {error}")))?;
     }
     let now = host.now();
-    let driver = ServerDriver {
+    let mut driver = ServerDriver {
         member,
         raft,
         routes,
@@ -142,6 +142,7 @@ pub(super) async fn start<W: Observer, C: Checks>(
         batch: super::Batch::default(),
         changing: false,
         told_voters: BTreeSet::new(),
+        named: BTreeSet::new(),
         reach: Reach::default(),
         strangers: Strangers::default(),
         restored: false,

@@ -182,8 +182,12 @@ impl SignedRecord {
     /// Whether every signature is stored under its own server, which is in the roster, and claims to cover this record.
     /// The signatures are not verified here.
     pub(crate) fn is_signed_by_its_own(&self) -> bool {
+        // This runs after every command. A valid roster is sorted, so one pass over it finds every signer.
+        let (roster, checkpoint) = (&self.record.servers, self.checkpoint());
+        let mut rest = roster.iter();
+        let mut is_listed = |server| rest.any(|listed| listed == server) || roster.contains(server);
         self.signatures.iter().all(|(server, signature)| {
-            signature.server == *server && self.record.servers.contains(server) && self.is_named_by(signature)
+            signature.server == *server && is_listed(server) && signature.checkpoint() == checkpoint
         })
     }
 
