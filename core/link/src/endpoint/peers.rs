@@ -166,6 +166,7 @@ impl<H: Host> Endpoint<H> {
         }
         let source = Source { from, vouches: driver.vouches(self, &from, role) };
         let (mut fresh, mut learned) = (Vec::new(), false);
+        let was_known = self.book.get(&from).is_some();
         for entry in entries {
             if self.book.is_news(&entry)
                 && let Err(reason) = self.admit_entry(driver, now, source, role, &entry)
@@ -184,9 +185,9 @@ impl<H: Host> Endpoint<H> {
             }
         }
         if learned || !fresh.is_empty() {
-            // Servers are all linked with each other, so the first one that hears of a change tells the rest.
-            let is_relayed = (role, self.own.role) == (Role::Server, Role::Server)
-                && fresh.iter().all(|entry| entry.peer != from);
+            // Servers all link with each other, so one needs an introduction to the rest only when it is new.
+            let introduces = !was_known && fresh.iter().any(|entry| entry.peer == from);
+            let is_relayed = (role, self.own.role) == (Role::Server, Role::Server) && !introduces;
             self.spread(&fresh, |peer, role| *peer != from && !(is_relayed && role == Role::Server));
             self.stay_active(now);
             self.dial(driver, now);
