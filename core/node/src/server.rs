@@ -77,8 +77,10 @@ enum ServerEvent {
     Leader(Option<PeerId>),
     /// Consensus cannot continue.
     Failed { fault: Fault, reason: String },
-    /// A membership change that this server began has ended. Without `plans_next`, the next one waits for housekeeping.
-    ChangeEnded { plans_next: bool },
+    /// A membership change that this server began has ended.
+    ChangeEnded,
+    /// The members have had time to receive that change, so the next one can be planned.
+    ChangeReplicated,
     /// The voters of the log have changed.
     MembersChanged,
     /// The commit index is synced, so this record signature may be proposed. Otherwise a restart could make the server
@@ -360,12 +362,8 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
                 node.end.get_or_insert(Exit::broken(fault, &reason));
                 node.host.observe(Event::Fatal(reason));
             }
-            Some(ServerEvent::ChangeEnded { plans_next }) => {
-                self.changing = false;
-                if plans_next {
-                    self.review_membership(node);
-                }
-            }
+            Some(ServerEvent::ChangeEnded) => self.changing = false,
+            Some(ServerEvent::ChangeReplicated) => self.review_membership(node),
             Some(ServerEvent::MembersChanged) => {
                 self.tell_voters(node);
                 self.update_trusted(node);

@@ -298,7 +298,7 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
             node.host.observe(Event::MembershipChange(change));
         }
         self.changing = true;
-        let (raft, voters) = (self.raft.clone(), state.members.voters);
+        let (raft, voters, mailbox) = (self.raft.clone(), state.members.voters, self.mailbox.clone());
         self.mailbox.spawn(async move {
             let result = match change {
                 Some(Change::AddLearner(id)) => raft.add_learner(id).await,
@@ -306,15 +306,16 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
                 Some(change) => raft.change_voters(change.voters(&voters), false).await,
                 None => raft.complete_change().await,
             };
-            // A majority has committed the change, but the next one is planned only when the others have it too.
-            let is_everywhere = |index| raft.state().followers.values().all(|it| it.matched >= Some(index));
+            mailbox.send(ServerEvent::ChangeEnded);
+            // A change that fails is planned again by housekeeping.
+            let index = result.ok()?;
             for _ in 0..CHANGE_POLLS_MAX {
-                if result.as_ref().ok().is_none_or(|index| is_everywhere(*index)) {
+                if raft.state().followers.values().all(|follower| follower.matched >= Some(index)) {
                     break;
                 }
                 W::Runtime::sleep(CHANGE_POLL).await;
             }
-            Some(ServerEvent::ChangeEnded { plans_next: result.is_ok() })
+            Some(ServerEvent::ChangeReplicated)
         });
     }
 }

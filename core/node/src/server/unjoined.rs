@@ -90,7 +90,7 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
             self.mailbox.spawn(async move {
                 // This fails if the server has voted meanwhile. Consensus itself reports a failing disk.
                 drop(raft.found_group(voters).await);
-                Some(ServerEvent::ChangeEnded { plans_next: false })
+                Some(ServerEvent::ChangeEnded)
             });
         }
         // The refusal has its own warning. Advice to start a new log would be wrong, because the log exists.
