@@ -176,7 +176,7 @@ mod tests {
     fn only_a_two_phase_commit_tells_damage_from_a_torn_write_after_a_crash() {
         for two_phase in [false, true] {
             let folder = Folder::default();
-            let database = open(file(&folder), 0).unwrap();
+            let database = open(file(&folder), 1 << 20).unwrap();
             for row in &rows()[..2] {
                 let mut writing = database.begin_write().unwrap();
                 writing.set_two_phase_commit(two_phase);
