@@ -14,6 +14,8 @@ use zipnet_sim_world::random::Random;
 
 /// The id of the fault.
 pub const ID: &str = "strike";
+/// The id of the step that follows a procedure with a crash point.
+const RECOVERY: &str = "strike-recovery";
 
 /// The kind of injected fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -150,6 +152,21 @@ pub fn crashed(whole: &Scenario, case: &Case, operation: u64, fate: DiskFate) ->
         if let FaultDo::Crash { disk, at_operation, .. } = &mut fault.act {
             (*disk, *at_operation) = (fate, Int::new(operation));
         }
+    }
+    // A node that crashes at the end of the procedure must still read its disk again, or no loss would show.
+    if let Some(last) = scenario.steps.last().filter(|last| last.id != RECOVERY) {
+        let wait = Placed { place: last.place, verb: Do::Wait { r#for: Draw(Drawn::Fixed(span(5_000))) } };
+        scenario.steps.push(Step {
+            id: RECOVERY.to_owned(),
+            say: "The node that lost power starts again.".to_owned(),
+            place: last.place,
+            for_each: None,
+            with: None,
+            hardened: None,
+            acts: vec![wait],
+            untils: Vec::new(),
+            checks: Vec::new(),
+        });
     }
     scenario
 }

@@ -117,7 +117,7 @@ const MAP_ORDER: &str = "zipnet-canary:map-iteration";
 const TAMPERS: &[(Tamper, &str)] = &[
     (Tamper::FlipByte { delivery: 300 }, "zipnet-canary:flipped-byte"),
     (Tamper::SwapDeliveries { delivery: 300 }, "zipnet-canary:swapped-deliveries"),
-    (Tamper::ExtraSync { sync: 100 }, "zipnet-canary:extra-sync"),
+    (Tamper::ExtraSync { sync: 50 }, "zipnet-canary:extra-sync"),
 ];
 
 /// A deliberate defect.
