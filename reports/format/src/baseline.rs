@@ -14,8 +14,9 @@ use crate::{Counts, RunResult};
 /// The fewest runs from which the variance can be estimated.
 pub const RUNS_MIN: usize = 5;
 
-/// A change counts only if the mean has moved by more than this many standard errors.
-const ERRORS: f64 = 5.0;
+/// A change counts only if the mean has moved by more than this many standard errors. A sweep of the runbooks compares
+/// over a thousand rates, and many have two modes.
+const ERRORS: f64 = 6.0;
 /// It must also have moved by more than this share of its earlier value.
 const SHARE: f64 = 0.15;
 /// Replaces `SHARE` for memory, most of which is allocated at the start.
@@ -331,7 +332,7 @@ mod tests {
         };
         let before = entry(40, 10.2, 0.5);
         assert_eq!(before.changes(&entry(5, 12.2, 0.8)), [""; 0]);
-        assert_eq!(before.changes(&entry(5, 13.0, 0.8)).len(), 1);
+        assert_eq!(before.changes(&entry(5, 13.2, 0.8)).len(), 1);
         assert_eq!(before.changes(&entry(40, 12.2, 0.8)).len(), 1, "more runs show smaller changes");
     }
 
