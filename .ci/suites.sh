@@ -21,6 +21,8 @@ stage_faults() {
   sweep generated scenarios/faults/mixed-features.toml --seeds 12..51
 }
 
+stage_large() { sweep large .ci/large/25-servers.toml --seeds 1 --check-determinism 0; }
+
 stage_misuse() { sweep misuse --builtin misuse --control --seeds 3; }
 
 stage_canaries() { sweep canaries --builtin canaries; }
