@@ -12,9 +12,7 @@ use zipnet_core::types::id::{Digest, LogId, RaftId, Role, StoreId, UniqueId};
 use zipnet_core::types::time::Time;
 use zipnet_node::admit::{Own, Present, judge_hello};
 use zipnet_node::frame::{Farewell, Frame, Refusal};
-use zipnet_node::gossip::book::{
-    DIGEST_LEN_MAX, ENTRIES_LEN_MAX, EntryRefused, PeerBook, PeerEntry, STRANGERS_MAX, Source,
-};
+use zipnet_node::gossip::book::{DIGEST_LEN_MAX, EntryRefused, PeerBook, PeerEntry, STRANGERS_MAX, Source};
 use zipnet_node::world::{Address, LinkVersion};
 
 use crate::Verdict;
@@ -160,13 +158,12 @@ pub(crate) fn peer_book(bytes: &[u8]) -> Verdict {
                     }
                 }
                 Ok(Frame::PeersWanted { have }) => {
-                    let missing = book.missing(&have);
-                    assert!(missing.len() <= ENTRIES_LEN_MAX);
+                    let missing = book.newer_than(&have);
                     for entry in &missing {
                         let known = have.iter().rfind(|(peer, _)| *peer == entry.peer);
                         assert!(known.is_none_or(|(_, sequence)| *sequence < entry.sequence), "it was known");
                     }
-                    assert!(Frame::decode(&Frame::Peers { entries: missing }.encode()).is_ok());
+                    assert!(Frame::peers(&missing).all(|frame| Frame::decode(&frame.encode()).is_ok()));
                 }
                 _ => {}
             },

@@ -87,7 +87,7 @@ pub enum Frame {
         /// The newest sequence that the sender has of each peer, in PeerId order. At most [`DIGEST_LEN_MAX`].
         have: Vec<(PeerId, u64)>,
     },
-    /// Peer entries that the receiver asked for. At most [`ENTRIES_LEN_MAX`]; the rest follows on the next request.
+    /// Peer entries that the receiver asked for. At most [`ENTRIES_LEN_MAX`]; see [`Frame::peers`].
     Peers {
         /// The entries, each signed by the peer that it describes.
         entries: Vec<PeerEntry>,
@@ -296,6 +296,11 @@ const RELAY_OFFERED: u8 = 21;
 const LISTS: u8 = 22;
 
 impl Frame {
+    /// As many [`Frame::Peers`] as these entries need.
+    pub fn peers(entries: &[PeerEntry]) -> impl Iterator<Item = Self> {
+        entries.chunks(ENTRIES_LEN_MAX).map(|entries| Self::Peers { entries: entries.to_vec() })
+    }
+
     /// Encodes the frame.
     ///
     /// # Panics
@@ -706,6 +711,14 @@ mod tests {
         ] {
             assert_eq!(Frame::decode(&frame.encode()), Ok(frame));
         }
+    }
+
+    #[test]
+    fn a_whole_book_is_sent_in_frames_within_the_limit() {
+        let full = Frame::Peers { entries: vec![entry(); ENTRIES_LEN_MAX] };
+        let rest = Frame::Peers { entries: vec![entry()] };
+        assert!(Frame::peers(&vec![entry(); ENTRIES_LEN_MAX + 1]).eq([full, rest]));
+        assert_eq!(Frame::peers(&[]).count(), 0);
     }
 
     #[test]

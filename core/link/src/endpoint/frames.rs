@@ -158,10 +158,7 @@ impl<H: Host> Endpoint<H> {
                 }
             }
             Frame::PeersWanted { have } => {
-                let entries = self.book.missing(&have);
-                if !entries.is_empty() {
-                    self.links.send(id, &Frame::Peers { entries });
-                }
+                Frame::peers(&self.book.newer_than(&have)).for_each(|frame| self.links.send(id, &frame));
             }
             Frame::Peers { entries } => self.learn(driver, peer, entries),
             Frame::Quote { peer: owner, quote } => self.quote_received(driver, peer, owner, quote),

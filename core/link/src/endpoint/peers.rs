@@ -27,11 +27,13 @@ use crate::{connection::gossip, state_files::remembered};
 /// The longest interval between checks for address changes to save.
 const SAVE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Entries accepted per link and announce interval: one full answer. The sender's own entry and those of members have a
-/// separate budget, so that unknown peers cannot crowd them out.
-const ENTRIES_BURST: u32 = 64;
-/// The budget for entries of unknown peers when the sender is not trusted to introduce peers.
-const UNTRUSTED_BURST: u32 = 16;
+/// Entries accepted from a trusted peer per announce interval: a whole book. The sender's own entry and those of members
+/// have a separate budget, so that unknown peers cannot crowd them out.
+const TRUSTED_BURST: usize = DIGEST_LEN_MAX;
+/// The budget for entries of members when the sender is not trusted, unless there are more members than that.
+const MEMBERS_BURST: usize = 64;
+/// The budget for entries of unknown peers when the sender is not trusted.
+const UNTRUSTED_BURST: usize = 16;
 
 /// The longest encoding of a number in a frame.
 const NUMBER_BYTES_MAX: usize = 10;
@@ -39,10 +41,9 @@ const NUMBER_BYTES_MAX: usize = 10;
 /// length.
 const ENTRY_BYTES_MAX: usize = 32 + 32 + 65 + 1 + NUMBER_BYTES_MAX + 3;
 
-const _: () = assert!(ENTRIES_LEN_MAX == 64, "one answer is taken whole");
 const _: () = assert!(
     ENTRIES_LEN_MAX * (ADDRESS_LEN_MAX + ENTRY_BYTES_MAX) < FRAME_BYTES_MAX,
-    "an answer fits a frame, however long the addresses are"
+    "the entries fit a frame, however long the addresses are"
 );
 const _: () = assert!(DIGEST_LEN_MAX * (32 + NUMBER_BYTES_MAX) < FRAME_BYTES_MAX, "so does a request");
 const _: () = assert!(
@@ -51,7 +52,7 @@ const _: () = assert!(
 );
 const _: () =
     assert!(HOUSEKEEPING.as_millis() < SAVE_INTERVAL.as_millis(), "housekeeping runs between two saves");
-const _: () = assert!(UNTRUSTED_BURST < ENTRIES_BURST, "trusted peers have the larger budget");
+const _: () = assert!(MEMBERS_BURST < TRUSTED_BURST, "trusted peers have the larger budget");
 
 impl<H: Host> Endpoint<H> {
     /// The peers that the operator named: bootstrap peers, uplinks, pins, a descriptor's servers and a server's
@@ -147,14 +148,16 @@ impl<H: Host> Endpoint<H> {
         }
     }
 
-    /// Sends entries to the linked peers that `needs` them. Clients forward nothing.
+    /// Sends entries to each linked peer for which `needs` is true. Clients forward nothing.
     fn spread(&self, entries: &[PeerEntry], needs: impl Fn(&PeerId, Role) -> bool) {
-        if entries.is_empty() || self.listener.is_none() {
+        if self.listener.is_none() {
             return;
         }
-        let frame: Bytes = Frame::Peers { entries: entries.to_vec() }.encode().into();
-        for (peer, _) in self.links.linked().filter(|(peer, hello)| needs(peer, hello.role)) {
-            self.links.send_to(peer, Channel::Control, frame.clone());
+        for frame in Frame::peers(entries) {
+            let frame: Bytes = frame.encode().into();
+            for (peer, _) in self.links.linked().filter(|(peer, hello)| needs(peer, hello.role)) {
+                self.links.send_to(peer, Channel::Control, frame.clone());
+            }
         }
     }
 
@@ -212,11 +215,13 @@ impl<H: Host> Endpoint<H> {
         if !has_priority && !source.vouches && !driver.accepts_hearsay() {
             return Err("stranger");
         }
-        let (kind, most) = match (has_priority, source.vouches) {
-            (true, _) => (RequestKind::Member, ENTRIES_BURST),
-            (false, true) => (RequestKind::Stranger, ENTRIES_BURST),
-            (false, false) => (RequestKind::Stranger, UNTRUSTED_BURST),
+        let kind = if has_priority { RequestKind::Member } else { RequestKind::Stranger };
+        let most = match (source.vouches, has_priority) {
+            (true, _) => TRUSTED_BURST,
+            (false, true) => self.members.len().clamp(MEMBERS_BURST, TRUSTED_BURST),
+            (false, false) => UNTRUSTED_BURST,
         };
+        let most = u32::try_from(most).unwrap_or(u32::MAX);
         let every = self.config.announce_interval.checked_div(most).unwrap_or(self.config.announce_interval);
         let allowed = self.rate_limiter.take(now, source.from, kind, Rate { most, every });
         if allowed { Ok(()) } else { Err("too-often") }

@@ -30,9 +30,9 @@ use crate::server::members::{Membership, membership_plan};
 /// new one.
 const CONTACT_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// How often a leader looks whether its last membership change has reached every member.
+/// How often a leader checks whether its last membership change has reached every member.
 const CHANGE_POLL: Duration = Duration::from_millis(25);
-/// After this many looks, it plans without the members that lag.
+/// After this many checks, it reviews the membership even if a member lags.
 const CHANGE_POLLS_MAX: u32 = 12;
 
 const _: () =

@@ -2,7 +2,7 @@
 //!
 //! Servers and the aggregator each sign an entry and renew it every announce interval. A change is forwarded to all nodes,
 //! but a renewal reaches only the linked servers and aggregators. The others send a digest ([`PeerBook::digest`]) when an
-//! entry ages, and get what they lack ([`PeerBook::missing`]).
+//! entry ages, and get what they lack ([`PeerBook::newer_than`]).
 //! Clients have no entry, so their addresses stay private.
 //!
 //! Identities are free to create, so entries have three ranks. *Precious* entries ([`PeerBook::set_precious`]) are never
@@ -27,14 +27,14 @@ pub const DIGEST_LEN_MAX: usize = 256;
 /// The most unvouched entries in a book.
 pub const STRANGERS_MAX: usize = 64;
 
-/// The most entries in one answer.
+/// The most entries in one frame.
 pub const ENTRIES_LEN_MAX: usize = 64;
 
 /// The lifetime of an entry that is not renewed, in announce intervals.
 pub const INTERVALS_MAX: u32 = 4;
 
 const _: () = assert!(STRANGERS_MAX < DIGEST_LEN_MAX, "unvouched entries leave room for members");
-const _: () = assert!(ENTRIES_LEN_MAX <= DIGEST_LEN_MAX, "an answer is a part of a book");
+const _: () = assert!(ENTRIES_LEN_MAX <= DIGEST_LEN_MAX, "a frame holds a part of a book");
 const _: () = assert!(INTERVALS_MAX > 1, "an entry outlives the next announcement");
 
 /// A peer's signed statement of its address.
@@ -386,21 +386,27 @@ impl PeerBook {
         others.map(|(_, kept)| kept.since.after(self.lifetime)).min().unwrap_or(Time::NEVER)
     }
 
-    /// The known peers and sequences, for the other side's [`PeerBook::missing`].
+    /// The known peers and sequences, for the other side's [`PeerBook::newer_than`].
     #[must_use]
     pub fn digest(&self) -> Vec<(PeerId, u64)> {
         self.kept.iter().map(|(peer, kept)| (*peer, kept.entry.sequence)).collect()
     }
 
-    /// Up to [`ENTRIES_LEN_MAX`] entries that are newer than in `have`: precious ones, then vouched ones, each in PeerId
-    /// order.
+    /// The entries that are newer than in `have`: precious ones, then vouched ones, each in PeerId order.
     #[must_use]
-    pub fn missing(&self, have: &[(PeerId, u64)]) -> Vec<PeerEntry> {
+    pub fn newer_than(&self, have: &[(PeerId, u64)]) -> Vec<PeerEntry> {
         let have: BTreeMap<_, _> = have.iter().copied().collect();
         let newer =
             self.of_rank(Rank::Precious).chain(self.of_rank(Rank::Vouched)).map(|(_, kept)| &kept.entry);
         let newer = newer.filter(|entry| have.get(&entry.peer).is_none_or(|known| *known < entry.sequence));
-        newer.take(ENTRIES_LEN_MAX).cloned().collect()
+        newer.cloned().collect()
+    }
+
+    /// The first [`ENTRIES_LEN_MAX`] entries of [`PeerBook::newer_than`].
+    #[deprecated = "use `newer_than`: in a large committee, this never returns the last entries"]
+    #[must_use]
+    pub fn missing(&self, have: &[(PeerId, u64)]) -> Vec<PeerEntry> {
+        self.newer_than(have).into_iter().take(ENTRIES_LEN_MAX).collect()
     }
 
     /// Whether a peer's entry is forwarded, because it is precious or vouched for.
@@ -452,7 +458,7 @@ mod tests {
     }
 
     fn pull(from: &PeerBook, to: &mut PeerBook) {
-        for entry in from.missing(&to.digest()) {
+        for entry in from.newer_than(&to.digest()) {
             to.receive(Time(0), entry).expect("it was missing");
         }
     }
@@ -484,7 +490,7 @@ mod tests {
         assert_eq!(a.digest(), b.digest());
         assert_eq!(b.digest(), c.digest());
         assert_eq!(a.iter().count(), 3);
-        assert!(a.missing(&b.digest()).is_empty());
+        assert!(a.newer_than(&b.digest()).is_empty());
     }
 
     #[test]
@@ -528,7 +534,7 @@ mod tests {
     fn a_node_that_forgot_its_sequence_learns_it_from_others() {
         let (mut a, mut b) = (book(1), book(2));
         b.receive(Time(0), entry(1, 41)).expect("from before the restart");
-        for entry in b.missing(&a.digest()) {
+        for entry in b.newer_than(&a.digest()) {
             let expected = if entry.peer == identity(1).peer() { Err(EntryRefused::Own) } else { Ok(()) };
             assert_eq!(a.receive(Time(0), entry), expected);
         }
@@ -635,7 +641,7 @@ mod tests {
         book.receive_from(Time(0), entry(2, 1), untrusted(2)).expect("there is room");
         book.receive_from(Time(0), entry(3, 1), untrusted(3)).expect("there is room");
         let forwarded =
-            |book: &PeerBook| book.missing(&[]).iter().map(|entry| entry.peer).collect::<BTreeSet<_>>();
+            |book: &PeerBook| book.newer_than(&[]).iter().map(|entry| entry.peer).collect::<BTreeSet<_>>();
         let (me, second, third) = (identity(1).peer(), identity(2).peer(), identity(3).peer());
         assert_eq!(forwarded(&book), [me].into());
         assert!(!book.hands_on(&second));
@@ -658,8 +664,8 @@ mod tests {
         }
         let last = book.digest().last().expect("it is not empty").0;
         book.set_precious(BTreeSet::from([last]));
-        let forwarded = book.missing(&[]);
-        assert_eq!(forwarded.len(), ENTRIES_LEN_MAX);
+        let forwarded = book.newer_than(&[]);
+        assert_eq!(forwarded.len(), 1 + ENTRIES_LEN_MAX * 3);
         assert!(forwarded[..2].iter().any(|entry| entry.peer == last));
     }
 
