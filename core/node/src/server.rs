@@ -174,8 +174,8 @@ struct ServerDriver<W: Observer, C: Checks> {
     batch: Batch,
     /// Whether a membership change is in progress.
     changing: bool,
-    /// The voters that the linked servers were last told.
-    told_voters: BTreeSet<RaftId>,
+    /// The voters that the linked servers were last told, and when this server first saw each as a voter.
+    told_voters: BTreeMap<RaftId, Time>,
     /// The voters that trusted servers have reported.
     named: BTreeSet<RaftId>,
     reach: Reach,

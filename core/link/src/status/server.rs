@@ -76,6 +76,8 @@ pub struct ConsensusView {
     pub first_voters: u32,
     /// The voters whose latency to this server is too high for either of the two to lead.
     pub slow_voters: BTreeSet<PeerId>,
+    /// The voters that got their vote a moment ago, and have had no time to register.
+    pub new_voters: BTreeSet<PeerId>,
     /// The pairs of voters that have been unable to reach each other for some time, the lower id first.
     pub cut_links: BTreeSet<(PeerId, PeerId)>,
 }

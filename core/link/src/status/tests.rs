@@ -341,6 +341,16 @@ fn a_server_without_a_vote_does_not_speak_of_the_past() {
 }
 
 #[test]
+fn a_new_voter_has_time_to_register_once_rounds_are_running() {
+    let mut view = healthy();
+    view.servers.remove(&peer(2));
+    assert_eq!(names(&view), ["bundles-missing"]);
+    view.new_voters.insert(peer(2));
+    assert!(names(&view).is_empty());
+    assert_eq!(names(&View { finalized: None, records: Vec::new(), ..view }), ["bundles-missing"]);
+}
+
+#[test]
 fn nothing_concerns_a_retired_server_any_more() {
     let mut view = View { leader: None, linked: BTreeSet::new(), aggregator: None, ..healthy() };
     view.servers.insert(peer(1), ServerState::Retired);
@@ -603,6 +613,7 @@ fn the_flat_and_the_typed_form_agree_for_each_role() {
         votes: true,
         first_voters: 5,
         far: set(34),
+        new_voters: set(60),
         cut: [(peer(2), peer(3))].into(),
         diverged_at: Some(Round(19)),
         servers: healthy().servers,

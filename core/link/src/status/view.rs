@@ -126,6 +126,8 @@ pub struct View {
     pub roster_floor: usize,
     /// The voters whose latency to this server is too high for either of the two to lead.
     pub far: BTreeSet<PeerId>,
+    /// The voters that got their vote a moment ago, and have had no time to register.
+    pub new_voters: BTreeSet<PeerId>,
     /// The pairs of voters that have been unable to reach each other for some time, the lower id first.
     pub cut: BTreeSet<(PeerId, PeerId)>,
     /// The aggregator's count of the open round's participants, once it has waited for them. Until then, its count for
@@ -241,6 +243,7 @@ impl View {
             min_servers: None,
             roster_floor: 0,
             far: BTreeSet::new(),
+            new_voters: BTreeSet::new(),
             cut: BTreeSet::new(),
             turnout: None,
             repeat: None,

@@ -218,7 +218,7 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for ServerDriver<W, C> {
             self.reach.searched = None;
             self.update_trusted(node);
             // If this waited for a timer that is late, the others would take a dead voter for a cut link.
-            if self.told_voters.iter().any(|voter| voter.peer == id.peer) {
+            if self.told_voters.keys().any(|voter| voter.peer == id.peer) {
                 self.tell_reach(node);
             }
         }

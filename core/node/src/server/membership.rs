@@ -126,8 +126,9 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
     /// Sends the voter set to all linked servers if it has changed.
     pub(super) fn tell_voters(&mut self, node: &Node<W, C>) {
         let (_, voters) = self.raft.voters();
-        if voters != self.told_voters {
-            self.told_voters = voters;
+        if !voters.iter().eq(self.told_voters.keys()) {
+            let since = |voter| self.told_voters.get(voter).copied().unwrap_or_else(|| node.host.now());
+            self.told_voters = voters.iter().map(|voter| (*voter, since(voter))).collect();
             for id in node.links.of_role(Role::Server) {
                 self.name_voters(node, id);
             }

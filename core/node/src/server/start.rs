@@ -141,7 +141,7 @@ pub(super) async fn start<W: Observer, C: Checks>(
         leader_contact: LeaderContact::new(now),
         batch: super::Batch::default(),
         changing: false,
-        told_voters: BTreeSet::new(),
+        told_voters: BTreeMap::new(),
         named: BTreeSet::new(),
         reach: Reach::default(),
         strangers: Strangers::default(),

@@ -6,7 +6,7 @@ use zipnet_core::checks::{Check, Checks};
 use zipnet_core::committee;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::Abandonment;
-use zipnet_core::server::Server;
+use zipnet_core::server::{LATE, Server};
 use zipnet_core::types::id::{PeerId, RaftId, StoreId};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::{AnnouncedState, Turnout};
@@ -115,6 +115,8 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         let is_agreed = state.members_committed && !state.members.joint;
         let linked = self.servers.values().map(|it| it.id);
         let old_disks = old_disks(&state.members.voters, linked.chain([self.me]));
+        let is_new =
+            |voter: &&RaftId| self.told_voters.get(*voter).is_none_or(|since| now.since(*since) < LATE);
         ConsensusView {
             leader,
             leader_is_silent: leader.is_some_and(|leader| leader != self.me.peer)
@@ -128,6 +130,7 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
             old_disks,
             first_voters: u32::try_from(self.first_voters).unwrap_or(u32::MAX).min(self.part.first_voters),
             slow_voters: state.far.iter().map(|voter| voter.peer).collect(),
+            new_voters: state.members.voters.iter().filter(is_new).map(|voter| voter.peer).collect(),
             cut_links: self.reach.cut(now),
         }
     }

@@ -84,13 +84,15 @@ fn add_membership(view: &ServerView, causes: &mut Vec<Cause>) {
 
 /// Adds the servers, aggregator and clients that rounds lack.
 fn add_preconditions(view: &ServerView, causes: &mut Vec<Cause>) {
-    let (common, ConsensusView { voters, first_voters, .. }) = (&view.common, &view.consensus);
-    let is_missing = |voter: &&PeerId| **voter != common.me && !view.servers.contains_key(*voter);
+    let (common, ConsensusView { voters, new_voters, first_voters, .. }) = (&view.common, &view.consensus);
+    let is_first_round = common.progress.finalized.is_none() && view.records.is_empty();
+    let is_due = |voter: &PeerId| is_first_round || !new_voters.contains(voter);
+    let is_missing =
+        |voter: &&PeerId| **voter != common.me && !view.servers.contains_key(*voter) && is_due(voter);
     let missing: Vec<PeerId> = voters.intersection(&view.linked).filter(is_missing).copied().collect();
     if !missing.is_empty() {
         causes.push(Cause::BundlesMissing(missing));
     }
-    let is_first_round = common.progress.finalized.is_none() && view.records.is_empty();
     if is_first_round && u32::try_from(voters.len()).is_ok_and(|voters| voters < *first_voters) {
         causes.push(Cause::FirstVoters { voters: voters.len(), wanted: *first_voters });
     }
