@@ -13,11 +13,12 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use quinn::{EndpointConfig, IdleTimeout, TransportConfig, VarInt};
+use quinn::{AckFrequencyConfig, EndpointConfig, IdleTimeout, TransportConfig, VarInt};
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -44,6 +45,9 @@ pub const DEAD_AFTER: Duration = Duration::from_secs(14);
 const _: () = assert!(DEAD_AFTER.as_secs() > IDLE_TIMEOUT.as_secs() + KEEP_ALIVE.as_secs());
 /// The interval between keep-alives on an idle connection.
 const KEEP_ALIVE: Duration = Duration::from_secs(3);
+/// How many packets a client lets its peer receive before the peer must acknowledge them at once. A default envelope has
+/// fewer, so its acknowledgement shares a packet with the flow control update that reading it causes.
+const UNACKNOWLEDGED_MAX: u32 = 16;
 /// The time limit for inbound and outbound handshakes.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The delay between dials to successive addresses of one name.
@@ -110,6 +114,8 @@ pub struct QuicLink(Arc<Inner>);
 struct Inner {
     endpoint: quinn::Endpoint,
     client: quinn::ClientConfig,
+    /// Whether [`QuicLink::only_dial`] was called.
+    only_dials: AtomicBool,
     address: Address,
     limits: Limits,
     incoming: tokio::sync::Mutex<mpsc::Receiver<QuicConnection>>,
@@ -147,7 +153,17 @@ impl QuicLink {
         let accepting = tokio::spawn(accept(endpoint.clone(), accepted, limits)).abort_handle();
         let incoming = tokio::sync::Mutex::new(incoming);
         let failures = Mutex::default();
-        Ok(Self(Arc::new(Inner { endpoint, client, address, limits, incoming, failures, accepting })))
+        let only_dials = AtomicBool::new(false);
+        Ok(Self(Arc::new(Inner {
+            endpoint,
+            client,
+            only_dials,
+            address,
+            limits,
+            incoming,
+            failures,
+            accepting,
+        })))
     }
 
     /// The bound socket address.
@@ -158,9 +174,24 @@ impl QuicLink {
         self.0.endpoint.local_addr()
     }
 
-    /// Stops accepting inbound connections. Clients call this, since peers never need to dial them.
+    /// Stops accepting inbound connections, and asks for fewer acknowledgements on later dials. Clients call this, since
+    /// peers never need to dial them.
     pub fn only_dial(&self) {
         self.0.endpoint.set_server_config(None);
+        self.0.only_dials.store(true, Ordering::Relaxed);
+    }
+
+    /// The configuration of an outbound connection.
+    fn dialling(&self) -> quinn::ClientConfig {
+        let mut config = self.0.client.clone();
+        if self.0.only_dials.load(Ordering::Relaxed) {
+            let mut acknowledgements = AckFrequencyConfig::default();
+            acknowledgements.ack_eliciting_threshold(VarInt::from_u32(UNACKNOWLEDGED_MAX));
+            let mut transport = transport(self.0.limits);
+            transport.ack_frequency_config(Some(acknowledgements));
+            config.transport_config(Arc::new(transport));
+        }
+        config
     }
 
     /// Why the last dial of `address` failed, if it did.
@@ -182,7 +213,7 @@ impl QuicLink {
         wanted: &[PeerId],
         until: Instant,
     ) -> Result<QuicConnection, String> {
-        let Inner { endpoint, client, limits, .. } = &*self.0;
+        let Inner { endpoint, limits, .. } = &*self.0;
         let has_ipv6 = endpoint.local_addr().is_ok_and(|local| local.is_ipv6());
         let handshake = async |to: SocketAddr, wait: Duration| {
             let to = if to.ip().to_canonical().is_ipv4() {
@@ -197,7 +228,7 @@ impl QuicLink {
             }
             tokio::time::sleep(wait).await;
             let connecting = endpoint
-                .connect_with(client.clone(), to, tls::SERVER_NAME)
+                .connect_with(self.dialling(), to, tls::SERVER_NAME)
                 .map_err(|reason| format!("{to} cannot be dialled: {reason}"))?;
             let quic =
                 connecting.await.map_err(|reason| format!("the handshake with {to} failed: {reason}"))?;
