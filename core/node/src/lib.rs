@@ -10,7 +10,7 @@
 //! - [`consensus`]: the replicated log and its storage, on openraft.
 //! - [`gossip`]: the failure detector.
 //! - [`integrity`]: databases that detect a damaged disk.
-//! - [`event`], [`metrics`]: what an operator sees.
+//! - [`event`], [`metrics`]: what an operator sees; [`kinds`]: counts of messages, for simulations and benchmarks.
 #![forbid(unsafe_code)]
 
 mod aggregator;
@@ -19,6 +19,7 @@ pub mod event;
 pub mod gossip;
 mod host;
 pub mod integrity;
+pub mod kinds;
 #[cfg(test)]
 mod memory;
 pub mod metrics;

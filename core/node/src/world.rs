@@ -52,6 +52,14 @@ pub trait Disk: Clone + Send + Sync + 'static {
     /// If the file system fails, or another process holds the folder.
     fn open(&self, name: &str) -> io::Result<Self::Backend>;
 
+    /// [`Disk::open`], for a running node. Production adds a count of the syncs.
+    ///
+    /// # Errors
+    /// As [`Disk::open`].
+    fn open_counted(&self, name: &str) -> io::Result<impl redb::StorageBackend> {
+        self.open(name)
+    }
+
     /// Whether the file exists.
     ///
     /// # Errors

@@ -1,9 +1,9 @@
 //! The admin socket: HTTP over a Unix socket in the state folder, which only the node's user can open.
 //!
-//! It serves the pages of [`crate::observation`] and, on a server, `/refused` and `/parts/<round>`. `POST` requests
-//! control the node: `/stop`, `/retire[/<peer id>]`, `/leave`, `/transfer-leadership[/<peer id>]`, `/approve/<peer
-//! id>`, `/refuse/<client>`, `/unrefuse/<client>` and, on a client, `/publish`. [`ask`] is the client side, and `curl
-//! --unix-socket` works too.
+//! It serves the pages of [`crate::observation`], `/counts` and, on a server, `/refused` and `/parts/<round>`. `POST`
+//! requests control the node: `/stop`, `/retire[/<peer id>]`, `/leave`, `/transfer-leadership[/<peer id>]`,
+//! `/approve/<peer id>`, `/refuse/<client>`, `/unrefuse/<client>` and, on a client, `/publish`. [`ask`] is the client
+//! side, and `curl --unix-socket` works too.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -42,6 +42,7 @@ use crate::observation::{self, Observed, gone, json, pages};
 use crate::parts;
 use crate::refusals::Refusals;
 
+mod counts;
 mod publishing;
 
 const SOCKET: &str = "admin.sock";
@@ -127,6 +128,7 @@ pub(crate) fn routes(observed: Observed, refusals: Option<Refusals>) -> Router {
         .route("/transfer-leadership/{peer}", post(transfer))
         .route("/approve/{peer}", post(approve))
         .route("/refused", get(refused_clients))
+        .route("/counts", get(counts::page))
         .route("/parts/{round}", get(record_parts))
         .route(
             "/refuse/{client}",

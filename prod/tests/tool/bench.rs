@@ -36,6 +36,11 @@ fn load_reports_full_rounds_landed_messages_and_the_cost_of_each_process() {
     assert_eq!(Vec::from_iter(per_round.keys()), ["aggregator-1", "client-1", "server-1", "server-2"]);
     assert!(per_round.values().all(|rates| is_positive(&rates["cpu_us"])), "{cost}");
     assert!(is_positive(&per_round["server-1"]["wakeups"]), "{cost}");
+    let counts = &cost["counts"]["per_round"];
+    for counter in ["syncs", "timers set"] {
+        assert!(is_positive(&counts["server-1"][counter]), "{counter}: {cost}");
+    }
+    assert!(is_positive(&counts["client-1"]["sent envelope"]), "{cost}");
 }
 
 #[test]

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use zipnet_link::host::Files;
 
+use crate::activity::{Activity, report};
 use crate::file_lock::FileLock;
 
 /// The file with this node's `peer@address`, in the format of `--bootstrap`.
@@ -130,9 +131,9 @@ impl StateFolder {
             Err(reason) if reason.kind() != io::ErrorKind::NotFound => return Err(reason),
             Ok(()) | Err(_) => fill(writable().create_new(true).open(&unfinished)?)?,
         }
-        File::open(&unfinished)?.sync_all()?;
+        sync(&unfinished)?;
         fs::rename(unfinished, self.0.path.join(name))?;
-        File::open(&self.0.path)?.sync_all()
+        sync(&self.0.path)
     }
 
     /// Opens an existing file for reading and writing.
@@ -155,6 +156,11 @@ impl Files for StateFolder {
 }
 
 /// Options for reading and writing that do not follow symbolic links.
+fn sync(path: &Path) -> io::Result<()> {
+    report(Activity::Synced);
+    File::open(path)?.sync_all()
+}
+
 fn writable() -> OpenOptions {
     let mut options = OpenOptions::new();
     options.read(true).write(true).mode(0o600).custom_flags(libc::O_NOFOLLOW);

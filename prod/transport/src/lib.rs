@@ -2,7 +2,7 @@
 //! needs. `zipnet-world` adds the storage of servers and aggregators.
 //!
 //! - [`network`]: authenticated connections over QUIC.
-//! - [`runtime`], [`system`]: tasks, clocks and randomness.
+//! - [`runtime`], [`system`]: tasks, clocks and randomness; [`activity`]: the hook for counting work.
 //! - [`folder`]: the state folder's lock and small files; [`addresses`]: the port and the peers that it remembers.
 //! - [`file_lock`]: keeps two processes from writing the same files.
 //! - [`environment`], [`settings`], [`derivation`], [`attestation`]: settings, secrets and the attestation policy.
@@ -10,6 +10,7 @@
 //! - [`archive`]: writes and fetches archives; [`http`]: the HTTP client.
 //! - [`startup`]: what any node does before it runs; [`client`]: runs a client or a reader.
 
+pub mod activity;
 pub mod addresses;
 pub mod archive;
 pub mod attestation;

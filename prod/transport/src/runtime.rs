@@ -7,6 +7,8 @@ use std::io;
 use openraft_rt::{AsyncRuntime, OptionalSend};
 use openraft_rt_tokio::TokioRuntime;
 
+use crate::activity::{Activity, report};
+
 /// openraft's tokio adapter, except that blocking work runs on tokio's thread pool instead of a new thread per call.
 #[derive(Debug)]
 pub struct Runtime(TokioRuntime);
@@ -33,10 +35,12 @@ impl AsyncRuntime for Runtime {
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {
+        report(Activity::TimerSet);
         TokioRuntime::sleep(duration)
     }
 
     fn sleep_until(deadline: Self::Instant) -> Self::Sleep {
+        report(Activity::TimerSet);
         TokioRuntime::sleep_until(deadline)
     }
 
@@ -44,6 +48,7 @@ impl AsyncRuntime for Runtime {
         duration: Duration,
         future: F,
     ) -> Self::Timeout<R, F> {
+        report(Activity::TimerSet);
         TokioRuntime::timeout(duration, future)
     }
 
@@ -51,6 +56,7 @@ impl AsyncRuntime for Runtime {
         deadline: Self::Instant,
         future: F,
     ) -> Self::Timeout<R, F> {
+        report(Activity::TimerSet);
         TokioRuntime::timeout_at(deadline, future)
     }
 

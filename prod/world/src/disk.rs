@@ -14,6 +14,8 @@ use zipnet_node::world::Disk;
 pub use zipnet_transport::folder::{FolderError, LEGACY_IDS, OWN, PORT};
 use zipnet_transport::folder::{LOCK, StateFolder, UNFINISHED};
 
+use crate::counted::Counted;
+
 /// The folder that keeps the databases of state format 1 after a migration.
 pub const KEPT: &str = "format-1";
 /// Folders of this prefix hold state that was set aside.
@@ -208,6 +210,10 @@ impl Disk for Folder {
             })?;
         }
         FileBackend::new(self.0.open_file(name)?).map_err(io::Error::other)
+    }
+
+    fn open_counted(&self, name: &str) -> io::Result<impl redb::StorageBackend> {
+        Disk::open(self, name).map(Counted)
     }
 
     fn exists(&self, name: &str) -> io::Result<bool> {

@@ -9,6 +9,7 @@
 //! - [`migration`]: state folders of an earlier format; [`derivation`]: the secrets that they were made with.
 #![forbid(unsafe_code)]
 
+mod counted;
 pub mod derivation;
 pub mod disk;
 pub mod ground;

@@ -10,7 +10,6 @@
 //!
 //! - [`model`]: how a link behaves, what is counted.
 //! - [`link`]: the node's network traits, implemented on this network.
-//! - `kinds`: message classification and counts.
 //! - `state`: links, connections and the event queue.
 
 use core::fmt;
@@ -31,7 +30,6 @@ use crate::chance::Chance;
 use crate::runtime::{SimRuntime, Sleep, is_running, now};
 use crate::util::lock;
 
-mod kinds;
 pub mod link;
 pub mod model;
 mod state;

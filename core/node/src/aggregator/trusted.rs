@@ -97,7 +97,7 @@ fn write(disk: &impl Disk, instance: UniqueId, trusted: &TrustedServers) -> Resu
 }
 
 fn open(disk: &impl Disk) -> Result<Database, StoreError> {
-    integrity::open(disk.open(FILE).map_err(StoreError::Open)?, 1 << 16).map_err(|error| {
+    integrity::open(disk.open_counted(FILE).map_err(StoreError::Open)?, 1 << 16).map_err(|error| {
         if integrity::fault_of(&error) == Fault::Data {
             // Otherwise every later write would fail. If this fails too, the next write tries again.
             drop(disk.set_aside(&[FILE]));

@@ -171,7 +171,7 @@ pub(super) fn open_file(
     name: &'static str,
     cache_bytes: usize,
 ) -> Result<redb::Database, OpenError> {
-    let backend = disk.open(name).map_err(|error| OpenError::Disk { file: name, error })?;
+    let backend = disk.open_counted(name).map_err(|error| OpenError::Disk { file: name, error })?;
     integrity::open(backend, cache_bytes).map_err(|error| OpenError::from_redb(name, error))
 }
 

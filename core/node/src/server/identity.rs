@@ -295,7 +295,7 @@ pub fn other_peer(me: PeerId) -> String {
 }
 
 fn open(disk: &impl Disk) -> Result<Database, StoreError> {
-    integrity::open(disk.open(FILE).map_err(StoreError::Open)?, 1 << 16).map_err(failed)
+    integrity::open(disk.open_counted(FILE).map_err(StoreError::Open)?, 1 << 16).map_err(failed)
 }
 
 /// The group and the store id of this peer's folder; `None` if it has none yet.

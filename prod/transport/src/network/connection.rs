@@ -15,6 +15,7 @@ use zipnet_link::connection::transport::{Address, Channel, Connection, LinkError
 use super::inbound::{Inbound, PeerState};
 use super::outbound::Outbound;
 use super::{Limits, tls};
+use crate::activity::{Activity, report};
 
 /// The close code for a violation of [`super::framing`].
 const PROTOCOL_VIOLATION: u32 = 1;
@@ -102,6 +103,7 @@ impl Connection for QuicConnection {
 
     fn send(&self, channel: Channel, message: Bytes) -> Result<(), LinkError> {
         let Inner { quic, limits, state, outbound, .. } = &*self.0;
+        report(Activity::Sent(channel, &message));
         if channel == Channel::Datagram {
             return quic.send_datagram(message).map_err(|error| match error {
                 SendDatagramError::ConnectionLost(_) => LinkError::Closed(close_code(quic)),

@@ -8,14 +8,15 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use bytes::Bytes;
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
-use zipnet_core::wire::compact;
+use zipnet_core::wire::message::Message;
+use zipnet_core::wire::{self, compact};
+use zipnet_node::kinds::{GOSSIP, Kinds, name};
 use zipnet_node::world::{Address, Channel, LinkError};
 use zipnet_scenarios_values::words::{Aspect, Concern};
 
 use super::Delivery;
-use super::kinds::{GOSSIP, Kinds, fields, name};
 use super::model::{Bottleneck, Model, NetworkConfig, NetworkCounts};
-use crate::chain::{Kind, NodeIndex, Recorder, Tamper, View};
+use crate::chain::{Kind, NodeIndex, Recorder, Tamper, View, without_digests};
 use crate::chance::{self, Chance, Occasion};
 use crate::random::Random;
 use crate::runtime::now;
@@ -1016,4 +1017,14 @@ impl End {
 
 fn len(message: &Bytes) -> u64 {
     u64::try_from(message.len()).expect("lengths fit 64 bits")
+}
+
+/// The decoded fields of a protocol message, except for those that depend on what was broadcast.
+fn fields(message: &[u8]) -> String {
+    match wire::decode(message) {
+        Ok(Message::Propose(_) | Message::Record { .. } | Message::RecordSigned { .. }) | Err(_) => {
+            String::new()
+        }
+        Ok(message) => without_digests(&format!(" {message:?}")),
+    }
 }

@@ -1,4 +1,4 @@
-//! What each node process does per round and per idle second, as far as Linux counts it.
+//! What each node process does per round and per idle second, as counted by Linux or by the node itself.
 
 use core::fmt;
 use std::collections::BTreeMap;
@@ -8,28 +8,57 @@ use serde::{Deserialize, Serialize};
 use zipnet_reports::idle::Meter;
 
 use super::usage::{self, COUNTERS};
+use crate::tool::node::page;
 use crate::tool::testnet::processes::Node;
 
 /// By process name and counter.
-type Counts = BTreeMap<(String, &'static str), u64>;
+type Counts = BTreeMap<(String, String), u64>;
 
 /// By process name, then by counter.
 type Rates = BTreeMap<String, BTreeMap<String, f64>>;
 
+/// Where counters are read.
+#[derive(Clone, Copy)]
+pub(super) enum Source {
+    /// Linux's counters, whose reading costs the nodes nothing.
+    System,
+    /// The nodes' own counters. Requests cost them CPU time, so timed rounds must not use this.
+    Nodes,
+}
+
+impl Source {
+    /// A node that does not answer, such as one of an earlier release, has no counters.
+    async fn read(self, nodes: &[Node]) -> Counts {
+        let mut counts = Counts::new();
+        for node in nodes {
+            let counters: BTreeMap<String, u64> = match self {
+                Self::System => {
+                    let counters = node.process().into_iter().flat_map(usage::counters);
+                    counters.map(|(counter, count)| (counter.to_owned(), count)).collect()
+                }
+                Self::Nodes => page(&node.folder, "/counts").await.unwrap_or_default(),
+            };
+            counts.extend(counters.into_iter().map(|(counter, count)| ((node.name.clone(), counter), count)));
+        }
+        counts
+    }
+}
+
 /// A measurement in progress. Idle time begins after the first round that ends.
 pub(super) struct Watch {
+    source: Source,
     started: Instant,
     before: Counts,
-    idle: Meter<(String, &'static str)>,
+    idle: Meter<(String, String)>,
     is_open: bool,
     /// The CPU time that the readings of idle time have cost this process.
     pub(super) overhead: Duration,
 }
 
 impl Watch {
-    pub(super) fn start(nodes: &[Node]) -> Self {
-        let (started, before) = (Instant::now(), read(nodes));
-        Self { started, before, idle: Meter::default(), is_open: true, overhead: Duration::ZERO }
+    pub(super) async fn start(source: Source, nodes: &[Node]) -> Self {
+        let (started, before) = (Instant::now(), source.read(nodes).await);
+        Self { source, started, before, idle: Meter::default(), is_open: true, overhead: Duration::ZERO }
     }
 
     /// Reports that a round has opened or ended.
@@ -39,31 +68,22 @@ impl Watch {
     }
 
     /// Takes a reading, if one is due.
-    pub(super) fn look(&mut self, nodes: &[Node]) {
+    pub(super) async fn look(&mut self, nodes: &[Node]) {
         let now = self.started.elapsed();
         if !self.is_open && self.idle.is_due(now) {
             let before = usage::thread_time();
-            self.idle.read(now, read(nodes));
+            self.idle.read(now, self.source.read(nodes).await);
             self.overhead += usage::thread_time().saturating_sub(before);
         }
     }
 
-    pub(super) fn finish(&self, nodes: &[Node], rounds: usize) -> Activity {
-        let mut totals = read(nodes);
+    pub(super) async fn finish(&self, nodes: &[Node], rounds: usize) -> Activity {
+        let mut totals = self.source.read(nodes).await;
         for (key, count) in &mut totals {
             *count = count.saturating_sub(self.before.get(key).copied().unwrap_or_default());
         }
         Activity::new(&totals, rounds, self.idle.counts(), self.idle.time())
     }
-}
-
-fn read(nodes: &[Node]) -> Counts {
-    let mut counts = Counts::new();
-    for node in nodes {
-        let counters = node.process().into_iter().flat_map(usage::counters);
-        counts.extend(counters.map(|(counter, count)| ((node.name.clone(), counter), count)));
-    }
-    counts
 }
 
 /// The rates of the measured rounds. A counter that the system does not provide is missing.
@@ -82,12 +102,46 @@ impl Activity {
             let mut rates = Rates::new();
             for key in totals.keys().filter(|_| divisor > 0.0) {
                 let rate = counts.get(key).copied().unwrap_or_default() as f64 / divisor;
-                rates.entry(key.0.clone()).or_default().insert(key.1.to_owned(), rate);
+                rates.entry(key.0.clone()).or_default().insert(key.1.clone(), rate);
             }
             rates
         };
         let idle_s = idle_time.as_secs_f64();
         Self { per_round: rates(totals, rounds as f64), idle_s, per_idle_second: rates(idle, idle_s) }
+    }
+}
+
+/// The nodes' own counters. The text has the mean of each role, because there are many.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub(super) struct Counted(pub(super) Activity);
+
+/// The mean rates by role, then by counter. A counter that a process lacks is zero.
+fn means(rates: &Rates) -> BTreeMap<&str, BTreeMap<&str, f64>> {
+    fn role(name: &str) -> &str {
+        name.rsplit_once('-').map_or(name, |(role, _)| role)
+    }
+    let mut means: BTreeMap<&str, BTreeMap<&str, f64>> = BTreeMap::new();
+    for (name, counters) in rates {
+        let processes = rates.keys().filter(|other| role(other) == role(name)).count();
+        for (counter, rate) in counters {
+            *means.entry(role(name)).or_default().entry(counter).or_default() += rate / processes as f64;
+        }
+    }
+    means
+}
+
+impl fmt::Display for Counted {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let idle = means(&self.0.per_idle_second);
+        for (role, counters) in means(&self.0.per_round) {
+            writeln!(f, "{:<30} {:>11} {:>16}", format!("each {role}"), "per round", "per idle second")?;
+            for (counter, rate) in counters {
+                let idle = idle.get(role).and_then(|idle| idle.get(counter));
+                let idle = idle.map_or_else(|| "-".to_owned(), |rate| format!("{rate:.2}"));
+                writeln!(f, "  {counter:<28} {rate:>11.2} {idle:>16}")?;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -120,7 +174,10 @@ mod tests {
     #[test]
     fn counts_are_divided_by_rounds_and_by_idle_time() {
         let counts = |counts: &[(&'static str, u64)]| -> Counts {
-            counts.iter().map(|(counter, count)| (("server-1".to_owned(), *counter), *count)).collect()
+            counts
+                .iter()
+                .map(|(counter, count)| (("server-1".to_owned(), (*counter).to_owned()), *count))
+                .collect()
         };
         let totals = counts(&[("cpu_us", 9_000), ("wakeups", 50), ("write_calls", 8)]);
         let idle = counts(&[("cpu_us", 1_000), ("wakeups", 10)]);
@@ -135,5 +192,24 @@ per idle second, over 2.5 s         CPU µs    wake-ups write calls  disk bytes
         let text = |time| Activity::new(&totals, 4, &idle, time).to_string();
         assert_eq!(text(Duration::from_millis(2_500)), [per_round, per_second].concat());
         assert_eq!(text(Duration::ZERO), per_round);
+    }
+
+    #[test]
+    fn the_nodes_own_counts_are_shown_as_the_mean_of_each_role() {
+        let counts = |counts: &[(&str, &str, u64)]| -> Counts {
+            counts
+                .iter()
+                .map(|&(name, counter, count)| ((name.to_owned(), counter.to_owned()), count))
+                .collect()
+        };
+        let totals =
+            counts(&[("server-1", "sent append", 12), ("server-1", "syncs", 30), ("server-2", "syncs", 18)]);
+        let idle = counts(&[("server-1", "sent append", 4)]);
+        let text = "\
+each server                      per round  per idle second
+  sent append                         3.00             0.50
+  syncs                              12.00             0.00
+";
+        assert_eq!(Counted(Activity::new(&totals, 2, &idle, Duration::from_secs(4))).to_string(), text);
     }
 }

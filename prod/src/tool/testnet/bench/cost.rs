@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::Shape;
-use super::activity::Activity;
+use super::activity::{Activity, Counted};
 use super::ledger::Ledger;
 use super::reference::Reference;
 use super::rounds::Rounds;
@@ -31,6 +31,7 @@ pub(super) struct Window {
     /// By process name.
     pub(super) cpu: BTreeMap<String, Duration>,
     pub(super) activity: Activity,
+    pub(super) counts: Counted,
     /// How much the aggregator has grown since it had no clients.
     pub(super) aggregator_kib: f64,
 }
@@ -61,6 +62,7 @@ pub(super) struct Cost {
     bare_quinn_kib_per_client: f64,
     #[serde(default)]
     activity: Activity,
+    counts: Counted,
     pub(super) failures: Vec<String>,
 }
 
@@ -102,6 +104,7 @@ impl Cost {
             aggregator_kib_per_client: window.aggregator_kib / clients,
             bare_quinn_kib_per_client: reference.kib / clients,
             activity: window.activity.clone(),
+            counts: window.counts.clone(),
             failures,
         }
     }
@@ -145,7 +148,7 @@ impl fmt::Display for Cost {
         writeln!(f, "CPU time per round\n  {:<13} {:8.1} µs", "zipnet-client", self.client_cpu_us_per_round)?;
         writeln!(f, "memory per client\n  {AGGREGATOR:<13} {:8.1} KiB", self.aggregator_kib_per_client)?;
         writeln!(f, "  {BARE_QUINN:<13} {:8.1} KiB", self.bare_quinn_kib_per_client)?;
-        write!(f, "{}", self.activity)
+        write!(f, "{}{}", self.activity, self.counts)
     }
 }
 
@@ -170,6 +173,7 @@ mod tests {
             ledger: Ledger::default(),
             cpu: cpu.map(|(name, time)| (name.to_owned(), ms(time))).into(),
             activity: Activity::default(),
+            counts: Counted::default(),
             aggregator_kib: 640_000.0,
         };
         let cost = Cost::new(&window, &Reference { cpu: ms(3_000), kib: 320_000.0 });

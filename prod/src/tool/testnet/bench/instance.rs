@@ -123,10 +123,13 @@ impl Instance {
     }
 
     /// Waits until a round opens or ends. Calls `waiting` before each [`Self::poll`].
-    pub(super) async fn next_step(&mut self, mut waiting: impl FnMut(&[Node])) -> Result<Step, CliError> {
+    pub(super) async fn next_step(
+        &mut self,
+        mut waiting: impl AsyncFnMut(&[Node]),
+    ) -> Result<Step, CliError> {
         let since = Instant::now();
         while since.elapsed() < self.patience {
-            waiting(&self.nodes);
+            waiting(&self.nodes).await;
             if let Some(step) = self.poll().await? {
                 return Ok(step);
             }

@@ -6,8 +6,10 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use clap::{Arg, ArgMatches, Command};
+use tokio::time::sleep;
+use zipnet_reports::idle::MARGIN;
 
-use super::activity::Watch;
+use super::activity::{Counted, Source, Watch};
 use super::cost::{AGGREGATOR, Cost, GENERATOR, Window};
 use super::generator::Generator;
 use super::instance::Instance;
@@ -19,6 +21,9 @@ use super::{
 };
 use crate::error::{CliError, Outcome};
 use crate::{flags, terminal};
+
+/// The most rounds in which the nodes' own counters are read, before the timed ones.
+const COUNTED_ROUNDS: usize = 3;
 
 pub(super) fn command() -> Command {
     Command::new("load")
@@ -119,35 +124,45 @@ async fn measure_instance(plan: &Plan, instance: &mut Instance) -> Result<Window
     // A message fills its slot, so that a record's size depends only on the number of used slots.
     let bytes = if params.code().is_some() { MESSAGE } else { params.payload_bytes() };
     let mut turns = (0..clients - 1).cycle();
-    let mut next_round = async |instance: &mut Instance, watch: &mut Watch| loop {
-        let step = instance.next_step(|nodes| watch.look(nodes)).await?;
+    let mut next_step = async |instance: &mut Instance, watch: &mut Watch| {
+        let step = instance.next_step(async |nodes| watch.look(nodes).await).await?;
         watch.set_open(matches!(step, Step::Opened { .. }));
-        match step {
-            Step::Opened { .. } => return Ok::<_, CliError>(()),
-            Step::Finalized => {
-                turns.by_ref().take(plan.writers).for_each(|client| generator.publish(client, bytes))
-            }
-            Step::Abandoned => {}
+        if matches!(step, Step::Finalized) {
+            turns.by_ref().take(plan.writers).for_each(|client| generator.publish(client, bytes));
         }
+        Ok::<_, CliError>(step)
     };
-    let mut watch = Watch::start(&instance.nodes);
+    let mut watch = Watch::start(Source::System, &instance.nodes).await;
     for _ in 0..=plan.warm_up {
-        next_round(instance, &mut watch).await?;
+        while !matches!(next_step(instance, &mut watch).await?, Step::Opened { .. }) {}
     }
+    // The nodes are read one after another, so counting begins and ends where they do least: after a round.
+    while matches!(next_step(instance, &mut watch).await?, Step::Opened { .. }) {}
+    sleep(MARGIN).await;
+    watch = Watch::start(Source::Nodes, &instance.nodes).await;
+    let counted_rounds = plan.rounds.min(COUNTED_ROUNDS);
+    for _ in 0..counted_rounds {
+        while matches!(next_step(instance, &mut watch).await?, Step::Opened { .. }) {}
+    }
+    sleep(MARGIN).await;
+    let counts = Counted(watch.finish(&instance.nodes, counted_rounds).await);
+
+    watch = Watch::start(Source::System, &instance.nodes).await;
+    while !matches!(next_step(instance, &mut watch).await?, Step::Opened { .. }) {}
     instance.rounds.reset();
-    watch = Watch::start(&instance.nodes);
+    watch = Watch::start(Source::System, &instance.nodes).await;
     let (started, before) = (Instant::now(), cpu_times(instance)?);
     terminal::to_stderr(&format!("measuring {} rounds", plan.rounds));
     let mut loaded_kib = idle_kib;
     for _ in 0..plan.rounds {
-        next_round(instance, &mut watch).await?;
+        while !matches!(next_step(instance, &mut watch).await?, Step::Opened { .. }) {}
         loaded_kib = loaded_kib.max(resident_kib(aggregator)?);
     }
     let (elapsed, mut cpu) = (started.elapsed(), cpu_times(instance)?);
     cpu.iter_mut().for_each(|(name, time)| *time = time.saturating_sub(before[name]));
     // The generator is this process, which also takes the readings.
     cpu.entry(GENERATOR.to_owned()).and_modify(|time| *time = time.saturating_sub(watch.overhead));
-    let activity = watch.finish(&instance.nodes, plan.rounds);
+    let activity = watch.finish(&instance.nodes, plan.rounds).await;
     let rounds = core::mem::take(&mut instance.rounds);
 
     instance.settle(&generator).await?;
@@ -162,6 +177,7 @@ async fn measure_instance(plan: &Plan, instance: &mut Instance) -> Result<Window
         ledger,
         cpu,
         activity,
+        counts,
         aggregator_kib: loaded_kib - idle_kib,
     })
 }

@@ -2,23 +2,21 @@
 
 use std::collections::BTreeMap;
 
-use zipnet_core::wire::message::Message;
 use zipnet_core::wire::relay::RelayMessage;
 use zipnet_core::{wire, wire::compact};
-use zipnet_node::consensus::codec;
-use zipnet_node::frame::Frame;
-use zipnet_node::world::{Channel, LinkVersion};
 
-use crate::chain::without_digests;
+use crate::consensus::codec;
+use crate::frame::Frame;
+use crate::world::{Channel, LinkVersion};
 
 /// The kind of all datagrams.
-pub(super) const GOSSIP: &str = "gossip";
+pub const GOSSIP: &str = "gossip";
 
 const UNREADABLE: &str = "unreadable";
 
 /// How many messages of each kind were sent.
 #[derive(Debug, Default)]
-pub(super) struct Kinds {
+pub struct Kinds {
     sent: BTreeMap<&'static str, u64>,
     /// The names of kinds, cached by channel and discriminating bytes: decoding a whole message takes longer than sending
     /// it.
@@ -27,7 +25,7 @@ pub(super) struct Kinds {
 
 impl Kinds {
     /// Counts a message and returns its kind.
-    pub(super) fn count(&mut self, channel: Channel, message: &[u8]) -> &'static str {
+    pub fn count(&mut self, channel: Channel, message: &[u8]) -> &'static str {
         let kind = (channel, distinction(channel, message));
         let name = self.names.get(&kind).copied().unwrap_or_else(|| name(channel, message));
         // The next message of this kind may be well-formed.
@@ -39,7 +37,8 @@ impl Kinds {
     }
 
     /// The counts, by the name of the kind.
-    pub(super) fn sent(&self) -> BTreeMap<String, u64> {
+    #[must_use]
+    pub fn sent(&self) -> BTreeMap<String, u64> {
         self.sent.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect()
     }
 }
@@ -59,7 +58,8 @@ fn distinction(channel: Channel, message: &[u8]) -> [u8; 2] {
 }
 
 /// What a message is, in one word.
-pub(super) fn name(channel: Channel, message: &[u8]) -> &'static str {
+#[must_use]
+pub fn name(channel: Channel, message: &[u8]) -> &'static str {
     let name = match channel {
         Channel::Control => {
             Frame::decode_on(LinkVersion::V2, message).ok().flatten().map(|frame| frame.name())
@@ -76,22 +76,12 @@ pub(super) fn name(channel: Channel, message: &[u8]) -> &'static str {
     name.unwrap_or(UNREADABLE)
 }
 
-/// The decoded fields of a protocol message, except for those that depend on what was broadcast.
-pub(super) fn fields(message: &[u8]) -> String {
-    match wire::decode(message) {
-        Ok(Message::Propose(_) | Message::Record { .. } | Message::RecordSigned { .. }) | Err(_) => {
-            String::new()
-        }
-        Ok(message) => without_digests(&format!(" {message:?}")),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use zipnet_core::wire::message::Message;
-    use zipnet_node::consensus::codec::Reply;
 
     use super::*;
+    use crate::consensus::codec::Reply;
 
     #[test]
     fn messages_are_counted_by_what_they_are() {
