@@ -10,6 +10,7 @@ use clap::{ArgAction, ArgMatches, Command};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::signatures::descriptor::{Declaration, ENTRIES_MAX, Statement};
 use zipnet_core::types::instance::Instance;
+use zipnet_core::wire::SERVERS_MAX;
 use zipnet_facts::variable::{
     AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, BOOTSTRAP, COMMITTEE_SECRET_FILE, KEY_LIFETIME,
     MIN_PARTICIPANTS,
@@ -138,6 +139,9 @@ impl Nodes {
             (kinds[0].1.len(), kinds[1].1.len(), count(matches, "operators"));
         if servers < SERVERS_MIN {
             bail!("--servers needs at least {SERVERS_MIN} addresses, to survive the loss of a server");
+        }
+        if servers > SERVERS_MAX {
+            bail!("--servers has {servers} addresses, but a committee has at most {SERVERS_MAX} servers");
         }
         if operators > servers {
             bail!("--operators exceeds the number of servers: each operator needs one");

@@ -15,6 +15,7 @@ use std::time::Duration;
 use clap::{Arg, ArgMatches, Command};
 use serde::Serialize;
 use zipnet_core::layout::params::RoundParams;
+use zipnet_core::wire::SERVERS_MAX;
 
 use self::ledger::MESSAGE;
 use super::processes::bin_dir;
@@ -72,6 +73,12 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         period: time(matches, "period"),
         params,
     };
+    if shape.servers > SERVERS_MAX {
+        bail!("a committee has at most {SERVERS_MAX} servers");
+    }
+    if shape.period < Duration::from_millis(1) {
+        bail!("--period must be at least 1ms");
+    }
     let interrupt = pin!(signals::termination()?);
     match name {
         "live" => live::run(matches, shape, interrupt).await,

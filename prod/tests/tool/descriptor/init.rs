@@ -91,8 +91,10 @@ fn init_lists_aggregators_in_order_and_writes_nothing_after_a_mistake() {
     let scratch = tempfile::tempdir().unwrap();
     let folder = scratch.path().join("acme");
     let three = "127.0.0.1:1,127.0.0.1:2,127.0.0.1:3";
+    let many = Vec::from_iter((5..5 + 257).map(|port| format!("127.0.0.1:{port}"))).join(",");
     for (servers, more, code, cause) in [
         ("127.0.0.1:1,127.0.0.1:2", &[][..], 1, "at least 3 addresses"),
+        (&many, &["--operators", "10"], 1, "at most 256 servers"),
         ("127.0.0.1:1,127.0.0.1:2,127.0.0.1:4", &[], 1, "127.0.0.1:4 is given twice"),
         ("127.0.0.1", &[], 78, "expected a host and port"),
         (three, &["--min-participants", "3"], 1, "exceeds --clients"),
