@@ -36,6 +36,7 @@ fn load_reports_full_rounds_landed_messages_and_the_cost_of_each_process() {
     assert_eq!(Vec::from_iter(per_round.keys()), ["aggregator-1", "client-1", "server-1", "server-2"]);
     assert!(per_round.values().all(|rates| is_positive(&rates["cpu_us"])), "{cost}");
     assert!(is_positive(&per_round["server-1"]["wakeups"]), "{cost}");
+    assert!(cost["counts"]["leader"].as_str().is_some_and(|name| name.starts_with("server-")), "{cost}");
     let counts = &cost["counts"]["per_round"];
     for counter in ["syncs", "timers set"] {
         assert!(is_positive(&counts["server-1"][counter]), "{counter}: {cost}");
@@ -95,6 +96,8 @@ fn invalid_options_are_refused() {
         ("load --clients 1", 78, "--clients"),
         ("load --writers 101%", 78, "a share from 0% to 100%"),
         ("load --slot-bytes 20", 1, "the benchmark sends 32 bytes"),
+        ("load --servers 257", 1, "at most 256 servers"),
+        ("load --period 0s", 1, "at least 1ms"),
         ("sweep --layout coded --out unused.svg", 1, "requires --layout slots"),
     ] {
         let ended = bench(arguments);

@@ -113,28 +113,41 @@ impl Activity {
 
 /// The nodes' own counters. The text has the mean of each role, because there are many.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
-pub(super) struct Counted(pub(super) Activity);
+pub(super) struct Counted {
+    /// The server that led when the counting ended.
+    pub(super) leader: Option<String>,
+    #[serde(flatten)]
+    pub(super) activity: Activity,
+}
 
-/// The mean rates by role, then by counter. A counter that a process lacks is zero.
-fn means(rates: &Rates) -> BTreeMap<&str, BTreeMap<&str, f64>> {
-    fn role(name: &str) -> &str {
-        name.rsplit_once('-').map_or(name, |(role, _)| role)
-    }
-    let mut means: BTreeMap<&str, BTreeMap<&str, f64>> = BTreeMap::new();
-    for (name, counters) in rates {
-        let processes = rates.keys().filter(|other| role(other) == role(name)).count();
-        for (counter, rate) in counters {
-            *means.entry(role(name)).or_default().entry(counter).or_default() += rate / processes as f64;
+impl Counted {
+    fn role<'a>(&self, process: &'a str) -> &'a str {
+        match (process.rsplit_once('-').map_or(process, |(role, _)| role), &self.leader) {
+            (_, Some(leader)) if leader == process => "leader",
+            ("server", Some(_)) => "follower",
+            (role, _) => role,
         }
     }
-    means
+
+    /// The mean rates by role, then by counter. A counter that a process lacks is zero.
+    fn means<'a>(&self, rates: &'a Rates) -> BTreeMap<&'a str, BTreeMap<&'a str, f64>> {
+        let mut means: BTreeMap<&str, BTreeMap<&str, f64>> = BTreeMap::new();
+        for (process, counters) in rates {
+            let role = self.role(process);
+            let processes = rates.keys().filter(|other| self.role(other) == role).count();
+            for (counter, rate) in counters {
+                *means.entry(role).or_default().entry(counter).or_default() += rate / processes as f64;
+            }
+        }
+        means
+    }
 }
 
 impl fmt::Display for Counted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let idle = means(&self.0.per_idle_second);
-        for (role, counters) in means(&self.0.per_round) {
-            writeln!(f, "{:<30} {:>11} {:>16}", format!("each {role}"), "per round", "per idle second")?;
+        let idle = self.means(&self.activity.per_idle_second);
+        for (role, counters) in self.means(&self.activity.per_round) {
+            writeln!(f, "{role:<30} {:>11} {:>16}", "per round", "per idle second")?;
             for (counter, rate) in counters {
                 let idle = idle.get(role).and_then(|idle| idle.get(counter));
                 let idle = idle.map_or_else(|| "-".to_owned(), |rate| format!("{rate:.2}"));
@@ -202,14 +215,21 @@ per idle second, over 2.5 s         CPU µs    wake-ups write calls  disk bytes
                 .map(|&(name, counter, count)| ((name.to_owned(), counter.to_owned()), count))
                 .collect()
         };
-        let totals =
-            counts(&[("server-1", "sent append", 12), ("server-1", "syncs", 30), ("server-2", "syncs", 18)]);
-        let idle = counts(&[("server-1", "sent append", 4)]);
+        let totals = counts(&[
+            ("server-1", "sent propose", 12),
+            ("server-1", "syncs", 30),
+            ("server-2", "syncs", 26),
+            ("server-3", "syncs", 18),
+        ]);
+        let idle = counts(&[("server-1", "sent propose", 4)]);
+        let activity = Activity::new(&totals, 2, &idle, Duration::from_secs(4));
         let text = "\
-each server                      per round  per idle second
-  sent append                         3.00             0.50
+follower                         per round  per idle second
+  sent propose                        3.00             0.50
   syncs                              12.00             0.00
+leader                           per round  per idle second
+  syncs                              13.00             0.00
 ";
-        assert_eq!(Counted(Activity::new(&totals, 2, &idle, Duration::from_secs(4))).to_string(), text);
+        assert_eq!(Counted { leader: Some("server-2".to_owned()), activity }.to_string(), text);
     }
 }

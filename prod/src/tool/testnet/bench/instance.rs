@@ -9,6 +9,7 @@ use zipnet_core::layout::params::RoundParams;
 use zipnet_facts::variable::{KEY_LIFETIME, RELAY_OF, RELAYS};
 use zipnet_link::config::parameter_settings;
 use zipnet_link::config::tuning::ROUND_DEADLINE;
+use zipnet_reports::words::counted_len;
 
 use super::Shape;
 use super::cost::AGGREGATOR;
@@ -140,7 +141,10 @@ impl Instance {
     /// Starts the generator's clients, and waits until rounds are finalized and list all servers and clients.
     pub(super) async fn enroll(&mut self, generator: &mut Generator) -> Result<(), CliError> {
         let Shape { servers, clients, .. } = self.shape;
-        terminal::to_stderr(&format!("registering {clients} clients with {servers} servers"));
+        terminal::to_stderr(&format!(
+            "registering {clients} clients with {}",
+            counted_len(servers, "server")
+        ));
         let (mut listed, mut progress, mut since) = ((0, 0), None, Instant::now());
         loop {
             let waiting = generator.ramp_up()?;
@@ -158,6 +162,14 @@ impl Instance {
                 listed = (servers, clients);
             }
         }
+    }
+
+    /// The name of the server that the first server reports as the leader.
+    pub(super) async fn leader(&self) -> Option<String> {
+        let status: Value = page(&self.nodes[0].folder, "/status").await.ok()?;
+        let leader = status["servers"].as_array()?.iter().find(|server| server["leader"] == true)?;
+        let peer = leader["peer"].as_str()?;
+        self.nodes.iter().find(|node| node.peer.starts_with(peer)).map(|node| node.name.clone())
     }
 
     /// The error for a lack of progress, with the causes that the first server knows.

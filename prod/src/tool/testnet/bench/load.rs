@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use clap::{Arg, ArgMatches, Command};
 use tokio::time::sleep;
 use zipnet_reports::idle::MARGIN;
+use zipnet_reports::words::counted_len;
 
 use super::activity::{Counted, Source, Watch};
 use super::cost::{AGGREGATOR, Cost, GENERATOR, Window};
@@ -141,18 +142,22 @@ async fn measure_instance(plan: &Plan, instance: &mut Instance) -> Result<Window
     sleep(MARGIN).await;
     watch = Watch::start(Source::Nodes, &instance.nodes).await;
     let counted_rounds = plan.rounds.min(COUNTED_ROUNDS);
+    terminal::to_stderr(&format!("counting in {}", counted_len(counted_rounds, "round")));
     for _ in 0..counted_rounds {
         while matches!(next_step(instance, &mut watch).await?, Step::Opened { .. }) {}
     }
     sleep(MARGIN).await;
-    let counts = Counted(watch.finish(&instance.nodes, counted_rounds).await);
+    let counts = Counted {
+        activity: watch.finish(&instance.nodes, counted_rounds).await,
+        leader: instance.leader().await,
+    };
 
     watch = Watch::start(Source::System, &instance.nodes).await;
     while !matches!(next_step(instance, &mut watch).await?, Step::Opened { .. }) {}
     instance.rounds.reset();
     watch = Watch::start(Source::System, &instance.nodes).await;
     let (started, before) = (Instant::now(), cpu_times(instance)?);
-    terminal::to_stderr(&format!("measuring {} rounds", plan.rounds));
+    terminal::to_stderr(&format!("measuring {}", counted_len(plan.rounds, "round")));
     let mut loaded_kib = idle_kib;
     for _ in 0..plan.rounds {
         while !matches!(next_step(instance, &mut watch).await?, Step::Opened { .. }) {}
