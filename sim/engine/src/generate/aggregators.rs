@@ -67,12 +67,13 @@ impl Committee {
             ),
             &format!("do = [\n  {},\n]\n{ROUNDS_CONTINUE}", acts.join(",\n  ")),
         );
-        // Approving an aggregator that a server does not list suspends its failovers until it restarts.
+        // Approving an aggregator that a server does not list suspends its failovers until it restarts. Once the
+        // restarted servers have failed over, the others decline every round, so nothing waits for rounds in between.
         if self.aggregators().len() > 1 {
             for server in self.servers() {
                 self.restart(server);
-                self.settle();
             }
+            self.settle();
         }
         true
     }
