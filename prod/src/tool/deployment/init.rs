@@ -36,7 +36,7 @@ use crate::{flags, terminal};
 const SERVERS_MIN: usize = 3;
 
 /// The shortest round figure at which key changes cost every role under 5 % of its CPU time, with 1,000 clients. See
-/// `docs/reference/performance.md`.
+/// `docs/internals/profiles.md`.
 const LIFETIME: &str = "15m";
 
 const OFFLINE_NOTE: &str = "Move these operator keys to offline storage, and delete them here. No node needs them.\n\
