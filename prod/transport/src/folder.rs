@@ -155,12 +155,13 @@ impl Files for StateFolder {
     }
 }
 
-/// Options for reading and writing that do not follow symbolic links.
+/// Syncs a file or a folder, and reports that to the observer.
 fn sync(path: &Path) -> io::Result<()> {
     report(Activity::Synced);
     File::open(path)?.sync_all()
 }
 
+/// Options for reading and writing that do not follow symbolic links.
 fn writable() -> OpenOptions {
     let mut options = OpenOptions::new();
     options.read(true).write(true).mode(0o600).custom_flags(libc::O_NOFOLLOW);
