@@ -5,6 +5,7 @@ mod cli_sweep;
 mod cold_start;
 mod consensus;
 mod delivery;
+mod ending;
 mod engine_scenarios;
 mod explaining;
 mod first_run;

@@ -58,7 +58,7 @@ pub struct RunResult {
     /// not publish its messages.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub unlinked: bool,
-    /// How long the run continued after its last step, to expose problems that show only later.
+    /// How long the run continued after its last step, for the final checks and to expose problems that show only later.
     #[serde(default, skip_serializing_if = "Seconds::is_zero")]
     pub lingered_s: Seconds,
     /// The standard event counts of the run, as of the end of its last step.
@@ -110,6 +110,9 @@ pub struct RunResult {
     /// What a run on real processes left out, because only a simulation controls it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_controlled: Vec<String>,
+    /// What would have failed a strict scenario, by its kind.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub warnings: BTreeMap<String, String>,
     /// Why the run did not hold, unless it did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<Failure>,

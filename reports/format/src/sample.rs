@@ -32,6 +32,7 @@ pub(crate) fn run() -> RunResult {
         repeated: true,
         unlinked: false,
         lingered_s: Seconds::ZERO,
+        warnings: BTreeMap::new(),
         sent: [("append".into(), 5)].into(),
         idle_sent: [].into(),
         counts: Counts { elections: 1, syncs: 2, messages: 3, drops: 4, ..Counts::default() },

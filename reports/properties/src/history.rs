@@ -138,6 +138,18 @@ impl History {
         about.into_iter().map(|it| self.related(it)).collect()
     }
 
+    /// The last lines of a node, oldest first.
+    #[must_use]
+    pub fn last_of(&self, node: usize) -> Vec<Related> {
+        let is_line = |it: &&Observation| {
+            self.subjects[it.subject].node == node
+                && !matches!(&*it.what, What::Fact(fact) if fact.level() == Level::Trace)
+        };
+        let mut last: Vec<_> = self.kept.iter().rev().filter(is_line).take(LAST_LINES).collect();
+        last.reverse();
+        last.into_iter().map(|it| self.related(it)).collect()
+    }
+
     fn related(&self, observation: &Observation) -> Related {
         let text = match &*observation.what {
             What::Fact(fact) => fact.text(),

@@ -12,7 +12,7 @@ use crate::reader::{Place, Reader};
 use crate::runbook::RUNBOOKS;
 use crate::scenario::{
     Amount, Canary, Control, Deployment, Expect, Expectation, FORMAT, Fault, Generated, Limits, Network,
-    Scenario, Step, StepId, Threshold, Workload,
+    Scenario, Step, StepId, Strict, Threshold, Workload,
 };
 use crate::tuning::Tuning;
 use crate::value::{Int, Span};
@@ -119,6 +119,7 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
         let nodes = body.take("nodes", None);
         Some(Control { guard: guard?, nodes: nodes? })
     });
+    let strict = one(&mut body, "strict", strict);
     body.finish();
     schema?;
     let scenario = Scenario {
@@ -143,6 +144,7 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
         thresholds: thresholds?,
         canary: canary?,
         control: control?,
+        strict: strict?,
     };
     Some(scenario)
 }
@@ -172,7 +174,20 @@ fn overruled(steps: &[Step]) -> BTreeMap<&'static str, Deviation> {
 fn limits(body: &mut Body<'_, '_, '_>) -> Option<Limits> {
     let time = body.take::<Span>("time_limit", Some("'10m'"));
     let events = body.take::<Int<1, 1_000_000_000>>("max_events", Some("5000000"));
-    Some(Limits { time_limit: time?, max_events: events?.get() })
+    let compute = body.take::<Span>("compute_limit", Some("'10s'"));
+    if compute.is_some_and(|limit| limit.millis() < 1_000) {
+        let span = body.value_span("compute_limit");
+        body.reader.error(Kind::OutOfRange, span, "at least 1s", "a time that honest nodes may need");
+    }
+    Some(Limits { time_limit: time?, max_events: events?.get(), compute_limit: compute? })
+}
+
+fn strict(body: &mut Body<'_, '_, '_>) -> Option<Strict> {
+    let ends_stalled = body.value("ends_stalled").map(|_| sentence(body, "ends_stalled"));
+    let leaves = body.take::<Option<Vec<_>>>("leaves", None);
+    let causes = body.take::<Option<Vec<_>>>("causes", None);
+    let ends_stalled = ends_stalled.map_or(Some(None), |reason| reason.map(Some))?;
+    Some(Strict { ends_stalled, leaves: leaves?.unwrap_or_default(), causes: causes?.unwrap_or_default() })
 }
 
 fn runbook(body: &mut Body<'_, '_, '_>, main: Option<&Deployment>) -> Option<Option<String>> {

@@ -9,7 +9,7 @@ use crate::node::{NodeRef, Nodes, Role, Which};
 use crate::tuning::Tuning;
 use crate::value::{Draw, Int, Share, Span};
 use crate::verbs::{Always, Check, Condition, Do, FaultDo, Sometimes, Verbs as _, WorkloadDo};
-use crate::words::{Guard, Layout, Metric, Property, Stat};
+use crate::words::{Cause, Guard, Layout, Leftover, Metric, Property, Stat};
 
 pub use crate::argument::{Bootstrap, FaultId, Identity, Image, Latency, StepId};
 pub use crate::params::Params;
@@ -69,15 +69,30 @@ pub struct Scenario {
     pub canary: Option<Canary>,
     /// The rule without which this scenario must fail.
     pub control: Option<Control>,
+    /// If set, a run fails for what would otherwise be a warning.
+    pub strict: Option<Strict>,
 }
 
-/// The limits that end a run if nothing else does. The run is then inconclusive.
+/// What a strict scenario declares about its end.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Strict {
+    /// Why the instance need not deliver a message at the end. With this, the end is not checked at all.
+    pub ends_stalled: Option<String>,
+    /// What the procedure may leave behind.
+    pub leaves: Vec<Leftover>,
+    /// The stall causes that nodes may keep reporting.
+    pub causes: Vec<Cause>,
+}
+
+/// The limits that end a run if nothing else does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// The maximum simulated time.
+    /// The maximum simulated time. Beyond it, the run is inconclusive.
     pub time_limit: Span,
-    /// The maximum number of events.
+    /// The maximum number of events. Beyond it, the run is inconclusive.
     pub max_events: u64,
+    /// The CPU time for which a simulated node may compute without waiting. Beyond it, `no-busy-loop` is violated.
+    pub compute_limit: Span,
 }
 
 /// The nodes and configuration of one zipnet instance.

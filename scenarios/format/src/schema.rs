@@ -15,7 +15,7 @@ use crate::scenario::{ACTIONS_MAX, BANDWIDTH_KIB_MAX};
 use crate::tuning::TUNING;
 use crate::value::{Draw, Int};
 use crate::verbs::{PlaceTable, Row, tables};
-use crate::words::{Guard, Layout, Metric, Property, Stat, Word};
+use crate::words::{Cause, Guard, Layout, Leftover, Metric, Property, Stat, Word};
 
 /// The schema as text, as it is checked in under `schema/scenario.v1.json`.
 #[must_use]
@@ -69,6 +69,7 @@ fn schema() -> Json {
             "limits": object(&[
                 ("time_limit", Shape::Duration.schema(), false),
                 ("max_events", integer(1, 1_000_000_000), false),
+                ("compute_limit", Shape::Duration.schema(), false),
             ]),
             "topology": deployment(&[]),
             "instance": list(deployment(&[("name", json!({ "type": "string", "pattern": "^[a-z0-9]{1,16}$" }), true)])),
@@ -128,6 +129,11 @@ fn schema() -> Json {
                 ("median_seeds", integer(1, 25), false),
             ]),
             "control": object(&[("guard", names::<Guard>(), true), ("nodes", nodes(), false)]),
+            "strict": object(&[
+                ("ends_stalled", sentence(), false),
+                ("leaves", Vec::<Leftover>::shape().schema(), false),
+                ("causes", json!({ "type": "array", "items": names::<Cause>(), "minItems": 1 }), false),
+            ]),
         },
     })
 }

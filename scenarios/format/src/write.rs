@@ -120,6 +120,7 @@ fn written(scenario: &Scenario) -> String {
     page.table("[limits]");
     page.key("time_limit", scenario.limits.time_limit.write());
     page.key("max_events", Some(scenario.limits.max_events.to_string()));
+    page.key("compute_limit", scenario.limits.compute_limit.write());
 
     for deployment in &scenario.deployments {
         write_deployment(&mut page, deployment);
@@ -203,6 +204,12 @@ fn written(scenario: &Scenario) -> String {
         page.table("[control]");
         page.line(&format!("guard = \"{}\"", control.guard.name()));
         page.key("nodes", control.nodes.write());
+    }
+    if let Some(strict) = &scenario.strict {
+        page.table("[strict]");
+        page.key("ends_stalled", strict.ends_stalled.write());
+        page.key("leaves", strict.leaves.write().filter(|_| !strict.leaves.is_empty()));
+        page.key("causes", strict.causes.write().filter(|_| !strict.causes.is_empty()));
     }
     page.0
 }

@@ -424,6 +424,14 @@ words! {
         AwaitingServer = "awaiting-server",
         /// A server left unannounced, and its vote still counts.
         VoteStillCounts = "vote-still-counts",
+        /// Clients tell the aggregator that they decline its rounds.
+        ClientsDecline = "clients-decline",
+        /// A server's approved aggregator is not the one in its settings.
+        AnotherAggregator = "another-aggregator",
+        /// Other servers have an allow-list that this one lacks.
+        ListMissing = "list-missing",
+        /// A relay that the aggregator names is not linked with it.
+        RelayNotLinked = "relay-not-linked",
         /// A server has a new disk, but its vote still belongs to the old one.
         VoteOfOldDisk = "vote-of-old-disk",
         /// The participant floor is below two.
@@ -666,6 +674,48 @@ words! {
         Links = "links",
         /// A reader delivers every record once and in order, or reports what is missing.
         Reading = "reading",
+        /// No node loops without waiting. This cannot be waived, because such a run would never end.
+        NoBusyLoop = "no-busy-loop",
+    }
+}
+
+words! {
+    /// Something that a procedure can leave unfinished or inconsistent.
+    Leftover {
+        /// A step has stopped a node that is still needed, and none has started it again.
+        StoppedNode = "stopped-node",
+        /// A retired server is still running.
+        RetiredServer = "retired-server",
+        /// A node has not been restarted since its settings, binary or platform changed.
+        NotRestarted = "not-restarted",
+        /// Nodes of one role have different values of a variable.
+        DifferingSettings = "differing-settings",
+        /// A step has set a duration that is far from its default, or a deadline that rounds keep missing.
+        UnusualDuration = "unusual-duration",
+        /// Two nodes have the same identity.
+        SharedIdentity = "shared-identity",
+        /// A server's former identity still has a vote.
+        OldVote = "old-vote",
+        /// An operator's statement still names a retired server.
+        OutdatedStatement = "outdated-statement",
+        /// Some servers lack an aggregator's approval, or will lose it at their next start.
+        PartialApproval = "partial-approval",
+        /// A server still refuses a client.
+        RefusedClient = "refused-client",
+        /// A guest lacks the newest manifest, or that manifest does not admit its image.
+        ManifestMismatch = "manifest-mismatch",
+        /// A host sets a variable that its guest's image measures, so the value is ignored.
+        IgnoredSetting = "ignored-setting",
+        /// A disk has not been repaired.
+        FaultyDisk = "faulty-disk",
+        /// A TDX platform has not been repaired.
+        FaultyPlatform = "faulty-platform",
+        /// An archive's web server has not been repaired.
+        FaultyWebServer = "faulty-web-server",
+        /// For some time, no archive was running.
+        ArchiveOutage = "archive-outage",
+        /// A step's partition has not been healed.
+        Partition = "partition",
     }
 }
 
@@ -827,6 +877,10 @@ words! {
         GapsConfirmed = "gaps-confirmed",
         /// A running server uses its newest server allow-list.
         ServersReloaded = "servers-reloaded",
+        /// Every loop of a node ends.
+        LoopsEnd = "loops-end",
+        /// A task that has nothing to do waits, instead of waking itself.
+        LoopsWait = "loops-wait",
     }
 }
 

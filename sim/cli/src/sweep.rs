@@ -4,6 +4,7 @@
 //! - [`choice`]: which seeds each scenario runs with, and which runs are repeated.
 //! - [`task`]: a thread-free state machine that schedules the runs of one scenario.
 //! - [`process`]: executes one run as a child process, and repeats it to check determinism.
+//! - [`watchdog`]: ends a run that computes without making progress.
 //! - [`judge`]: evaluates a scenario over all its runs.
 //! - [`baselines`], [`memory`]: the rates and the failures of earlier sweeps.
 //! - [`report`]: terminal output and result files.
@@ -38,6 +39,7 @@ pub(crate) mod task;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod variant;
+mod watchdog;
 
 use choice::{Choice, DEFAULT_SEEDS, Permille, Seeds, Shard};
 use memory::Memory;

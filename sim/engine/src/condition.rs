@@ -17,6 +17,18 @@ use super::{Going, Mark, Run};
 use crate::site::Site;
 use crate::site::cast::NodeId;
 
+/// The log events that every round causes. They say nothing about an action that came after them.
+const OF_EVERY_ROUND: [&str; 8] = [
+    "opening-round",
+    "sealed",
+    "sum-forwarded",
+    "aggregate-forwarded",
+    "partial-submitted",
+    "round-finalized",
+    "round-decoded",
+    "record-seen",
+];
+
 /// A pending condition, with its resolved nodes and the moment at which the wait began.
 #[derive(Clone, Debug)]
 pub(super) struct Wait {
@@ -36,6 +48,16 @@ pub(super) struct Wait {
 impl Wait {
     pub(super) const fn verb(&self) -> &'static str {
         self.condition.verb()
+    }
+
+    /// This wait counted from an earlier mark, if it is for something that an earlier action may cause just once.
+    pub(super) fn from_earlier(&self, mark: &Mark) -> Option<Self> {
+        let is_single = match &self.condition {
+            Condition::LogEvent { event, since: Since::Step, .. } => !OF_EVERY_ROUND.contains(&event.name()),
+            Condition::Refused { .. } => true,
+            _ => false,
+        };
+        (is_single && mark.seq < self.mark.seq).then(|| Self { mark: mark.clone(), ..self.clone() })
     }
 
     /// Describes the awaited condition, for a failure message.
@@ -144,8 +166,10 @@ impl<S: Site> Run<'_, S> {
                     self.lines(node, "round-finalized", since, &wait.mark) >= count.get().get()
                 };
                 // A server finishes the open round as it stops, which says nothing about its next process.
+                // A server that catches up reports rounds that the others have finalized before.
                 all.iter().all(|node| {
                     has_enough(*node, Since::Step)
+                        && self.witness.rounds_since(*node, &wait.mark) >= count.get().get()
                         && (!self.acted.contains(node) || has_enough(*node, Since::Start))
                 })
             }
@@ -210,12 +234,13 @@ impl<S: Site> Run<'_, S> {
             Condition::RoundsFinalized { .. } => {
                 let mut all = wait.nodes.clone();
                 all.extend(wait.all_of.iter().flat_map(|home| self.servers_up(*home)));
-                let counts = all
-                    .iter()
-                    .map(|node| (self.witness.lines_since(*node, "round-finalized", &wait.mark), node));
+                let counts = all.iter().map(|node| {
+                    let reported = self.witness.lines_since(*node, "round-finalized", &wait.mark);
+                    (reported.min(self.witness.rounds_since(*node, &wait.mark)), node)
+                });
                 counts.min().map_or_else(
                     || "no server is up".to_owned(),
-                    |(count, node)| format!("{} saw {count}", named(node)),
+                    |(count, node)| format!("{} finalized {}", named(node), counted(count, "new round")),
                 )
             }
             Condition::LogEvent { event, since, .. } => each(&|node| {
@@ -235,7 +260,7 @@ impl<S: Site> Run<'_, S> {
                 told.join(", ")
             }
             Condition::Voters { .. } => match self.voters(&wait.includes, &wait.excludes) {
-                Ok(count) => format!("{count} vote"),
+                Ok(count) => format!("the committee has {}", counted(count, "voter")),
                 Err(told) => told,
             },
             Condition::Registered { servers, clients } => {
@@ -471,6 +496,13 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_events_of_every_round_exist() {
+        for name in OF_EVERY_ROUND {
+            assert!(zipnet_scenarios_format::words::LogEvent::parse(name).is_some(), "{name}");
+        }
+    }
+
+    #[test]
     fn every_cause_of_a_node_can_be_asked_for() {
         for name in status::Cause::NAMES {
             assert!(Cause::ALL.iter().any(|(_, word, _)| *word == name), "no scenario can ask for {name}");
@@ -479,7 +511,7 @@ mod tests {
 
     #[test]
     fn whatever_a_scenario_asks_for_a_node_can_say() {
-        let notes = ["vote-still-counts"];
+        let notes = [&crate::story::NOTES[..], &["vote-still-counts"]].concat();
         for (cause, word, _) in Cause::ALL {
             for name in cause.names() {
                 assert!(status::Cause::NAMES.contains(&name) || notes.contains(&name), "{word}: {name}");

@@ -7,6 +7,7 @@
 //!
 //! - `procedure`: runs the steps in order
 //! - `act`, `condition`, `examine`: a step's actions, waits and checks
+//! - `ending`: the checks after the last step
 //! - `select`: resolves node names and selectors
 //! - `fault`, `firing`, `workload`: background faults and traffic
 //! - `witness`: the state of the run, as the nodes report it; `idle`: what they do between rounds
@@ -39,6 +40,7 @@ use crate::site::{Breach, Heard, Outcome, Site, Stop};
 
 mod act;
 mod condition;
+mod ending;
 mod examine;
 mod fault;
 mod firing;
@@ -212,12 +214,26 @@ struct Run<'a, S> {
     actions: Vec<Action>,
     machines: oversights::Machines,
     not_judged: Vec<NotJudged>,
+    /// What would have failed a strict scenario, by its kind.
+    warnings: BTreeMap<String, String>,
+    phase: Phase,
     /// Whether the run continues after the procedure.
     lingers: bool,
     /// The counters at the end of the procedure, and the time of that end.
     counted: Option<(Counts, BTreeMap<String, u64>, Time)>,
     /// Stops changing once `counted` is set.
     idle: Idle,
+}
+
+/// The parts of a run, in order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    /// The steps, and the wait for each `eventually`.
+    Procedure,
+    /// Only workloads are active.
+    Lingering,
+    /// The final checks, which count neither toward the scenario's time limit nor toward its expectations.
+    Ending,
 }
 
 /// An `eventually` whose timeout has started.
@@ -264,6 +280,8 @@ impl<'a, S: Site> Run<'a, S> {
             steps: Vec::new(),
             actions: Vec::new(),
             not_judged: Vec::new(),
+            warnings: BTreeMap::new(),
+            phase: Phase::Procedure,
             lingers: S::LINGERS > Duration::ZERO
                 && chance.stream(Concern::Run, "end").decide(|end| {
                     // Mix in the title, so that the same seed decides differently for each scenario of a suite.
@@ -305,10 +323,15 @@ impl<'a, S: Site> Run<'a, S> {
         while !self.pending.is_empty() {
             self.pass_for(S::LOOK).await?;
         }
+        self.counted = Some(self.count());
         if self.lingers {
-            self.counted = Some(self.count());
+            self.phase = Phase::Lingering;
             self.linger().await?;
         }
+        self.sample();
+        self.note_situations();
+        self.phase = Phase::Ending;
+        self.check_ending().await?;
         let end = self.now().after(HEARING);
         while self.site.is_awaited() && self.now() < end {
             self.pass_for(S::LOOK).await?;
@@ -389,9 +412,10 @@ impl<'a, S: Site> Run<'a, S> {
             self.idle.look(now, self.witness.pause(), || self.site.counted());
         }
         let limits = self.scenario.limits;
-        let limit = if self.site.events() > limits.max_events {
+        let is_ending = self.phase == Phase::Ending;
+        let limit = if self.site.events() > limits.max_events * if is_ending { 2 } else { 1 } {
             Some(("max_events", format!("more than {} events happened", limits.max_events)))
-        } else if now > Time::default().after(limits.time_limit.duration()) {
+        } else if !is_ending && now > Time::default().after(limits.time_limit.duration()) {
             Some(("time_limit", format!("more than {} passed", limits.time_limit)))
         } else {
             None
@@ -402,6 +426,9 @@ impl<'a, S: Site> Run<'a, S> {
         }
         self.replace_damaged_disks()?;
         self.drive_faults()?;
+        if is_ending {
+            return Ok(());
+        }
         self.drive_workloads();
         self.machines.watch_archives(now, |node| self.site.is_up(node));
         if self.sampled_at.after(SAMPLE) <= now {
@@ -492,6 +519,16 @@ impl<'a, S: Site> Run<'a, S> {
         let one = NotJudged { property: property.to_owned(), sentence: sentence.to_owned(), line, why };
         if !self.not_judged.contains(&one) {
             self.not_judged.push(one);
+        }
+    }
+
+    /// Records something that would have failed a strict scenario.
+    fn warn(&mut self, kind: &str, text: String) {
+        let known = self.warnings.entry(kind.to_owned()).or_default();
+        if known.is_empty() {
+            *known = text;
+        } else if !known.contains(&text) {
+            known.push_str(&format!("\n{text}"));
         }
     }
 
@@ -616,8 +653,10 @@ impl<'a, S: Site> Run<'a, S> {
 
     /// Builds the result of the run.
     fn finish(&mut self, found: Option<Found>) -> RunResult {
-        self.sample();
-        self.note_situations();
+        if self.phase != Phase::Ending {
+            self.sample();
+            self.note_situations();
+        }
         let now = self.now();
         let verdict = found.as_ref().map_or(Verdict::Held, |found| found.verdict);
         let failure = found.map(|found| self.failure(found));
@@ -687,6 +726,7 @@ impl<'a, S: Site> Run<'a, S> {
                 .chain(self.unfollowed())
                 .chain(self.ignored_settings())
                 .collect(),
+            warnings: core::mem::take(&mut self.warnings),
             failure,
             checkpoints,
             window: Vec::new(),

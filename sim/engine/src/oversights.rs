@@ -1,4 +1,4 @@
-//! What a procedure has left inconsistent or unfinished. A failure lists it, because it is often the operator's mistake.
+//! What a procedure has left inconsistent or unfinished. It is often the operator's mistake, so every run reports it.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,7 +8,7 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::{Variable, duration, variable};
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::Image;
-use zipnet_scenarios_format::words::{Disk, Hosting, Platform, Word as _};
+use zipnet_scenarios_format::words::{Disk, Hosting, Leftover, Platform, Word as _};
 
 use super::examine::shown;
 use super::{Run, usage};
@@ -28,6 +28,9 @@ const FAR_FROM_DEFAULT: u32 = 50;
 /// Variables that differ between the nodes of a healthy instance.
 const INDIVIDUAL: [&str; 5] =
     [variable::SECRET, variable::BOOTSTRAP, variable::MESSAGE, variable::CADENCE, variable::RUST_LOG];
+
+/// Something that a procedure has left behind, and a sentence about it.
+pub(super) type Note = (Leftover, String);
 
 /// The changes that steps have made to machines and their nodes.
 #[derive(Debug, Default)]
@@ -79,7 +82,7 @@ impl Machines {
 
 impl<S: Site> Run<'_, S> {
     /// Inconsistencies between the nodes in service, a sentence each.
-    pub(super) fn inconsistencies(&self) -> Vec<String> {
+    pub(super) fn inconsistencies(&self) -> Vec<Note> {
         let cast = self.site.cast();
         let has_started = |node: NodeId| self.site.is_up(node) || self.site.exit(node).is_some();
         let all = cast.all().map(|(node, _)| node);
@@ -87,33 +90,38 @@ impl<S: Site> Run<'_, S> {
         let mut found = Vec::new();
         for same in grouped(nodes.iter().map(|node| (cast.peer(*node), *node))).values() {
             if same.len() > 1 {
-                found.push(format!("{} have the same identity (ZIPNET_SECRET)", self.names(same)));
+                let text = format!("{} have the same identity (ZIPNET_SECRET)", self.names(same));
+                found.push((Leftover::SharedIdentity, text));
             }
         }
         let disks = self.machines.disks.iter().filter(|(_, it)| **it != Disk::Sound);
         for (state, nodes) in grouped(disks.map(|(node, it)| (it.name(), *node))) {
-            found.push(format!("the disk of {} was never repaired: it is still {state}", self.names(&nodes)));
+            let text = format!("the disk of {} was never repaired: it is still {state}", self.names(&nodes));
+            found.push((Leftover::FaultyDisk, text));
         }
         let platforms = self.machines.platforms.iter().filter(|(_, it)| **it != Platform::Sound);
         for (state, nodes) in grouped(platforms.map(|(node, it)| (it.name(), *node))) {
-            found.push(format!("the platform of {} is still in state {state}", self.names(&nodes)));
+            let text = format!("the platform of {} is still in state {state}", self.names(&nodes));
+            found.push((Leftover::FaultyPlatform, text));
         }
         let hostings = self.machines.hostings.iter().filter(|(_, it)| **it != Hosting::Sound);
         for (state, nodes) in grouped(hostings.map(|(node, it)| (it.name(), *node))) {
-            found.push(format!("the web server of the archive {} is still {state}", self.names(&nodes)));
+            let text = format!("the web server of the archive {} is still {state}", self.names(&nodes));
+            found.push((Leftover::FaultyWebServer, text));
         }
         if let (from, to) = self.machines.unarchived
             && from < to
         {
             let archives = self.names(&self.machines.archives);
-            found.push(format!("no archive ({archives}) was running from {} to {}", shown(from), shown(to)));
+            let text = format!("no archive ({archives}) was running from {} to {}", shown(from), shown(to));
+            found.push((Leftover::ArchiveOutage, text));
         }
-        found.extend(self.old_votes(&nodes));
-        found.extend(self.outdated_statements());
-        found.extend(self.ignored_settings());
-        found.extend(self.manifest_mismatches(&nodes));
-        found.extend(self.short_deadlines(&nodes));
-        found.extend(self.unusual_times(&nodes));
+        found.extend(of_kind(Leftover::OldVote, self.old_votes(&nodes)));
+        found.extend(of_kind(Leftover::OutdatedStatement, self.outdated_statements()));
+        found.extend(of_kind(Leftover::IgnoredSetting, self.ignored_settings()));
+        found.extend(of_kind(Leftover::ManifestMismatch, self.manifest_mismatches(&nodes)));
+        found.extend(of_kind(Leftover::UnusualDuration, self.short_deadlines(&nodes)));
+        found.extend(of_kind(Leftover::UnusualDuration, self.unusual_times(&nodes)));
         // Relays and readers have other settings than the rest of their role.
         let kind = |node: &NodeId| {
             (
@@ -122,13 +130,13 @@ impl<S: Site> Run<'_, S> {
             )
         };
         for peers in grouped(nodes.iter().map(kind)).values() {
-            found.extend(self.differing_settings(peers));
+            found.extend(of_kind(Leftover::DifferingSettings, self.differing_settings(peers)));
         }
         found
     }
 
     /// The nodes that steps have left down, or running with outdated settings.
-    pub(super) fn left_undone(&self) -> Vec<String> {
+    pub(super) fn left_undone(&self) -> Vec<Note> {
         let cast = self.site.cast();
         let has_aggregator = |home| cast.of_role(home, Role::Aggregator).any(|node| self.site.is_up(node));
         let is_missed = |node: NodeId| match cast.get(node).role {
@@ -136,18 +144,18 @@ impl<S: Site> Run<'_, S> {
             Role::Aggregator => !has_aggregator(cast.get(node).home),
             Role::Client => true,
         };
-        let line = |what: &str, applies: &dyn Fn(NodeId) -> bool| {
+        let line = |kind: Leftover, what: &str, applies: &dyn Fn(NodeId) -> bool| {
             let nodes: Vec<_> = cast.all().map(|(node, _)| node).filter(|node| applies(*node)).collect();
-            (!nodes.is_empty()).then(|| format!("{what}: {}", self.names(&nodes)))
+            (!nodes.is_empty()).then(|| (kind, format!("{what}: {}", self.names(&nodes))))
         };
         let is_down = |node| cast.is_kept_down(node) && !self.site.is_up(node) && is_missed(node);
         // A rolling restart may not have reached the node yet.
         let is_stale = |node| self.each.is_none() && self.has_stale_settings(node);
         let is_leaving = |node| self.witness.has_left(node) && self.site.is_up(node);
         let nodes = [
-            line("retired but never stopped", &is_leaving),
-            line("stopped and not started again", &is_down),
-            line("not restarted after set-env", &is_stale),
+            line(Leftover::RetiredServer, "retired but never stopped", &is_leaving),
+            line(Leftover::StoppedNode, "stopped and not started again", &is_down),
+            line(Leftover::NotRestarted, "not restarted after set-env", &is_stale),
         ];
         let unbooted =
             self.machines.unbooted.iter().filter(|(node, _)| self.each.is_none() && self.site.is_up(**node));
@@ -161,11 +169,20 @@ impl<S: Site> Run<'_, S> {
         nodes
             .into_iter()
             .flatten()
-            .chain(unbooted)
-            .chain(self.missing_approvals())
-            .chain(self.temporary_approvals())
-            .chain(refusals)
+            .chain(of_kind(Leftover::NotRestarted, unbooted))
+            .chain(of_kind(
+                Leftover::PartialApproval,
+                self.missing_approvals().chain(self.temporary_approvals()),
+            ))
+            .chain(of_kind(Leftover::RefusedClient, refusals))
             .collect()
+    }
+
+    /// The first path between running nodes that a step has cut and none has healed. A failure has it in its timeline.
+    pub(super) fn open_partition(&self) -> Option<Note> {
+        let (from, to) =
+            self.wires.partitions().find(|(from, to)| self.site.is_up(*from) && self.site.is_up(*to))?;
+        Some((Leftover::Partition, format!("{} is still cut off from {}", self.name(from), self.name(to))))
     }
 
     /// The settings of hosts that had no effect on their guests.
@@ -319,4 +336,8 @@ fn grouped<K: Ord>(nodes: impl Iterator<Item = (K, NodeId)>) -> BTreeMap<K, Vec<
         groups.entry(key).or_default().push(node);
     }
     groups
+}
+
+fn of_kind(kind: Leftover, sentences: impl IntoIterator<Item = String>) -> impl Iterator<Item = Note> {
+    sentences.into_iter().map(move |sentence| (kind, sentence))
 }

@@ -3,13 +3,19 @@
 use zipnet_facts::ExitCode;
 use zipnet_reports_format::{Class, Seconds, Step, StepOutcome, Verdict};
 use zipnet_scenarios_format::node::{NodeRef, Which};
-use zipnet_scenarios_format::scenario::{Expectation, ForEach, StepId, Until};
-use zipnet_scenarios_format::verbs::{Check as Examined, Condition};
+use zipnet_scenarios_format::scenario::{self, Expectation, ForEach, Placed, StepId, Until};
+use zipnet_scenarios_format::verbs::{Check as Examined, Condition, Do};
 
 use super::condition::Wait;
-use super::{End, Found, Going, Pending, Run};
+use super::{End, Found, Going, Mark, Pending, Run};
 use crate::site::cast::NodeId;
 use crate::site::{Judged, Site};
+
+/// The last action of a step other than `wait`. The step's conditions count only what follows it.
+struct LastAction {
+    began: Mark,
+    ended: Mark,
+}
 
 impl<S: Site> Run<'_, S> {
     /// Runs all steps.
@@ -107,46 +113,14 @@ impl<S: Site> Run<'_, S> {
 
     async fn do_and_see(&mut self, place: usize) -> Going {
         let step = &self.scenario.steps[place];
-        let already = if step.acts.is_empty() { Vec::new() } else { self.already(&step.untils).await };
-        for act in &step.acts {
-            self.verb = act.verb.verb();
-            self.record_act(&act.verb);
-            self.act(&act.verb, act.place.line).await?;
-        }
-        // A wait that already held is acceptable as a guard, provided that another wait of the step did not hold.
-        let mut is_vacuous = already.len() == step.untils.len();
-        for (until, wait) in &already {
-            is_vacuous = is_vacuous && self.is_met(wait, until.place.line).await?;
-        }
-        if let Some((until, _)) = already.first().filter(|_| is_vacuous) {
-            let why = format!(
-                "{} was already true before the `do` of this step and is still true right after it, so \
-                 waiting for it proves nothing; use `check`, or wait for something that the `do` changes",
-                until.condition.verb()
-            );
-            self.not_judged(&step.id, &step.say, until.place.line, why);
-        }
+        let last = self.do_actions(step).await?;
         for until in &step.untils {
             self.verb = until.condition.verb();
-            let wait = self.begin_wait(&until.condition, self.mark.clone()).await?;
-            let end = self.now().after(until.within.duration());
-            loop {
-                self.look()?;
-                if self.is_met(&wait, until.place.line).await? {
-                    break;
-                }
-                if self.now() >= end {
-                    let (detail, class) = self.timed_out(&wait, until.within).await;
-                    let found = self.step_failure(
-                        Verdict::NotConverged,
-                        until.place.line,
-                        wait.about(),
-                        String::new(),
-                    );
-                    return Err(Found { detail, class, ..found }.into());
-                }
-                self.pass_for(S::LOOK).await?;
-            }
+            // An action causes its log events while it lasts, but only later rounds show that it did no harm.
+            let is_for_rounds = matches!(until.condition, Condition::RoundsFinalized { .. });
+            let mark = if is_for_rounds { last.ended.clone() } else { last.began.clone() };
+            let wait = self.begin_wait(&until.condition, mark).await?;
+            self.wait_until(step, until, &wait).await?;
         }
         for check in &step.checks {
             self.verb = check.verb.verb();
@@ -166,12 +140,83 @@ impl<S: Site> Run<'_, S> {
         Ok(())
     }
 
+    /// Carries out the actions of a step.
+    async fn do_actions(&mut self, step: &scenario::Step) -> Going<LastAction> {
+        let changes = |act: &Placed<Do>| !matches!(act.verb, Do::Wait { .. });
+        let first = step.acts.iter().position(changes).unwrap_or(0);
+        let mut last = LastAction { began: self.mark.clone(), ended: self.mark.clone() };
+        let mut already = Vec::new();
+        for (place, act) in step.acts.iter().enumerate() {
+            if changes(act) && place > 0 {
+                last.began = self.mark_now()?;
+            }
+            if place == first {
+                already = self.already(&step.untils, &last.began).await;
+            }
+            self.verb = act.verb.verb();
+            self.record_act(&act.verb);
+            self.act(&act.verb, act.place.line).await?;
+            if changes(act) {
+                last.ended = self.mark_now()?;
+            }
+        }
+        // A wait that already held is acceptable as a guard, provided that another wait of the step did not hold.
+        let mut is_vacuous = already.len() == step.untils.len();
+        for (until, wait) in &already {
+            is_vacuous = is_vacuous && self.is_met(wait, until.place.line).await?;
+        }
+        if let Some((until, _)) = already.first().filter(|_| is_vacuous) {
+            let why = format!(
+                "{} was already true before the `do` of this step and is still true right after it, so \
+                 waiting for it proves nothing; use `check`, or wait for something that the `do` changes",
+                until.condition.verb()
+            );
+            self.not_judged(&step.id, &step.say, until.place.line, why);
+        }
+        Ok(last)
+    }
+
+    /// A mark behind everything that the nodes have reported so far.
+    fn mark_now(&mut self) -> Going<Mark> {
+        self.take_in()?;
+        Ok(self.witness.mark(self.now()))
+    }
+
+    async fn wait_until(&mut self, step: &scenario::Step, until: &Until, wait: &Wait) -> Going {
+        let (line, end) = (until.place.line, self.now().after(until.within.duration()));
+        let earlier = wait.from_earlier(&self.mark);
+        loop {
+            self.look()?;
+            if self.is_met(wait, line).await? {
+                return Ok(());
+            }
+            let is_met_earlier = match &earlier {
+                Some(earlier) => self.is_met(earlier, line).await?,
+                None => false,
+            };
+            let too_early = || format!("{} came before the last action of the step {}", wait.goal(), step.id);
+            if is_met_earlier && self.scenario.strict.is_none() {
+                self.warn("early-evidence", format!("{}, so it says nothing about that action", too_early()));
+                return Ok(());
+            }
+            if self.now() >= end {
+                let (mut detail, class) = self.timed_out(wait, until.within).await;
+                if is_met_earlier {
+                    detail.push_str(&format!("\nnote: {}; wait for it in a step of its own", too_early()));
+                }
+                let found = self.step_failure(Verdict::NotConverged, line, wait.about(), detail);
+                return Err(Found { class, ..found }.into());
+            }
+            self.pass_for(S::LOOK).await?;
+        }
+    }
+
     /// The waits of a step that already hold before it acts. Waits that would draw a node are skipped.
-    async fn already<'u>(&mut self, untils: &'u [Until]) -> Vec<(&'u Until, Wait)> {
+    async fn already<'u>(&mut self, untils: &'u [Until], mark: &Mark) -> Vec<(&'u Until, Wait)> {
         let mut already = Vec::new();
         for until in untils.iter().filter(|until| is_fixed(&until.condition)) {
             // Nodes that have not started yet cannot be examined.
-            let Ok(wait) = self.begin_wait(&until.condition, self.mark.clone()).await else { continue };
+            let Ok(wait) = self.begin_wait(&until.condition, mark.clone()).await else { continue };
             if self.is_met(&wait, until.place.line).await.unwrap_or(false) {
                 already.push((until, wait));
             }

@@ -321,6 +321,11 @@ pub trait Site {
         false
     }
 
+    /// Whether the run ends with the checks that the instance is healthy.
+    fn checks_ending(&self) -> bool {
+        true
+    }
+
     /// The results of the run other than its counters.
     fn outcome(&self) -> Outcome;
 

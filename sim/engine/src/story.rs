@@ -15,6 +15,7 @@ use zipnet_scenarios_format::words::State;
 
 use super::Run;
 use super::condition::Wait;
+use super::oversights::Note;
 use super::usage::Table;
 use super::witness::LastRound;
 use crate::site::Site;
@@ -56,7 +57,8 @@ const REFUSED: &str = "refused-";
 const UNSPECIFIC: [&str; 4] = ["no-anonymity", "no-broadcast", "no-header", "no-rounds"];
 
 /// Notes of a status that can explain a stall.
-const NOTES: [&str; 4] = ["clients-decline", "another-aggregator", "list-missing", "relay-not-linked"];
+pub(super) const NOTES: [&str; 4] =
+    ["clients-decline", "another-aggregator", "list-missing", "relay-not-linked"];
 
 /// Something that a step or a fault did.
 #[derive(Debug)]
@@ -70,11 +72,13 @@ pub(super) struct Action {
     is_step: bool,
 }
 
+/// By the name of each cause: the nodes that report it, and how the first of them puts it.
+pub(super) type Causes = BTreeMap<String, (Vec<NodeId>, String)>;
+
 /// What the running nodes say in their statuses.
 #[derive(Default)]
 struct Reports {
-    /// By the name of each cause: the nodes that report it, and how the first of them puts it.
-    causes: BTreeMap<String, (Vec<NodeId>, String)>,
+    causes: Causes,
     /// The peer id of each node's aggregator.
     aggregators: BTreeMap<NodeId, String>,
 }
@@ -157,7 +161,8 @@ impl<S: Site> Run<'_, S> {
         notes(self.inconsistencies()) + &table.as_ref().map(Table::lines).unwrap_or_default()
     }
 
-    fn timeline(&self) -> String {
+    /// The last finalized round and the actions around it.
+    pub(super) fn timeline(&self) -> String {
         let last = self.witness.last_round();
         let (before, since) =
             self.actions.split_at(last.map_or(0, |last| self.actions.partition_point(|it| it.at < last.at)));
@@ -196,24 +201,25 @@ impl<S: Site> Run<'_, S> {
 
     /// The detail and the class of a wait that has timed out.
     pub(super) async fn timed_out(&self, wait: &Wait, within: Span) -> (String, Class) {
-        let (goal, told, undone) = (wait.goal(), self.told(wait).await, notes(self.left_undone()));
-        let (reports, mut class) = (self.reports().await, Class::of(wait.verb()));
-        let mut causes = Vec::from_iter(reports.causes);
-        causes.sort_by_key(|(cause, _)| (!cause.starts_with(REFUSED), SYMPTOMS.contains(&cause.as_str())));
-        let mut lines = Vec::new();
-        for (cause, (nodes, text)) in causes {
-            let letters = if class.causes.is_empty() { LETTERS_OF_FIRST } else { LETTERS };
-            let (nodes, text) = (self.names(&nodes), shortened_at_word(&self.named(&text), letters));
-            lines.push(format!("\n{cause} on {nodes}: {text}"));
-            class.causes.insert(cause);
-        }
+        let how = format!("timed out after {within} waiting for {}: {}", wait.goal(), self.told(wait).await);
+        let (detail, mut class) = self.stalled(how, wait.verb()).await;
+        class.causes.extend(self.states(wait));
+        (detail, class)
+    }
+
+    /// The detail and the class of a failure to make progress. `how` is its first line.
+    pub(super) async fn stalled(&self, how: String, rule: &str) -> (String, Class) {
+        let (undone, reports) = (notes(self.left_undone()), self.reports(&UNSPECIFIC).await);
+        let mut class = Class { causes: reports.causes.keys().cloned().collect(), ..Class::of(rule) };
+        let lines = Vec::from_iter(self.ranked(reports.causes).into_iter().map(|line| format!("\n{line}")));
         let (first, others) = lines.split_at(lines.len().min(1));
         let table = self.usage(&reports.aggregators);
         // A table without differences is the least likely part to name the mistake.
         let (early, late) =
             if table.has_marks() { (table.lines(), String::new()) } else { (String::new(), table.lines()) };
         let detail = [
-            format!("timed out after {within} waiting for {goal}: {told}{undone}"),
+            how,
+            undone,
             notes(self.inconsistencies()),
             early,
             first.concat(),
@@ -222,7 +228,6 @@ impl<S: Site> Run<'_, S> {
             late,
         ]
         .concat();
-        class.causes.extend(self.states(wait));
         // A wrong setting and a setting that never took effect are different mistakes.
         if self.site.cast().all().any(|(node, _)| self.has_stale_settings(node)) {
             class.causes.insert("not-restarted".to_owned());
@@ -230,7 +235,33 @@ impl<S: Site> Run<'_, S> {
         (detail, class)
     }
 
-    async fn reports(&self) -> Reports {
+    /// The most specific reason that a node gives for a stall.
+    pub(super) async fn main_cause(&self) -> Option<String> {
+        self.ranked(self.reports(&UNSPECIFIC).await.causes).into_iter().next()
+    }
+
+    /// A line for each cause, the most specific first.
+    fn ranked(&self, causes: Causes) -> Vec<String> {
+        let mut causes = Vec::from_iter(causes);
+        causes.sort_by_key(|(cause, _)| (!cause.starts_with(REFUSED), SYMPTOMS.contains(&cause.as_str())));
+        let line = |(place, (cause, (nodes, text))): (usize, &(String, (Vec<NodeId>, String)))| {
+            let letters = if place == 0 { LETTERS_OF_FIRST } else { LETTERS };
+            format!("{cause} on {}: {}", self.names(nodes), shortened_at_word(&self.named(text), letters))
+        };
+        causes.iter().enumerate().map(line).collect()
+    }
+
+    /// The causes in the statuses of honest nodes. A refused connection is left out, because it may be long past.
+    pub(super) async fn status_causes(&self) -> Causes {
+        let mut causes = self.reports(&[]).await.causes;
+        causes.retain(|name, (nodes, _)| {
+            nodes.retain(|node| !self.witness.of(*node).is_byzantine());
+            !nodes.is_empty() && !name.starts_with(REFUSED)
+        });
+        causes
+    }
+
+    async fn reports(&self, ignored: &[&str]) -> Reports {
         let mut reports = Reports::default();
         let mut clients = 0;
         for (node, member) in self.site.cast().all().filter(|(node, _)| self.site.is_up(*node)) {
@@ -243,8 +274,7 @@ impl<S: Site> Run<'_, S> {
                 Some(status) => {
                     reports.aggregators.extend(status.aggregator.map(|peer| (node, peer)));
                     let notes = status.notes.into_iter().filter(|note| NOTES.contains(&&*note.name));
-                    let causes =
-                        status.causes.into_iter().filter(|cause| !UNSPECIFIC.contains(&&*cause.name));
+                    let causes = status.causes.into_iter().filter(|cause| !ignored.contains(&&*cause.name));
                     causes
                         .chain(notes)
                         .map(|Diagnostic { name, text, .. }| (name.into_owned(), text))
@@ -281,6 +311,6 @@ impl<S: Site> Run<'_, S> {
     }
 }
 
-fn notes(sentences: Vec<String>) -> String {
-    sentences.into_iter().flat_map(|sentence| ["\nnote: ".to_owned(), sentence]).collect()
+fn notes(notes: Vec<Note>) -> String {
+    notes.into_iter().flat_map(|(_, sentence)| ["\nnote: ".to_owned(), sentence]).collect()
 }

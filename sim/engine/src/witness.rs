@@ -77,6 +77,8 @@ pub(super) struct Mark {
     pub(super) seq: u64,
     pub(super) at: Time,
     lines: Vec<BTreeMap<Cow<'static, str>, u64>>,
+    /// By deployment: how many rounds had been finalized.
+    rounds: LiteMap<usize, usize>,
 }
 
 /// A round as it was first seen to open.
@@ -233,7 +235,8 @@ impl Witness {
     /// Marks the current point in the run.
     pub(super) fn mark(&self, now: Time) -> Mark {
         let lines = self.nodes.iter().map(|known| known.lines.clone()).collect();
-        Mark { seq: self.seq, at: now, lines }
+        let rounds = self.finalized_at.iter().map(|(home, times)| (*home, times.len())).collect();
+        Mark { seq: self.seq, at: now, lines, rounds }
     }
 
     pub(super) fn of(&self, node: NodeId) -> &Known {
@@ -244,6 +247,12 @@ impl Witness {
     pub(super) fn lines_since(&self, node: NodeId, name: &str, mark: &Mark) -> u64 {
         let before = mark.lines.get(node).and_then(|lines| lines.get(name)).copied().unwrap_or(0);
         self.of(node).lines_in_all(name).saturating_sub(before)
+    }
+
+    /// How many rounds of a node's deployment were finalized for the first time since a moment.
+    pub(super) fn rounds_since(&self, node: NodeId, mark: &Mark) -> u64 {
+        let home = self.of(node).home;
+        count(self.finalized_at(home).len() - mark.rounds.get(&home).copied().unwrap_or(0))
     }
 
     /// Whether any node, including the peer itself, has refused this peer for a matching reason since `mark`.
@@ -479,6 +488,11 @@ impl Known {
     /// Whether the committee may refuse the node, because it announced its retirement or is Byzantine.
     pub(super) const fn may_be_retired(&self) -> bool {
         self.had_left || self.liar
+    }
+
+    /// Whether the node's reports prove nothing.
+    pub(super) const fn is_byzantine(&self) -> bool {
+        self.liar
     }
 
     /// The headers of the rounds that the node has seen open but not end.

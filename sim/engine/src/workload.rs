@@ -8,7 +8,7 @@ use zipnet_scenarios_format::verbs::WorkloadDo;
 use zipnet_scenarios_format::words::{Aspect, Concern};
 use zipnet_sim_world::random::Random;
 
-use super::Run;
+use super::{Phase, Run};
 use crate::site::cast::NodeId;
 use crate::site::{Site, Submission};
 
@@ -29,7 +29,7 @@ impl<S: Site> Run<'_, S> {
             let during = &workload.during;
             let on = match step {
                 Some(step) => during.is_empty() || during.iter().any(|id| id.0 == step),
-                None => during.is_empty() && self.counted.is_some(),
+                None => during.is_empty() && self.phase == Phase::Lingering,
             };
             if !on {
                 continue;

@@ -19,14 +19,17 @@ use zipnet_properties::Seen;
 use zipnet_properties::remembered::Remembering;
 use zipnet_sim_world::chain::{NodeIndex, Tamper};
 use zipnet_sim_world::decodings;
+use zipnet_sim_world::loops::Loop;
 use zipnet_sim_world::network::Tap;
 use zipnet_sim_world::util::lock;
 
+mod busy;
 mod historic;
 mod leak;
 
 #[doc(hidden)]
 pub use self::PropertyProbe as Onlooker;
+use self::busy::LOOPS;
 use self::historic::Historic;
 use self::leak::LEAKS;
 pub use self::leak::{Leak, Leaking};
@@ -135,6 +138,8 @@ pub enum Defect {
     MapOrder,
     /// The network or the disk deviates once.
     Tampered(Tamper),
+    /// A node loops without waiting.
+    Loops(Loop),
 }
 
 impl Defect {
@@ -145,7 +150,8 @@ impl Defect {
         let leaks = LEAKS.iter().map(|(leak, marker)| (Self::Leaks(*leak), *marker));
         let others = [(Self::WallClock, WALL_CLOCK), (Self::MapOrder, MAP_ORDER)];
         let tampers = TAMPERS.iter().map(|(tamper, marker)| (Self::Tampered(*tamper), *marker));
-        rules.chain(historic).chain(leaks).chain(others).chain(tampers)
+        let loops = LOOPS.iter().map(|(kind, marker)| (Self::Loops(*kind), *marker));
+        rules.chain(historic).chain(loops).chain(leaks).chain(others).chain(tampers)
     }
 
     /// The defect of this name, with its marker.
@@ -365,8 +371,11 @@ impl Planted {
 
     /// The tap of a node, with what the defect does to its messages.
     pub fn tap(&self, node: NodeIndex, tap: Arc<dyn Tap>) -> Arc<dyn Tap> {
-        let Some(Defect::Historic(rule)) = self.at(node) else { return tap };
-        rule.before(tap)
+        match self.at(node) {
+            Some(Defect::Historic(rule)) => rule.before(tap),
+            Some(Defect::Loops(kind)) => busy::before(kind, tap),
+            _ => tap,
+        }
     }
 
     fn at(&self, node: NodeIndex) -> Option<Defect> {
@@ -393,7 +402,8 @@ mod tests {
     #[test]
     fn every_rule_is_a_guard_of_scenarios() {
         let historic = Historic::ALL.iter().map(|(_, marker)| marker);
-        for marker in RULES.iter().map(|(_, marker)| marker).chain(historic) {
+        let loops = LOOPS.iter().map(|(_, marker)| marker);
+        for marker in RULES.iter().map(|(_, marker)| marker).chain(historic).chain(loops) {
             assert!(Guard::ALL.iter().any(|(_, name, _)| *name == Defect::name(marker)), "{marker}");
         }
     }

@@ -22,10 +22,12 @@ use zipnet_node::status;
 use zipnet_properties::history::History;
 use zipnet_properties::{self as properties, Named, Seen, Subject, Watch};
 use zipnet_reports_format::effect::{Effect, Unlogged};
+use zipnet_scenarios_format::value::Span;
 use zipnet_scenarios_format::words::{Property, Word as _};
 use zipnet_sim_engine::site::Breach;
 use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_world::chain::{Kind, NodeIndex, Recorder, View};
+use zipnet_sim_world::loops::Loop;
 use zipnet_sim_world::runtime::{current_node, now};
 use zipnet_sim_world::util::count;
 use zipnet_sim_world::util::lock;
@@ -128,23 +130,26 @@ impl Collector {
     /// The node whose task is running has panicked.
     pub(super) fn panicked(&self, said: &str) {
         let mut state = self.state();
-        let node = current_node().expect("only tasks of nodes are contained");
-        let known = usize::try_from(node.0).ok().and_then(|node| state.nodes.get(node));
-        let name = known.expect("every node is enrolled").subject.name.clone();
-        let (place, detail) = ((state.recorder.events(), now()), format!("{name} panicked at {said}"));
-        let effect = Effect::Unlogged(Unlogged::Panicked { text: detail.clone() });
-        state.recorder.note(now(), node, Kind::Effect, &effect.to_json());
         let sentence = "No node panics, whatever it is sent and whatever happens to it.";
-        state.report(Breach {
-            property: "panic",
-            sentence,
-            node: name,
-            detail,
-            place: Some(place),
-            // The source location of the panic.
-            rule: said.split_whitespace().next().unwrap_or_default().to_owned(),
-            events: Vec::new(),
-        });
+        // The rule is the source location of the panic.
+        let rule = said.split_whitespace().next().unwrap_or_default();
+        let (node, breach) = state.of_running_node("panic", sentence, rule, &format!("panicked at {said}"));
+        let effect = Effect::Unlogged(Unlogged::Panicked { text: breach.detail.clone() });
+        state.recorder.note(now(), node, Kind::Effect, &effect.to_json());
+        state.report(breach);
+    }
+
+    /// The node whose task is running loops without waiting. It may compute for `limit` at a time.
+    pub(super) fn loops(&self, kind: Loop, limit: Span) {
+        let mut state = self.state();
+        let (rule, how) = match kind {
+            Loop::Computes => ("computes", format!("computed for {limit} of CPU time without waiting")),
+            Loop::WakesItself => ("wakes-itself", "has a task that wakes itself again and again".to_owned()),
+        };
+        let (node, breach) =
+            state.of_running_node(Property::NoBusyLoop.name(), "No node loops without waiting.", rule, &how);
+        state.recorder.note(now(), node, Kind::Note, &breach.detail);
+        state.report(breach);
     }
 
     /// A disk was emptied.
@@ -341,6 +346,22 @@ impl State {
             let breach = Breach::of(violation, &known.subject.name);
             self.report(Breach { place: Some((event, now)), events, ..breach });
         }
+    }
+
+    /// The node whose task is running, and its violation at the next event. `how` follows the node's name.
+    fn of_running_node(
+        &self,
+        property: &'static str,
+        sentence: &'static str,
+        rule: &str,
+        how: &str,
+    ) -> (NodeIndex, Breach) {
+        let index = current_node().expect("only tasks of nodes are contained");
+        let node = usize::try_from(index.0).expect("a node index fits usize");
+        let name = self.nodes[node].subject.name.clone();
+        let (detail, place) = (format!("{name} {how}"), Some((self.recorder.events(), now())));
+        let (rule, events) = (rule.to_owned(), self.history.last_of(node));
+        (index, Breach { property, sentence, node: name, detail, place, rule, events })
     }
 
     /// Keeps the first breach, and wakes the engine.

@@ -70,7 +70,9 @@ use zipnet_sim_world::disk::{Crash, DiskImage, Trouble};
 use zipnet_sim_world::network::NetworkConfig;
 use zipnet_sim_world::random::{Branch, Random, enter_branch};
 use zipnet_sim_world::runtime::{SimRuntime, now};
-use zipnet_sim_world::{Host, Process, Simulation, WALL_CLOCK_START, decodings, heap, panics, simulate};
+use zipnet_sim_world::{
+    Host, Process, Simulation, WALL_CLOCK_START, decodings, heap, loops, panics, simulate,
+};
 
 mod answers;
 mod archive;
@@ -109,7 +111,8 @@ const TOOL_WAIT: Duration = Duration::from_secs(60);
 /// The time after which all links to a crashed server have timed out, as for a real one.
 const DEAD_AFTER: Duration = Duration::from_secs(14);
 
-/// The options of a run besides its scenario and seed. Only `defect`, `branch` and `until` change what happens.
+/// The options of a run besides its scenario and seed. Only `defect`, `branch`, `until` and `endless_poll` change what
+/// happens.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
     /// The defect to plant, by name; none in an ordinary run.
@@ -126,6 +129,8 @@ pub struct Options {
     pub until: Option<u64>,
     /// Whether the result lists the choices of the run.
     pub choices: bool,
+    /// The poll of a node that did not return in an earlier process: see [`loops`]. The run fails there.
+    pub endless_poll: Option<u64>,
 }
 
 /// Whether clients write what a scenario has them write.
@@ -223,7 +228,8 @@ fn run_once(
     if scenario.thresholds.iter().any(|threshold| threshold.metric.is_of_delivery()) {
         collector.ledger(Ledger::follow_messages);
     }
-    let witness = collector.clone();
+    let (witness, loop_witness, limit) =
+        (collector.clone(), collector.clone(), scenario.limits.compute_limit);
     let run = || {
         simulate(
             chance.clone(),
@@ -242,6 +248,7 @@ fn run_once(
             },
         )
     };
+    let run = || loops::witnessed(options.endless_poll, move |kind| loop_witness.loops(kind, limit), run);
     let ended = panics::witnessed(move |said| witness.panicked(&said), run);
     recorder.finish().map_err(|reason| format!("write the event log: {reason}"))?;
     let mut result = ended?.expect("nobody interrupts a simulation");
@@ -275,7 +282,11 @@ fn disturbance(defect: Defect) -> Vec<String> {
             let map: std::collections::HashMap<usize, ()> = (0..16).map(|number| (number, ())).collect();
             map.into_keys().map(|number| number.to_string()).collect()
         }
-        Defect::Without(_) | Defect::Historic(_) | Defect::Leaks(_) | Defect::Tampered(_) => Vec::new(),
+        Defect::Without(_)
+        | Defect::Historic(_)
+        | Defect::Leaks(_)
+        | Defect::Tampered(_)
+        | Defect::Loops(_) => Vec::new(),
     }
 }
 
@@ -1026,6 +1037,11 @@ impl Site for Machines {
             };
             *kib = heap::freed_kib(end).await;
         }
+    }
+
+    /// A run that is compared with a silent one repeats a run whose end has been checked.
+    fn checks_ending(&self) -> bool {
+        self.simulation.recorder().view() == View::Whole
     }
 
     fn is_repeat(&self, header: &Digest) -> bool {

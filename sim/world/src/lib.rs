@@ -32,6 +32,7 @@ pub mod decodings;
 pub mod disk;
 mod effect;
 pub mod heap;
+pub mod loops;
 pub mod network;
 pub mod panics;
 pub mod processor;

@@ -8,6 +8,8 @@ use std::sync::Once;
 
 use futures_util::FutureExt as _;
 
+use crate::loops::Meter;
+
 /// The source folders of code that runs within a node's tasks but is not part of the node.
 const OURS: [&str; 3] = ["sim/", "reports/", "scenarios/"];
 
@@ -39,13 +41,14 @@ pub fn witnessed<T>(witness: impl Fn(String) + 'static, run: impl FnOnce() -> T)
     ran
 }
 
-/// A task of a node. If it panics while a witness is installed, it never completes.
+/// A task of a node. If it panics or loops while a witness is installed, it never completes.
 pub(crate) fn contained<F: Future>(task: F) -> impl Future<Output = F::Output> {
     let mut task = AssertUnwindSafe(Box::pin(task)).catch_unwind();
     async move {
+        let mut meter = Meter::default();
         let polled = poll_fn(|context| {
             IN_NODE.set(true);
-            let polled = task.poll_unpin(context);
+            let polled = meter.poll(|| task.poll_unpin(context));
             IN_NODE.set(false);
             polled
         });

@@ -99,6 +99,11 @@ pub fn current_node() -> Option<NodeIndex> {
     with_local(|local| local.node)
 }
 
+/// A count that rises with every event and timer of the run. Zero in the simulator's own tasks.
+pub(crate) fn activity() -> u64 {
+    with_local(|local| local.recorder.events() + local.recorder.timers()).unwrap_or(0)
+}
+
 /// The processor of the node whose task is running.
 fn processor() -> Option<Processor> {
     with_local(|local| local.processor.clone())

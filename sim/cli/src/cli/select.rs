@@ -32,6 +32,12 @@ pub(super) struct SelectFlags {
     /// Other commands take the PATH hardened:FILE.
     #[arg(long)]
     hardened: bool,
+    /// Treat warnings as failures, as a `[strict]` table in the file does.
+    ///
+    /// Each run must then end with a delivered message, and leave nothing behind. Other commands take the PATH
+    /// strict:FILE.
+    #[arg(long)]
+    strict: bool,
     /// Use this layout instead of that of the files.
     ///
     /// Other commands take the PATH coded:FILE or slots:FILE.
@@ -110,7 +116,7 @@ pub(super) fn select(flags: &SelectFlags) -> Result<Vec<Selected>, Exit> {
         })?;
         paths.extend(found.into_iter().map(builtin_path::of));
     }
-    let variant = Variant { hardened: flags.hardened, layout: flags.layout };
+    let variant = Variant { strict: flags.strict, hardened: flags.hardened, layout: flags.layout };
     paths.iter_mut().for_each(|path| *path = variant.path(path));
     let all = selection::read(&paths).map_err(|refusals| {
         let mut exit = Exit::Held;

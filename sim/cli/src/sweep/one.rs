@@ -24,6 +24,7 @@ use crate::embedded;
 use crate::live::{Binaries, Interrupt};
 use crate::stopwatch::{Stopwatch, processor_time, processor_time_of_children};
 use crate::sweep::selection::{self, Unreadable};
+use crate::sweep::watchdog;
 use crate::ui::streams::{fail, to_stderr};
 use crate::{about, live};
 
@@ -71,6 +72,9 @@ pub(crate) struct Flags {
     /// Ask every node for its status after this event.
     #[arg(long, value_name = "EVENT", conflicts_with = "live")]
     pub(crate) until: Option<u64>,
+    /// Fail at this poll of a node, which did not return in an earlier process.
+    #[arg(long, value_name = "POLL", conflicts_with = "live")]
+    pub(crate) endless_poll: Option<u64>,
     /// List the choices of the run in its result.
     #[arg(long, conflicts_with = "live")]
     pub(crate) choices: bool,
@@ -188,12 +192,20 @@ fn simulate(scenario: &Scenario, flags: &Flags) -> Result<Ran, String> {
         branch: flags.branch,
         until: flags.until,
         choices: flags.choices || flags.trace.is_some(),
+        endless_poll: flags.endless_poll,
     };
-    let mut ran = simulated::run(scenario, flags.seed, &options);
+    let (limit, temporary) =
+        (scenario.limits.compute_limit, flags.event_log().filter(|_| flags.out.is_none()));
+    let run = |options: &simulated::Options| {
+        watchdog::watched(limit.duration(), temporary.as_deref(), || {
+            simulated::run(scenario, flags.seed, options)
+        })
+    };
+    let mut ran = run(&options);
     if let (Err(reason), true) = (&ran, options.event_log.is_some()) {
         unwritten = Some(reason.clone());
         options.event_log = None;
-        ran = simulated::run(scenario, flags.seed, &options);
+        ran = run(&options);
     }
     let mut result = ran?;
     result.cpu_s = Seconds::from(processor_time().saturating_sub(used_before));

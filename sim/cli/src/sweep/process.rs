@@ -21,7 +21,7 @@ use zipnet_sim_world::util::lock;
 use crate::about;
 use crate::live::process::own_binary;
 use crate::sweep::one::Extra;
-use crate::sweep::{INTERRUPTED, determinism, one};
+use crate::sweep::{INTERRUPTED, determinism, one, watchdog};
 
 /// One run to execute.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -281,6 +281,8 @@ struct Wanted<'a> {
     window: Option<&'a Range<u64>>,
     /// Only what an outside observer sees.
     outside: Option<Speech>,
+    /// A failure at this poll of a node, which did not return before.
+    endless_poll: Option<u64>,
 }
 
 /// Repeats an earlier run, and returns some of its events as text.
@@ -355,6 +357,11 @@ fn start(job: &Job, wanted: &Wanted<'_>, fence: &Fence) -> Result<RunResult, Tro
         fence.inner().unwritten.get_or_insert(said);
         return Ok(result);
     }
+    if wanted.endless_poll.is_none()
+        && let Some(poll) = watchdog::endless_poll(&String::from_utf8_lossy(&stdout))
+    {
+        return start(job, &Wanted { endless_poll: Some(poll), ..*wanted }, fence);
+    }
     if is_interrupted(status, job) {
         // A signal to the process group may reach a run before the sweep has handled its own.
         fence.close_softly(INTERRUPTED);
@@ -405,6 +412,9 @@ fn arguments(job: &Job, wanted: &Wanted<'_>) -> Vec<OsString> {
     }
     if let Some(event) = job.until {
         arguments.extend(["--until".into(), event.to_string().into()]);
+    }
+    if let Some(poll) = wanted.endless_poll {
+        arguments.extend(["--endless-poll".into(), poll.to_string().into()]);
     }
     if let Some(window) = wanted.window {
         arguments.extend(["--window".into(), format!("{}..{}", window.start, window.end).into()]);

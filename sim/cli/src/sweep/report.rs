@@ -1,7 +1,7 @@
 //! What a sweep prints while it runs, and the files that it writes at the end.
 //!
 //! - [`lines`]: the columns; [`summary`]: the counts; [`counters`]: what `--verbose` adds.
-//! - [`failure`]: a run that failed.
+//! - [`failure`]: a run that failed; [`warnings`]: what passing runs have left behind.
 //! - [`page`]: the diagrams and traces of the HTML report.
 //! - [`progress`]: the progress bar.
 //! - [`junit`], [`github`]: output for CI systems.
@@ -36,11 +36,12 @@ mod lines;
 mod page;
 mod progress;
 mod summary;
+mod warnings;
 
 use counters::Sums;
 pub(crate) use failure::describe;
 pub(crate) use github::annotate;
-use lines::{Label, Layout, short_time, verbatim};
+use lines::{INDENT, Label, Layout, short_time, verbatim};
 use progress::Progress;
 use summary::Tally;
 
@@ -81,6 +82,8 @@ pub(crate) struct Reporter<'o> {
     results: String,
     /// Further lines of the summary, about what was covered.
     covered: Vec<String>,
+    /// How many scenarios have warnings.
+    warned: u64,
     /// How long the slowest shard took, if shards are merged.
     shard_time: Option<Seconds>,
     layout: Layout,
@@ -117,6 +120,7 @@ impl<'o> Reporter<'o> {
             clusters: Vec::new(),
             results: String::new(),
             covered: Vec::new(),
+            warned: 0,
             shard_time: None,
             layout: Layout::new(terminal::width(), has_color, names),
             progress: Progress::new(options.wall_budget),
@@ -325,11 +329,15 @@ impl<'o> Reporter<'o> {
             counts.next().map(|first| layout.labelled(Label::Summary(self.exit()), Some(elapsed), &first)),
         );
         let label = if self.shard_time.is_some() { "incomplete" } else { "stopped early" };
+        let warned = (self.warned > 0).then(|| {
+            format!("{} with warnings, which --strict makes failures", counted(self.warned, "scenario"))
+        });
         let stopped = cut.map(|reason| format!("{label}: {reason}"));
         lines.extend(
             counts
                 .chain([self.scope.to_string()])
                 .chain(self.covered.clone())
+                .chain(warned)
                 .chain(stopped)
                 .chain([self.outcome()])
                 .map(|line| layout.continued(&line)),
@@ -366,7 +374,14 @@ impl<'o> Reporter<'o> {
         if own.has_failures() {
             self.recap.push(first.clone());
         }
-        let text = [vec![first], self.details(task, &judgement, &sums, coverage)].concat().join("\n");
+        let mut lines = [vec![first], self.details(task, &judgement, &sums, coverage)].concat();
+        let warnings = warnings::of(&Vec::from_iter(task.sweep.results()));
+        self.warned += u64::from(!warnings.is_empty());
+        for warning in &warnings {
+            self.progress.suspend(|| github::warn(&task.scenario.path, warning));
+            lines.extend(format!("warning: {warning}").lines().map(|line| terminal::wrap_item(INDENT, line)));
+        }
+        let text = lines.join("\n");
 
         let held = task.sweep.results().filter(|result| result.verdict == Verdict::Held).count();
         let line = Line::Scenario(Box::new(ScenarioResult {

@@ -74,6 +74,7 @@ pub(crate) fn result(seed: u64, verdict: Verdict) -> RunResult {
         repeated: false,
         unlinked: false,
         lingered_s: Seconds::ZERO,
+        warnings: BTreeMap::new(),
         sent: BTreeMap::new(),
         idle_sent: BTreeMap::new(),
         counts: Counts::default(),

@@ -1,4 +1,4 @@
-//! Variants of a scenario file, selected by prefixes of its path: `hardened:coded:FILE`.
+//! Variants of a scenario file, selected by prefixes of its path: `strict:hardened:coded:FILE`.
 //!
 //! Results and commands name a run by this path, and workers and traces get the variant's text.
 
@@ -6,12 +6,14 @@ use std::path::{Path, PathBuf};
 
 use zipnet_scenarios_format::words::{Layout, Word as _};
 
+const STRICT: &str = "strict";
 const HARDENED: &str = "hardened";
 const HARDENED_TABLE: &str = "[hardened]";
 
 /// How a run differs from its file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Variant {
+    pub(crate) strict: bool,
     pub(crate) hardened: bool,
     pub(crate) layout: Option<Layout>,
 }
@@ -24,6 +26,7 @@ impl Variant {
             match Layout::parse(prefix) {
                 Some(layout) => variant.layout = variant.layout.or(Some(layout)),
                 None if prefix == HARDENED => variant.hardened = true,
+                None if prefix == STRICT => variant.strict = true,
                 None => break,
             }
             path = Path::new(rest);
@@ -34,13 +37,19 @@ impl Variant {
     /// The path that selects this variant of what `path` selects.
     pub(crate) fn path(self, path: &Path) -> PathBuf {
         let (own, plain) = Self::split(path);
-        let both = Self { hardened: self.hardened || own.hardened, layout: self.layout.or(own.layout) };
-        let mut path = std::ffi::OsString::from(both.prefix(':'));
+        let both = Self {
+            strict: self.strict || own.strict,
+            hardened: self.hardened || own.hardened,
+            layout: self.layout.or(own.layout),
+        };
+        let mut path =
+            std::ffi::OsString::from(if both.strict { format!("{STRICT}:") } else { String::new() });
+        path.push(both.prefix(':'));
         path.push(plain);
         path.into()
     }
 
-    /// The variant's names, each followed by the separator.
+    /// The variant's names, each followed by the separator. `strict` only adds checks, so it is not among them.
     pub(crate) fn prefix(self, separator: char) -> String {
         let names = self.hardened.then_some(HARDENED).into_iter().chain(self.layout.map(Layout::name));
         names.map(|name| format!("{name}{separator}")).collect()
@@ -48,6 +57,9 @@ impl Variant {
 
     /// The text of this variant. Its tables go last, so that line numbers stay those of the file.
     pub(crate) fn text(self, mut text: String) -> String {
+        if self.strict && zipnet_scenarios_format::read("", &text).is_ok_and(|it| it.strict.is_none()) {
+            text = format!("{text}\n[{STRICT}]\n");
+        }
         if self.hardened && !text.lines().any(|line| line.trim_start().starts_with(HARDENED_TABLE)) {
             text = format!("{text}\n{HARDENED_TABLE}\n");
         }
@@ -65,13 +77,14 @@ impl Variant {
 mod tests {
     use super::*;
 
-    const CODED: Variant = Variant { hardened: false, layout: Some(Layout::Coded) };
+    const CODED: Variant = Variant { strict: false, hardened: false, layout: Some(Layout::Coded) };
 
     #[test]
     fn prefixes_combine_in_one_order() {
         for (given, expected) in [
             ("a.toml", "coded:a.toml"),
             ("slots:hardened:a.toml", "hardened:coded:a.toml"),
+            ("hardened:strict:a.toml", "strict:hardened:coded:a.toml"),
             ("coded:builtin:a", "coded:builtin:a"),
         ] {
             assert_eq!(CODED.path(Path::new(given)), Path::new(expected));
@@ -81,7 +94,7 @@ mod tests {
 
     #[test]
     fn a_later_layout_replaces_an_earlier_one() {
-        let slots = Variant { hardened: true, layout: Some(Layout::Slots) };
+        let slots = Variant { strict: false, hardened: true, layout: Some(Layout::Slots) };
         let text = CODED.text(slots.text("schema = 1".to_owned()));
         let lines: Vec<_> = text.lines().filter(|line| !line.is_empty()).collect();
         assert_eq!(lines, ["schema = 1", "[hardened]", "[override]", "layout = \"coded\""]);

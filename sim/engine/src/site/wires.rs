@@ -57,6 +57,11 @@ pub struct Paths {
 }
 
 impl Wires {
+    /// The paths that steps have cut, as (sender, receiver).
+    pub(crate) fn partitions(&self) -> impl Iterator<Item = (NodeId, NodeId)> {
+        self.partitions.iter().copied()
+    }
+
     /// Initializes every path between this many nodes from the scenario.
     pub(crate) fn new(scenario: &Scenario, nodes: usize) -> Self {
         Self { nodes, base: model(scenario), partitions: BTreeSet::new() }

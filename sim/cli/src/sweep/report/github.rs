@@ -11,15 +11,22 @@ use crate::ui::terminal::is_set;
 /// Marks a line of a file, if this is a job of GitHub Actions.
 pub(crate) fn annotate(file: &str, line: u64, message: &str) {
     if is_set("GITHUB_ACTIONS") {
-        workflow_command(&annotation(file, line, message));
+        workflow_command(&annotation("error", file, line, message));
+    }
+}
+
+/// Marks a file with a warning, if this is a job of GitHub Actions.
+pub(super) fn warn(file: &str, message: &str) {
+    if is_set("GITHUB_ACTIONS") {
+        workflow_command(&annotation("warning", file, 1, message));
     }
 }
 
 /// A workflow command of GitHub Actions. Its own separators are escaped as it demands.
-fn annotation(file: &str, line: u64, message: &str) -> String {
+fn annotation(level: &str, file: &str, line: u64, message: &str) -> String {
     let data = |text: &str| text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A");
     let property = |text: &str| data(text).replace(':', "%3A").replace(',', "%2C");
-    format!("::error file={},line={line}::{}", property(file), data(message))
+    format!("::{level} file={},line={line}::{}", property(file), data(message))
 }
 
 /// The file whose text GitHub Actions shows on the page of a job.
@@ -41,7 +48,7 @@ mod tests {
     #[test]
     fn an_annotation_keeps_its_separators() {
         assert_eq!(
-            annotation("a,b:c.toml", 7, "100 %\nno: yes"),
+            annotation("error", "a,b:c.toml", 7, "100 %\nno: yes"),
             "::error file=a%2Cb%3Ac.toml,line=7::100 %25%0Ano: yes"
         );
     }

@@ -1,0 +1,40 @@
+//! The warnings of a scenario's runs, which a strict scenario would fail for.
+
+use std::collections::BTreeMap;
+
+use zipnet_reports::RunResult;
+use zipnet_reports::words::counted_len;
+
+/// Each kind of warning once, in the words of the first run that has it.
+pub(super) fn of(results: &[&RunResult]) -> Vec<String> {
+    let mut kinds = BTreeMap::new();
+    for result in results {
+        for (kind, text) in &result.warnings {
+            kinds.entry(kind).or_insert((text, result.seed, 0)).2 += 1;
+        }
+    }
+    let describe = |(kind, (text, seed, runs)): (&String, (&String, u64, usize))| {
+        let some = format!(", in {runs} of {}, first with seed {seed}", counted_len(results.len(), "run"));
+        format!("{kind}{}: {text}", if runs < results.len() { &some } else { "" })
+    };
+    kinds.into_iter().map(describe).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use zipnet_reports::Verdict;
+
+    use super::*;
+    use crate::sweep::tests::result;
+
+    #[test]
+    fn each_kind_is_shown_once_with_the_runs_that_have_it() {
+        let run = |seed: u64, kinds: &[&str]| RunResult {
+            warnings: kinds.iter().map(|kind| ((*kind).to_owned(), format!("text {seed}"))).collect(),
+            ..result(seed, Verdict::Held)
+        };
+        let runs = [run(0, &["always"]), run(1, &["always", "rare"]), run(2, &["always", "rare"])];
+        let expected = ["always: text 0", "rare, in 2 of 3 runs, first with seed 1: text 1"];
+        assert_eq!(of(&runs.each_ref()), expected);
+    }
+}

@@ -1,0 +1,174 @@
+//! The checks that end a run: each instance delivers a new message, and the procedure has left nothing behind.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+
+use zipnet_core::machine::{Outcome, RequestId};
+use zipnet_facts::{Variable, duration, variable};
+use zipnet_reports_format::{Class, Verdict};
+use zipnet_scenarios_format::node::Role;
+use zipnet_scenarios_format::scenario::Strict;
+use zipnet_scenarios_format::value::Span;
+use zipnet_scenarios_format::words::Word as _;
+
+use super::story::Causes;
+use super::{Found, Going, Run};
+use crate::site::cast::NodeId;
+use crate::site::{Site, Submission};
+
+/// The names of the two checks, and their statements.
+const DELIVERS: &str = "ends-healthy";
+const DELIVERS_SENTENCE: &str =
+    "When the procedure and its faults are over, the instance delivers a new message.";
+const TIDY: &str = "nothing-left-behind";
+const TIDY_SENTENCE: &str = "The procedure leaves nothing behind that `[strict]` does not declare.";
+
+/// A message has this time to land before another client is given one as well.
+const ATTEMPT: Patience = Patience { least: Duration::from_secs(10), periods: 3 };
+/// An instance has this time to deliver a message. It covers an election, a failover and the longest pause between dials.
+const DELIVERY: Patience = Patience { least: Duration::from_secs(120), periods: 20 };
+/// A stall cause lasts if a node reports it throughout this time.
+const LASTING: Patience = Patience { least: Duration::from_secs(60), periods: 10 };
+
+/// How often nodes are asked whether they still report a cause.
+const STATUS_INTERVAL: Duration = Duration::from_secs(2);
+
+/// A time that grows with the round period.
+#[derive(Clone, Copy)]
+struct Patience {
+    least: Duration,
+    periods: u32,
+}
+
+/// A message that has no outcome yet.
+struct Probe {
+    client: NodeId,
+    process: u64,
+    request: RequestId,
+}
+
+impl<S: Site> Run<'_, S> {
+    /// Runs both checks. They fail a strict scenario, and otherwise add warnings.
+    pub(super) async fn check_ending(&mut self) -> Going {
+        let declared = self.scenario.strict.clone().unwrap_or_default();
+        if declared.ends_stalled.is_some() || !self.site.checks_ending() {
+            return Ok(());
+        }
+        self.site.note("final checks");
+        let mut is_stalled = false;
+        for home in self.instances_in_service() {
+            let Err(how) = self.deliver(home).await? else { continue };
+            if self.scenario.strict.is_some() {
+                let (detail, class) = self.stalled(how, DELIVERS).await;
+                let found = Found::new(Verdict::NotConverged, DELIVERS, DELIVERS_SENTENCE, detail);
+                return Err(Found { class, ..found }.into());
+            }
+            let cause = self.main_cause().await.map(|cause| format!("\n{cause}")).unwrap_or_default();
+            self.warn(DELIVERS, how + &cause);
+            is_stalled = true;
+        }
+        // Without rounds, nearly every node has a cause.
+        let causes = if is_stalled { Causes::new() } else { self.lasting_causes(&declared).await? };
+        self.report_leftovers(&declared, &causes)
+    }
+
+    /// The instances with a running server, or else the main one.
+    fn instances_in_service(&self) -> Vec<usize> {
+        let all = 0..self.site.cast().deployments().len();
+        let running: Vec<_> = all.filter(|home| !self.servers_up(*home).is_empty()).collect();
+        if running.is_empty() { vec![0] } else { running }
+    }
+
+    /// Gives messages to the honest clients of an instance in turn, until one lands. The inner error says why none did.
+    async fn deliver(&mut self, home: usize) -> Going<Result<(), String>> {
+        let name = &self.site.cast().deployments()[home].name;
+        let instance = if name.is_empty() { "the instance".to_owned() } else { format!("instance {name}") };
+        let mut clients = self.up(home, Role::Client);
+        clients.retain(|client| !self.site.cast().reads(*client) && !self.witness.of(*client).is_byzantine());
+        if clients.is_empty() {
+            return Ok(Err(format!("{instance} cannot deliver a message: no honest client is running")));
+        }
+        let (attempt, within) = (self.allowed(ATTEMPT), self.allowed(DELIVERY));
+        let (mut next, end) = (self.now(), self.now().after(within));
+        let (mut probes, mut turns) = (Vec::<Probe>::new(), clients.iter().copied().cycle());
+        while self.now() < end {
+            let outcome = |probe: &Probe| self.witness.of(probe.client).outcome(probe.process, probe.request);
+            if probes.iter().any(|probe| outcome(probe) == Some(Outcome::Landed)) {
+                return Ok(Ok(()));
+            }
+            let has_failed = probes.last().is_some_and(|probe| outcome(probe).is_some());
+            probes.retain(|probe| outcome(probe).is_none());
+            if has_failed || self.now() >= next {
+                next = self.now().after(attempt);
+                let is_free = |client: &NodeId| probes.iter().all(|probe| probe.client != *client);
+                if let Some(client) = turns.by_ref().take(clients.len()).find(is_free) {
+                    probes.extend(self.submit(client).await);
+                }
+            }
+            self.pass_for(S::LOOK).await?;
+        }
+        Ok(Err(format!("{instance} delivered no new message in the {} after the procedure", shown(within))))
+    }
+
+    async fn submit(&mut self, client: NodeId) -> Option<Probe> {
+        let mut payload = format!("{client} asks at {} ns whether messages land", self.now().0).into_bytes();
+        payload.truncate(self.site.payload_bytes(client));
+        let request = self.site.publish(client, Submission { payload, deadline: None }).await.ok()?;
+        Some(Probe { client, process: self.witness.of(client).process(), request })
+    }
+
+    /// The undeclared stall causes that a node keeps reporting.
+    async fn lasting_causes(&mut self, declared: &Strict) -> Going<Causes> {
+        let end = self.now().after(self.allowed(LASTING));
+        let mut lasting = self.status_causes().await;
+        lasting.retain(|name, _| declared.causes.iter().all(|cause| !cause.names().contains(&name.as_str())));
+        while !lasting.is_empty() && self.now() < end {
+            self.pass_for(STATUS_INTERVAL).await?;
+            let mut current = self.status_causes().await;
+            current.retain(|name, (nodes, _)| {
+                nodes.retain(|node| lasting.get(name).is_some_and(|(before, _)| before.contains(node)));
+                !nodes.is_empty()
+            });
+            lasting = current;
+        }
+        Ok(lasting)
+    }
+
+    fn report_leftovers(&mut self, declared: &Strict, causes: &Causes) -> Going {
+        let notes = self.left_undone().into_iter().chain(self.inconsistencies()).chain(self.open_partition());
+        let notes = notes.filter(|(kind, _)| !declared.leaves.contains(kind));
+        let notes = notes.map(|(kind, text)| (kind.name().to_owned(), text));
+        let causes = causes.iter().map(|(name, (nodes, text))| {
+            (name.clone(), format!("{}: {}", self.names(nodes), self.named(text)))
+        });
+        let left: Vec<_> = notes.chain(causes).collect();
+        if self.scenario.strict.is_none() {
+            left.into_iter().for_each(|(kind, text)| self.warn(&kind, text));
+            return Ok(());
+        }
+        if left.is_empty() {
+            return Ok(());
+        }
+        let lines = Vec::from_iter(left.iter().map(|(kind, text)| format!("{kind}: {text}")));
+        let found =
+            Found::new(Verdict::NotConverged, TIDY, TIDY_SENTENCE, lines.join("\n") + &self.timeline());
+        let class = Class { causes: left.into_iter().map(|(kind, _)| kind).collect(), ..Class::of(TIDY) };
+        Err(Found { class, ..found }.into())
+    }
+
+    /// The time that this patience allows with the longest round period of any server.
+    fn allowed(&self, Patience { least, periods }: Patience) -> Duration {
+        let cast = self.site.cast();
+        let default = Variable::named(variable::ROUND_PERIOD).and_then(|period| period.default());
+        let period = |settings: &BTreeMap<&str, String>| {
+            let set = settings.get(variable::ROUND_PERIOD).map(String::as_str).filter(|it| !it.is_empty());
+            duration::parse(set.or(default)?).ok()
+        };
+        let longest = cast.all().filter_map(|(node, _)| period(cast.settings(node))).max();
+        least.max(longest.unwrap_or_default().saturating_mul(periods))
+    }
+}
+
+fn shown(time: Duration) -> Span {
+    u64::try_from(time.as_millis()).ok().and_then(Span::from_millis).unwrap_or(Span::MAX)
+}

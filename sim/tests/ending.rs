@@ -1,0 +1,130 @@
+//! A run passes only on evidence that follows its actions, and says what its procedure has left behind.
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+use std::fs;
+
+use crate::support::{Said, has, has_all, json_runs, read_scenario, scratch, shipped, simulator};
+
+const HEAD: &str = r#"
+schema = 1
+title = "A procedure ends"
+prose = "The test supplies its last step."
+choices = []
+[tuning]
+[topology]
+servers = 3
+aggregators = 1
+clients = 3
+[topology.server_env]
+ZIPNET_MIN_PARTICIPANTS = "2"
+[[step]]
+id = "rounds"
+say = "Rounds are finalized."
+until.rounds-finalized = { count = 1 }
+[[step]]
+id = "last"
+say = "The last step."
+"#;
+
+const STOP_AGGREGATOR: &str = "do.stop = { node = 'aggregator-1' }\n";
+
+/// Runs the scenario with this last step and these flags.
+fn run(name: &str, step: &str, flags: &[&str]) -> Said {
+    let path = scratch("ending").join(name).with_extension("toml");
+    fs::write(&path, format!("{HEAD}{step}")).unwrap();
+    let mut said =
+        Said::of(simulator().arg("run").arg(path).args(["--seed=0", "--check-determinism=0"]).args(flags));
+    // Where lines wrap depends on the path.
+    if !flags.contains(&"--format=json") {
+        said.out = Vec::from_iter(said.out.split_whitespace()).join(" ");
+    }
+    said
+}
+
+#[test]
+fn rounds_before_the_last_action_do_not_count() {
+    let late = "do = [{ wait = { for = '15s' } }, { stop = { node = 'aggregator-1' } }]\n";
+    let catching_up = "do = [{ partition = { node = 'client-3' } }, { wait = { for = '15s' } }, \
+                       { stop = { node = 'aggregator-1' } }, { heal = {} }]\n";
+    for (name, acts, until) in [
+        ("rounds", late, "rounds-finalized = { count = 3"),
+        ("lines", late, "log-event = { node = 'server-1', event = 'round-finalized', count = 3"),
+        ("records", catching_up, "log-event = { node = 'client-1', event = 'record-seen', count = 3"),
+    ] {
+        let said = run(name, &format!("{acts}until.{until}, within = '10s' }}\n"), &[]).exits(6);
+        has(&said.out, "timed out after 10s");
+    }
+}
+
+#[test]
+fn an_event_that_an_earlier_action_caused_is_a_warning_unless_the_scenario_is_strict() {
+    let step = "do = [{ restart = { node = 'client-1' } }, { wait = { for = '5s' } }, \
+                { restart = { node = 'client-2' } }]\n\
+                until.log-event = { node = 'client-1', event = 'booting', within = '5s' }\n";
+    has(&run("early", step, &[]).exits(0).out, "warning: early-evidence: the log event booting came before");
+    has(&run("early", step, &["--strict"]).exits(6).out, "wait for it in a step of its own");
+}
+
+#[test]
+fn an_instance_that_ends_stalled_is_a_warning_unless_the_scenario_is_strict() {
+    let stalled = "the instance delivered no new message in the 2m after the procedure";
+    let warned = run("stalled", STOP_AGGREGATOR, &[]).exits(0);
+    has_all(&warned.out, &["warning: ends-healthy", stalled, "aggregator-1", "1 scenario with warnings"]);
+    let failed = run("stalled", STOP_AGGREGATOR, &["--strict"]).exits(6);
+    has_all(&failed.out, &[stalled, "stopped and not started again: aggregator-1", "zipnet-sim run strict:"]);
+    has(&run("strict", &format!("{STOP_AGGREGATOR}[strict]\n"), &[]).exits(6).out, stalled);
+    let declared = format!("{STOP_AGGREGATOR}[strict]\nends_stalled = 'It is shut down.'\n");
+    assert!(!run("declared", &declared, &["--strict"]).exits(0).out.contains("warning"));
+}
+
+#[test]
+fn a_healthy_instance_shows_what_was_left_behind() {
+    let step = "do = [{ set-env = { node = 'server:all', env = { ZIPNET_ROUND_DEADLINE = '9s' } } }, \
+                { partition = { node = 'client-3' } }]\n";
+    let runs = json_runs(&run("left", step, &["--format=json"]).exits(0).out);
+    let warnings = runs[0]["warnings"].as_object().unwrap();
+    has(warnings["not-restarted"].as_str().unwrap(), "server-1, server-2, server-3");
+    has(warnings["partition"].as_str().unwrap(), "client-3");
+    assert!(!warnings.contains_key("ends-healthy"), "{warnings:?}");
+
+    let leaves = format!("{step}[strict]\nleaves = ['not-restarted', 'partition']\n");
+    let causes = Vec::from_iter(warnings.keys().filter(|kind| !leaves.contains(kind.as_str())));
+    let lasting = run("lasting", &leaves, &[]).exits(6).out;
+    has_all(&lasting, &["nothing-left-behind", &format!("{}: client-3", causes[0])]);
+    run("all-declared", &format!("{leaves}causes = {causes:?}\n"), &[]).exits(0);
+}
+
+#[test]
+fn the_final_checks_count_toward_no_limit_and_no_rate() {
+    let step = "do.wait = { for = '1s' }\n[limits]\ntime_limit = '20s'\n[strict]\n";
+    let of = |name, step: &str| json_runs(&run(name, step, &["--format=json"]).exits(0).out).remove(0);
+    let (checked, unchecked) = (of("checked", step), of("unchecked", &format!("{step}ends_stalled = 'No.'")));
+    assert!(checked["events"].as_u64() > unchecked["events"].as_u64());
+    for count in ["messages", "messages_landed", "rounds_finalized", "syncs"] {
+        assert_eq!(checked["counts"][count], unchecked["counts"][count], "{count}");
+    }
+    let stalled = format!("{STOP_AGGREGATOR}[limits]\ntime_limit = '30s'\n");
+    has(&run("limited", &stalled, &[]).exits(0).out, "warning: ends-healthy");
+}
+
+#[test]
+fn a_node_in_an_endless_loop_is_named_and_its_trace_replays() {
+    let (canary, traces) = (shipped("canaries/loops-end.toml"), tempfile::tempdir().unwrap());
+    let mut sweep = simulator();
+    sweep.arg("run").arg(canary).args(["--seed=0", "--defect=loops-end", "--format=json", "--traces"]);
+    let failure = &json_runs(&Said::of(sweep.arg(traces.path())).exits(1).out)[0]["failure"];
+    assert_eq!((&failure["property"], &failure["node"]), (&"no-busy-loop".into(), &"server-2".into()));
+    assert_eq!(failure["events"][0]["node"], "server-2");
+    let files = Vec::from_iter(fs::read_dir(traces.path()).unwrap().map(|file| file.unwrap().path()));
+    assert_eq!(files.len(), 1, "{files:?}");
+    has(&Said::of(simulator().arg("replay").arg(&files[0])).all(), "no-busy-loop");
+}
+
+#[test]
+fn every_shipped_scenario_is_strict() {
+    let suites =
+        ["runbooks", "misuse", "faults", "regressions", "canaries", "../.ci/large", "../.ci/delivery"];
+    for path in suites.iter().flat_map(|suite| zipnet_scenarios::list(&shipped(suite)).unwrap()) {
+        assert!(read_scenario(&path).strict.is_some(), "{} lacks `[strict]`", path.display());
+    }
+}
