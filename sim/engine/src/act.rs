@@ -272,10 +272,15 @@ impl<S: Site> Run<'_, S> {
             }
             Do::Platform { node, state } => {
                 let nodes = self.choose(node, Purpose::Install).await?;
-                self.machines.platforms.extend(nodes.iter().map(|node| (*node, *state)));
-                nodes.iter().for_each(|node| self.site.cast_mut().images.set_platform(*node, *state));
-                if *state != Platform::Silent {
-                    self.machines.unbooted.extend(nodes.iter().map(|node| (*node, act.verb())));
+                for node in &nodes {
+                    let before = self.machines.platforms.insert(*node, *state);
+                    self.site.cast_mut().images.set_platform(*node, *state);
+                    // The quote service fails and recovers while a guest is running.
+                    if *state != Platform::Silent
+                        && (before, *state) != (Some(Platform::Silent), Platform::Sound)
+                    {
+                        self.machines.unbooted.insert(*node, act.verb());
+                    }
                 }
                 self.change(&nodes, PlatformChange::State(*state), act, line).await
             }

@@ -162,16 +162,7 @@ impl<S: Site> Run<'_, S> {
                     }
                     all.extend(up);
                 }
-                let has_enough = |node: NodeId, since| {
-                    self.lines(node, "round-finalized", since, &wait.mark) >= count.get().get()
-                };
-                // A server finishes the open round as it stops, which says nothing about its next process.
-                // A server that catches up reports rounds that the others have finalized before.
-                all.iter().all(|node| {
-                    has_enough(*node, Since::Step)
-                        && self.witness.rounds_since(*node, &wait.mark) >= count.get().get()
-                        && (!self.acted.contains(node) || has_enough(*node, Since::Start))
-                })
+                all.iter().all(|node| self.new_rounds(*node, &wait.mark) >= count.get().get())
             }
             Condition::LogEvent { event, count, since, .. } => {
                 nodes.iter().all(|node| self.lines(*node, event.name(), *since, &wait.mark) >= count.get())
@@ -234,10 +225,7 @@ impl<S: Site> Run<'_, S> {
             Condition::RoundsFinalized { .. } => {
                 let mut all = wait.nodes.clone();
                 all.extend(wait.all_of.iter().flat_map(|home| self.servers_up(*home)));
-                let counts = all.iter().map(|node| {
-                    let reported = self.witness.lines_since(*node, "round-finalized", &wait.mark);
-                    (reported.min(self.witness.rounds_since(*node, &wait.mark)), node)
-                });
+                let counts = all.iter().map(|node| (self.new_rounds(*node, &wait.mark), node));
                 counts.min().map_or_else(
                     || "no server is up".to_owned(),
                     |(count, node)| format!("{} finalized {}", named(node), counted(count, "new round")),
@@ -299,6 +287,21 @@ impl<S: Site> Run<'_, S> {
             }),
             Condition::Readiness { ready, .. } => self.unready(&wait.nodes, *ready).await.unwrap_or_default(),
         }
+    }
+
+    /// How many rounds a server has finalized since a mark.
+    fn new_rounds(&self, node: NodeId, mark: &Mark) -> u64 {
+        let reported = |since| self.lines(node, "round-finalized", since, mark);
+        let mut rounds = reported(Since::Step);
+        // A server finishes the open round as it stops, which says nothing about its next process.
+        if self.acted.contains(&node) {
+            rounds = rounds.min(reported(Since::Start));
+        }
+        // A server that catches up reports rounds that honest servers have finalized before.
+        if !self.witness.of(node).is_byzantine() {
+            rounds = rounds.min(self.witness.rounds_since(node, mark));
+        }
+        rounds
     }
 
     /// Counts a node's log lines with this event.

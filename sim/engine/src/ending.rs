@@ -26,9 +26,9 @@ const TIDY_SENTENCE: &str = "The procedure leaves nothing behind that `[strict]`
 /// A message has this time to land before another client is given one as well.
 const ATTEMPT: Patience = Patience { least: Duration::from_secs(10), periods: 3 };
 /// An instance has this time to deliver a message. It covers an election, a failover and the longest pause between dials.
-const DELIVERY: Patience = Patience { least: Duration::from_secs(120), periods: 20 };
-/// A stall cause lasts if a node reports it throughout this time.
-const LASTING: Patience = Patience { least: Duration::from_secs(60), periods: 10 };
+const DELIVERY: Patience = Patience { least: Duration::from_secs(120), periods: 40 };
+/// A stall cause lasts if a node reports it throughout this time. A client that missed a repeat may be out for 29 rounds.
+const LASTING: Patience = Patience { least: Duration::from_secs(60), periods: 32 };
 
 /// How often nodes are asked whether they still report a cause.
 const STATUS_INTERVAL: Duration = Duration::from_secs(2);
@@ -72,19 +72,27 @@ impl<S: Site> Run<'_, S> {
         self.report_leftovers(&declared, &causes)
     }
 
-    /// The instances with a running server, or else the main one.
+    /// The instances in which a server and a publisher are running, or else the main one.
     fn instances_in_service(&self) -> Vec<usize> {
         let all = 0..self.site.cast().deployments().len();
-        let running: Vec<_> = all.filter(|home| !self.servers_up(*home).is_empty()).collect();
+        let is_running =
+            |home: &usize| !self.servers_up(*home).is_empty() && !self.publishers(*home).is_empty();
+        let running: Vec<_> = all.filter(is_running).collect();
         if running.is_empty() { vec![0] } else { running }
     }
 
-    /// Gives messages to the honest clients of an instance in turn, until one lands. The inner error says why none did.
+    /// The running clients of an instance that are honest and can publish.
+    fn publishers(&self, home: usize) -> Vec<NodeId> {
+        let mut clients = self.up(home, Role::Client);
+        clients.retain(|client| !self.site.cast().reads(*client) && !self.witness.of(*client).is_byzantine());
+        clients
+    }
+
+    /// Gives messages to the publishers of an instance in turn, until one lands. The inner error says why none did.
     async fn deliver(&mut self, home: usize) -> Going<Result<(), String>> {
         let name = &self.site.cast().deployments()[home].name;
         let instance = if name.is_empty() { "the instance".to_owned() } else { format!("instance {name}") };
-        let mut clients = self.up(home, Role::Client);
-        clients.retain(|client| !self.site.cast().reads(*client) && !self.witness.of(*client).is_byzantine());
+        let clients = self.publishers(home);
         if clients.is_empty() {
             return Ok(Err(format!("{instance} cannot deliver a message: no honest client is running")));
         }

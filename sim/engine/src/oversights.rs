@@ -140,7 +140,7 @@ impl<S: Site> Run<'_, S> {
         let cast = self.site.cast();
         let has_aggregator = |home| cast.of_role(home, Role::Aggregator).any(|node| self.site.is_up(node));
         let is_missed = |node: NodeId| match cast.get(node).role {
-            Role::Server => !self.witness.has_left(node),
+            Role::Server => !self.witness.is_retired(node),
             Role::Aggregator => !has_aggregator(cast.get(node).home),
             Role::Client => true,
         };

@@ -251,9 +251,10 @@ impl<S: Site> Run<'_, S> {
         causes.iter().enumerate().map(line).collect()
     }
 
-    /// The causes in the statuses of honest nodes. A refused connection is left out, because it may be long past.
+    /// The causes in the statuses of honest nodes. A refused connection is left out, because it may be long past, and so
+    /// is a low floor, which the scenario has chosen.
     pub(super) async fn status_causes(&self) -> Causes {
-        let mut causes = self.reports(&[]).await.causes;
+        let mut causes = self.reports(&["no-anonymity"]).await.causes;
         causes.retain(|name, (nodes, _)| {
             nodes.retain(|node| !self.witness.of(*node).is_byzantine());
             !nodes.is_empty() && !name.starts_with(REFUSED)

@@ -218,6 +218,11 @@ impl Witness {
         self.left.get(&self.of(node).peer).is_some_and(|left| left.announced)
     }
 
+    /// Whether a server has announced its retirement, or was declared dead.
+    pub(super) fn is_retired(&self, node: NodeId) -> bool {
+        self.left.contains_key(&self.of(node).peer)
+    }
+
     /// Records that a disk was wiped.
     pub(super) fn disk_lost(&mut self, node: NodeId) {
         self.seq += 1;
