@@ -15,7 +15,9 @@ use std::time::{Duration, Instant};
 
 use crate::support::attacker::{Attacker, address, hear, try_say};
 use crate::support::kernel::Kernel;
-use crate::support::{Instance, Line, Node, Process, cpu_turn, run, server_variables, until, variables};
+use crate::support::{
+    Instance, Line, Node, Process, cpu_turn, run, server_variables, until, until_fits, variables,
+};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
@@ -287,8 +289,8 @@ fn an_instance_that_is_gated_throughout_follows_its_manifest() {
     let evidence = |node: &Node| node.data("/status")["evidence"].as_array().cloned().unwrap_or_default();
     let runs =
         |release: &str, node: &Node| evidence(node).iter().filter(|one| one["release"] == release).count();
-    instance.wait_linked();
-    assert_eq!((runs("v34", &instance.servers[0]), runs("v17", &instance.servers[0])), (2, 1));
+    let counts = || ["v34", "v17"].map(|release| runs(release, &instance.servers[0]));
+    until_fits("the evidence of all servers", counts, |counts| *counts == [2, 1]);
 
     // A server with the committee secret but no evidence is refused, and so is a client without evidence.
     let (server, client) = (&instance.servers[0], &instance.clients[0]);

@@ -180,6 +180,19 @@ impl Server {
         self.until("it is linked", |told| told.linked.get(&other.peer) == Some(&true)).await;
     }
 
+    /// Waits until this server has admitted the evidence of `count` servers, including itself. Returns their releases.
+    async fn releases(&self, count: usize) -> Vec<String> {
+        let end = Instant::now() + PATIENCE;
+        loop {
+            let evidence = self.task.handle.view().await.unwrap().evidence;
+            if evidence.len() == count {
+                return evidence.into_iter().map(|(_, result)| result.unwrap().release).collect();
+            }
+            assert!(Instant::now() < end, "after {PATIENCE:?}, the evidence is {evidence:?}");
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+
     /// Waits until this server reports that it rejects the changed files, and keeps its previous criteria.
     async fn keeps(&self, why: &str) {
         let is_it = |fact: &Fact| match fact {
@@ -218,11 +231,10 @@ fn a_gated_committee_links_with_released_images_and_parts_from_those_that_are_wi
             one.links_with(other).await;
             other.links_with(one).await;
         }
-        let view = first.task.handle.view().await.unwrap();
-        let releases: Vec<_> =
-            view.evidence.iter().map(|(_, result)| result.clone().unwrap().release).collect();
-        assert_eq!(releases.len(), 3, "this node and two others");
-        assert!(releases.contains(&"v17".to_owned()) && releases.contains(&"v34".to_owned()), "{releases:?}");
+        // Once a server has started its log, it closes the links that it made before, and its peers dial again.
+        let mut releases = first.releases(3).await;
+        releases.sort();
+        assert_eq!(releases, ["v17", "v34", "v34"]);
 
         // A server with the committee secret is refused if it has no evidence, or runs another image.
         let silent = Server::start(&scene, "silent", bootstrap, None);
@@ -270,7 +282,11 @@ fn a_gated_committee_links_with_released_images_and_parts_from_those_that_are_wi
         first.keeps("failed to read the manifest").await;
         scene.release(1, &[OLD, NEW]);
         first.keeps("this node has already seen 2").await;
-        assert_eq!(lock(&first.told).linked.get(&second.peer), Some(&true), "it runs what is released");
+        first.links_with(&second).await;
+        assert!(
+            lock(&first.told).rejected.iter().all(|(peer, _)| *peer != second.peer),
+            "it runs what is released"
+        );
         assert_ne!(lock(&first.told).linked.get(&third.peer), Some(&true), "it does not");
 
         // The collateral expires, and so does every verdict.
