@@ -3,16 +3,23 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
+use nix::sys::stat::Mode;
+use nix::unistd::mkfifo;
 use tempfile::TempDir;
 use zipnet_prod::tdx::platform::kernel::REPORTS;
 use zipnet_tdx::measurement::ReportData;
 
+use super::disk::lock;
+
 /// A folder that imitates configfs: a thread fills each new entry with its attributes shortly after it is created.
+///
+/// A node waits only a second for an attribute to appear, but for as long as a read of it blocks. So `outblob` is a
+/// pipe, and other threads make the quotes.
 pub(crate) struct Kernel {
     pub(crate) root: TempDir,
     over: Arc<AtomicBool>,
@@ -31,6 +38,7 @@ impl Kernel {
         fs::create_dir_all(&reports).unwrap();
         let over = Arc::new(AtomicBool::new(false));
         let until = Arc::clone(&over);
+        let serve = Arc::new(Mutex::new(serve));
         let serving = thread::spawn(move || {
             // Each entry is handled once, so that a removed entry is not created again.
             let (mut met, mut answered) = (BTreeSet::new(), BTreeSet::new());
@@ -38,16 +46,19 @@ impl Kernel {
                 for entry in fs::read_dir(&reports).unwrap() {
                     let entry = entry.unwrap().path();
                     if met.insert(entry.clone()) {
-                        // A real kernel never shows an empty one.
-                        fs::write(entry.join("new"), format!("{provider}\n")).unwrap();
-                        fs::rename(entry.join("new"), entry.join("provider")).unwrap();
+                        // The entry may be removed meanwhile.
+                        drop(fill(&entry, provider, generation));
                     }
                     let asked = fs::read(entry.join("inblob")).ok().and_then(|asked| asked.try_into().ok());
                     if let Some(asked) = asked
                         && answered.insert(entry.clone())
                     {
-                        // The entry may be removed meanwhile.
-                        drop(answer(&entry, generation, &serve(&ReportData(asked))));
+                        let serve = Arc::clone(&serve);
+                        // It is not joined, because the write blocks for good if the node has been killed.
+                        thread::spawn(move || {
+                            let quote = lock(&serve)(&ReportData(asked));
+                            drop(fs::write(entry.join("outblob"), quote));
+                        });
                     }
                 }
                 thread::sleep(Duration::from_millis(2));
@@ -70,8 +81,10 @@ impl Drop for Kernel {
     }
 }
 
-fn answer(entry: &Path, generation: &str, quote: &[u8]) -> std::io::Result<()> {
+fn fill(entry: &Path, provider: &str, generation: &str) -> std::io::Result<()> {
+    mkfifo(&entry.join("outblob"), Mode::S_IRWXU)?;
     fs::write(entry.join("generation"), format!("{generation}\n"))?;
-    fs::write(entry.join("outblob.new"), quote)?;
-    fs::rename(entry.join("outblob.new"), entry.join("outblob"))
+    // A node reads this one first, and a real kernel never shows it empty.
+    fs::write(entry.join("new"), format!("{provider}\n"))?;
+    fs::rename(entry.join("new"), entry.join("provider"))
 }
