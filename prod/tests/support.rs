@@ -6,7 +6,9 @@ pub(crate) mod disk;
 pub(crate) mod kernel;
 mod machine;
 mod processes;
+mod publishing;
 pub(crate) mod world;
 
 pub(crate) use machine::*;
 pub(crate) use processes::*;
+pub(crate) use publishing::*;

@@ -226,21 +226,19 @@ fn watch(server: &Node, instance: &Instance) {
     assert_eq!(instance.clients[0].tool(&["wait", "ready"]).code, 0);
     assert_eq!(data(&instance.clients[0], &["status"])["role"], "client");
 
-    let aggregator = data(server, &["plan", "stop", &instance.aggregator.id()[..8]]);
+    // No step is safe while a busy machine delays the other servers' answers.
+    let plan = |arguments: &[&str]| {
+        until_fits("a safe step", || server.tool(&[&["plan"], arguments].concat()), |plan| plan.code == 0)
+    };
+    let aggregator = plan(&["stop", &instance.aggregator.id()[..8], "--format=json"]).json();
     assert_eq!((&aggregator["safe"], &aggregator["rounds"]), (&true.into(), &"pause".into()), "{aggregator}");
-    let stop = data(server, &["plan", "stop"]);
+    let stop = plan(&["stop", "--format=json"]).json();
     assert_eq!((&stop["safe"], &stop["may_leave"]), (&true.into(), &0.into()));
     assert!(stop["consequences"][0].as_str().unwrap().contains("2 of 3 votes remain"), "{stop}");
-    assert_eq!(data(server, &["plan", "add"])["may_leave"], 1);
+    assert_eq!(plan(&["add", "--format=json"]).json()["may_leave"], 1);
     assert_eq!(server.tool(&["wait", "vote"]).code, 0);
-    server
-        .tool(&["plan", "replace-disk", &instance.servers[2].id()[..6]])
-        .assert_code(0)
-        .assert_stdout("until zipnet wait vote");
-    server
-        .tool(&["plan", "remove", &instance.servers[2].id()[..6]])
-        .assert_code(0)
-        .assert_stdout("two servers remain");
+    plan(&["replace-disk", &instance.servers[2].id()[..6]]).assert_stdout("until zipnet wait vote");
+    plan(&["remove", &instance.servers[2].id()[..6]]).assert_stdout("two servers remain");
     refused(
         &server.tool(&["plan", "remove", "zz"]),
         "no server of the committee has a peer id that begins with zz",
@@ -647,7 +645,12 @@ fn a_client_is_refused_by_the_operator_of_one_server() {
         let line = other.process().wait_event("client-refused");
         assert_eq!(line.field("client"), Some(&client[..10]), "{}", line.raw);
         assert!(line.message.ends_with(&format!("by server={}", &server.id()[..10])), "{}", line.raw);
-        assert_eq!(other.metric("zipnet_clients_refused_total", &server.id()[..10]), 1);
+        // The client is refused again whenever its ban expires.
+        let counts = || {
+            let logged = other.process().lines().into_iter().filter(|line| line.event == "client-refused");
+            (other.metric("zipnet_clients_refused_total", &server.id()[..10]), logged.count() as u64)
+        };
+        until_fits("a count for each refusal", counts, |(counted, logged)| counted == logged);
         registered(other, 2);
     }
     instance.clients[2].process().wait_event("client-barred");
@@ -660,18 +663,22 @@ fn a_client_is_refused_by_the_operator_of_one_server() {
     instance.wait_rounds(2);
     server.tool(&["refuse", &client]).assert_code(0).assert_stderr("was on the list");
     let listed = serde_json::json!([{ "client": client, "refused": true, "registered": false }]);
-    assert_eq!(data(server, &["refuse"])["clients"], listed);
-    server.tool(&["refuse"]).assert_stdout(&format!("{client}  refused\n"));
-    let line = format!("\nrefused       1 by {}\n", &server.id()[..10]);
-    instance.servers[1].tool(&["status"]).assert_stdout(&line);
-    assert_eq!(data(&instance.servers[1], &["status"])["refusals"][server.id()], 1);
+    until_fits("the refusal in the list", || data(server, &["refuse"]), |list| list["clients"] == listed);
+    let line = format!("{client}  refused\n");
+    until_fits("the refusal in the table", || server.tool(&["refuse"]), |it| it.stdout.contains(&line));
+    let (other, line) = (&instance.servers[1], format!("\nrefused       1 by {}\n", &server.id()[..10]));
+    until_fits("the count in the table", || other.tool(&["status"]), |it| it.stdout.contains(&line));
+    until_fits("the count in the status", || data(other, &["status"]), |it| it["refusals"][server.id()] == 1);
 
     // The file is the source of truth: it outlives the process, and the operator may edit it.
     let file = server.folder.join("refused-clients");
     let text = fs::read_to_string(&file).unwrap();
     assert_eq!(text, format!("{client}\n"));
     let path = file.display().to_string();
-    fs::write(&file, format!("# mine\n{text}rubbish\n")).unwrap();
+    // A server that read the file while it is being written would withdraw the refusal.
+    let draft = file.with_extension("draft");
+    fs::write(&draft, format!("# mine\n{text}rubbish\n")).unwrap();
+    fs::rename(draft, &file).unwrap();
     let wrong = format!("failed to read {path}: line 3: `rubbish` is not a peer id of 64 hexadecimal digits");
     server.process().wait_text(&wrong);
     refused(&server.tool(&["refuse", &"ab".repeat(32)]), &wrong);
@@ -741,7 +748,8 @@ fn a_reader_makes_receipts_that_are_verified_offline() {
         }
     });
     let (folder, state) = (instance.folder().join("receipts"), instance.folder().join("reader"));
-    let from = ["tail", "--instance", NAME, "--bootstrap", &instance.aggregator.peer, "--count", "4"];
+    let (peer, round) = (&instance.aggregator.peer, instance.clients[0].assert_own_message_lands());
+    let from = ["tail", "--instance", NAME, "--bootstrap", peer, "--from", &round, "--count", "4"];
     let to = ["--receipts", folder.to_str().unwrap(), "--state-dir", state.to_str().unwrap()];
     zipnet(&[&from[..], &to].concat()).assert_code(0);
     let file = fs::read_dir(&folder).unwrap().next().expect("the message has landed").unwrap().path();

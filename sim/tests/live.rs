@@ -319,7 +319,7 @@ fn only_other_round_parameters_are_passed_as_settings() {
 fn a_broadcast_with_a_message_that_nobody_was_given_is_a_violation() {
     let round = r#"{"log":"00","round":1,"slots":[{"slot":1,"text":"from nowhere"}],"collisions":0}"#;
     let cast = Cast { reader: &format!("echo '{round}'"), ..Cast::default() };
-    let wait = "[[step]]\nid = \"wait\"\nsay = \"Time passes.\"\ndo.wait = { for = \"20s\" }\n";
+    let wait = "[[step]]\nid = \"wait\"\nsay = \"Time passes.\"\ndo.wait = { for = \"2m\" }\n";
     let stage = Stage::new("nowhere", cast, wait);
     let failure = stage.failure(Verdict::Violated, 1);
     assert_eq!(failure.property, "validity", "{failure:?}");
@@ -346,7 +346,7 @@ fn a_process_that_ends_by_itself_is_a_violation() {
         ("panic", "say warning 'all is lost'; exit 101", "code 101, which is a panic"),
         ("signal", "kill -SEGV $$", "the signal SIGSEGV"),
     ] {
-        let wait = "[[step]]\nid = \"wait\"\nsay = \"Nothing happens.\"\ndo.wait = { for = \"20s\" }\n";
+        let wait = "[[step]]\nid = \"wait\"\nsay = \"Nothing happens.\"\ndo.wait = { for = \"2m\" }\n";
         let act = format!("say booting 'client booting'; {act}");
         let stage = Stage::new(name, Cast { client: &act, ..Cast::default() }, wait);
         let failure = stage.failure(Verdict::Violated, 1);

@@ -136,6 +136,8 @@ async fn read(reader: &mut Reader, texts: &[&str]) -> Vec<Broadcast> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_publisher_without_others_gets_no_round() {
     let network = Network::start(Build::CURRENT).await;
+    // The publisher's timeout is not to include the start of the instance.
+    Reader::connect(network.config("reader")).await.unwrap().close().await.unwrap();
     // The servers want two participants.
     let mut alone = Publisher::connect(network.config("alone").connect_timeout(IN_VAIN)).await.unwrap();
     let refused = alone.ready().await.expect_err("no round opens for one");
@@ -324,10 +326,15 @@ async fn a_program_learns_of_risks_deadlines_anonymity_sets_and_stalls() {
     first.close().await.unwrap();
     second.close().await.unwrap();
     // On a slow machine, warnings about earlier stalls are still queued.
-    while !warned("stalled").await.contains("no broadcast was received")
-        || reader.status().await.unwrap().causes().is_empty()
-    {}
-    assert_eq!(reader.status().await.unwrap().causes()[0].name(), "no-broadcast");
+    let status = loop {
+        if warned("stalled").await.contains("no broadcast was received") {
+            let status = reader.status().await.unwrap();
+            if !status.causes().is_empty() {
+                break status;
+            }
+        }
+    };
+    assert_eq!(status.causes()[0].name(), "no-broadcast");
     reader.close().await.unwrap();
     network.stop().await;
 }

@@ -20,7 +20,7 @@ use zipnet_world::network::QuicConnection;
 
 use super::{counted, invented, memory, rubbish, wait_counted};
 use crate::support::attacker::{Attacker, address, hear, identity, say, shown_out};
-use crate::support::{COMMITTEE_SECRET, Instance, Node, PATIENCE, cpu_turn, long_fold, until};
+use crate::support::{COMMITTEE_SECRET, Instance, Node, PATIENCE, cpu_turn, long_fold, until, until_fits};
 
 #[test]
 fn strangers_do_not_stop_a_committee() {
@@ -42,7 +42,7 @@ fn strangers_do_not_stop_a_committee() {
             runtime.spawn(async move {
                 let mut connections = Vec::new();
                 for _ in 0..5 {
-                    connections.push(one.dial(&to).await);
+                    connections.push(one.dial_until_greeted(&to).await);
                 }
                 connections
             })
@@ -205,7 +205,7 @@ fn strangers_take_no_room_of_those_who_belong_here() {
         line.event == "refused-by-peer" && line.message.contains("reason=full;")
     });
     drop(here);
-    late.process().wait_text("message landed");
+    late.assert_own_message_lands();
 
     // Connections are also limited per peer.
     let one = stranger(16);
@@ -302,6 +302,19 @@ async fn next_frame(connection: &QuicConnection) -> Frame {
     }
 }
 
+/// The sorted peer ids in a node's answer to a request for its address book.
+async fn announced_peers(asker: &Attacker, node: &Node) -> Vec<String> {
+    let connection = asker.enter(&address(node)).await;
+    say(&connection, &Frame::PeersWanted { have: vec![] });
+    loop {
+        if let Frame::Peers { entries } = next_frame(&connection).await {
+            let mut peers: Vec<String> = entries.iter().map(|entry| entry.peer.to_string()).collect();
+            peers.sort();
+            return peers;
+        }
+    }
+}
+
 #[test]
 fn nothing_is_read_before_acceptance_and_the_book_keeps_the_committee() {
     let instance = Instance::start(2, |_| {});
@@ -349,19 +362,20 @@ fn nothing_is_read_before_acceptance_and_the_book_keeps_the_committee() {
     wait_counted(server, "peer-entry", "stranger", 6 * 5 * 64);
     wait_counted(aggregator, "peer-entry", "too-often", 12 * 200);
     for node in [server, aggregator] {
-        let told = runtime.block_on(async {
-            let asker = Attacker::new(&format!("asker of {}", node.name), Role::Client, None);
-            let connection = asker.enter(&address(node)).await;
-            say(&connection, &Frame::PeersWanted { have: vec![] });
-            loop {
-                if let Frame::Peers { entries } = next_frame(&connection).await {
-                    break entries;
-                }
-            }
-        });
-        let mut told: Vec<String> = told.iter().map(|entry| entry.peer.to_string()).collect();
-        told.sort();
-        assert_eq!(told, genuine, "{} tells of its own, and of nobody else", node.name);
+        // An entry is missing for a while if the announcement that renews it is late.
+        let mut askers = 0;
+        let ask = || {
+            askers += 1;
+            let asker = Attacker::new(&format!("asker {askers} of {}", node.name), Role::Client, None);
+            let told = runtime.block_on(announced_peers(&asker, node));
+            assert!(
+                told.iter().all(|peer| genuine.contains(peer)),
+                "{} tells of others: {told:?}",
+                node.name
+            );
+            told
+        };
+        until_fits("the whole committee in the book", ask, |told| *told == genuine);
     }
 
     // Answers to a flood of requests are rate-limited.
@@ -584,8 +598,8 @@ fn whoever_is_not_listed_is_not_let_in_and_a_voter_is_not_cut_off() {
     forgetful.process().wait_text("has a vote but is not in ZIPNET_ALLOWED_SERVERS");
     wait_counted(forgetful, "voter", "not-listed", 2);
     instance.wait_rounds(2);
-    let status = instance.servers[1].data("/status");
-    assert!(status["notes"].to_string().contains("is not in ZIPNET_ALLOWED_SERVERS"), "{status}");
+    let notes = || instance.servers[1].data("/status")["notes"].to_string();
+    until_fits("a note about the voter", notes, |notes| notes.contains("is not in ZIPNET_ALLOWED_SERVERS"));
 }
 
 #[test]

@@ -72,9 +72,7 @@ fn lies_with_real_keys_are_refused_or_come_to_nothing() {
     until_fits("a higher count of rounds", || finalized(&instance.servers[0]), |count| *count > opened);
     mute.store(true, Ordering::Relaxed);
     // The message of an honest client has landed all the same.
-    instance.clients[0].process().wait_for(0, "its message to land", |line| {
-        line.event == "published" && line.message.contains("message landed request=0")
-    });
+    instance.clients[0].assert_own_message_lands();
 
     // An aggregator that lies about who takes part. With the same keys, since the servers approve no other.
     instance.aggregator.stop();

@@ -3,12 +3,11 @@
 use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use nix::sys::stat::Mode;
 
-use crate::support::{Instance, binary, run, until, variables};
+use crate::support::{Instance, PATIENCE, binary, run, until, variables};
 
 #[test]
 fn the_variables_of_kubernetes_services_are_passed_over_and_typos_are_not() {
@@ -58,7 +57,7 @@ fn systemd_is_told_when_a_node_is_up_and_when_it_stops() {
     let mut instance = Instance::new(1, |_| {});
     let path = instance.folder().join("notify");
     let systemd = UnixDatagram::bind(&path).unwrap();
-    systemd.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+    systemd.set_read_timeout(Some(PATIENCE)).unwrap();
     let told = |state: &str| {
         let mut text = [0; 256];
         let len = systemd.recv(&mut text).unwrap();

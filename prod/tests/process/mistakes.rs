@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::net::{TcpListener, UdpSocket};
 use std::path::Path;
 
-use crate::support::{COMMITTEE_SECRET, Ended, Instance, Node, patient, reserved_address, run, until};
+use crate::support::{
+    COMMITTEE_SECRET, Ended, Instance, Node, patient, reserved_address, run, until, until_fits,
+};
 
 fn check(node: &Node, name: &str, value: &str) -> Ended {
     let mut variables = node.variables.clone();
@@ -52,7 +54,11 @@ fn a_majority_takes_its_log_back_after_a_wrong_secret_and_after_new_log() {
         assert!(instance.servers.iter().all(|server| server.data("/status")["log"] == log), "{name}");
         // The note lasts until the two servers link again, and rounds need only the links to the leader.
         instance.wait_linked();
-        assert!(!instance.servers[0].data("/status")["notes"].to_string().contains("a different log"));
+        until_fits(
+            "the note to go",
+            || instance.servers[0].data("/status")["notes"].clone(),
+            |notes| notes.is_array() && !notes.to_string().contains("a different log"),
+        );
     }
 }
 
@@ -187,7 +193,9 @@ fn the_same_layout_on_all_nodes_is_accepted_and_shows_in_the_metrics() {
     });
     instance.clients[0].tool(&["publish", "hello"]).assert_code(0);
     let metric = |name| instance.servers[0].metric(name, "");
-    assert_eq!([metric("zipnet_coded_messages_total"), metric("zipnet_coded_message_bytes_total")], [1, 5]);
+    // A client can have the record before this server has.
+    let totals = || ["zipnet_coded_messages_total", "zipnet_coded_message_bytes_total"].map(metric);
+    until_fits("the message in the metrics", totals, |totals| *totals == [1, 5]);
     assert_eq!(
         [metric("zipnet_coded_vector_bytes"), metric("zipnet_coded_series_incomplete_total")],
         [16_384, 0]

@@ -65,6 +65,17 @@ impl Attacker {
         panic!("{to} does not answer any more");
     }
 
+    /// Dials until the node's hello arrives. Under a flood, the node may give up a handshake that this end has completed.
+    pub(crate) async fn dial_until_greeted(&self, to: &Address) -> QuicConnection {
+        for _ in 0..20 {
+            let connection = self.dial(to).await;
+            if hear(&connection).await.is_ok() {
+                return connection;
+            }
+        }
+        panic!("{to} sends no hello any more");
+    }
+
     pub(crate) fn hello(&self, connection: &QuicConnection) -> Hello {
         let server = self.own.role == Role::Server;
         let address = server.then(|| self.link.address());

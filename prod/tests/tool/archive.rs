@@ -52,11 +52,12 @@ fn tail_resumes_from_an_archive_and_fetches_only_whole_files() {
     let metrics = reserved_address().to_string();
     let archive = [&["archive", &folder_name, "--keep", "30d", "--metrics", &metrics], &reader[..]].concat();
     let mut archiver = Process::of("zipnet", &archive, &variables([]));
-    instance.servers[0].wait_rounds(5);
-    let before = objects(tail(&["--resume", &position, "--count", "3"]).assert_code(0));
     until("the archive has a record", || {
         (fs::read_to_string(folder.join("index")).ok()?.split_whitespace().count() == 8).then_some(())
     });
+    // The reader starts no earlier than the archive.
+    let first = instance.servers[0].round().to_string();
+    let before = objects(tail(&["--resume", &position, "--from", &first, "--count", "3"]).assert_code(0));
     zipnet(&archive).assert_code(1).assert_stderr("another process is writing to it");
     archiver.stop();
     let mut archiver = Process::of("zipnet", &archive, &variables([]));

@@ -286,7 +286,8 @@ impl Run {
             }
         });
         let state = instance.folder().join("reader");
-        let from = ["tail", "--instance", NAME, "--bootstrap", &instance.aggregator.peer, "--count", "4"];
+        let (peer, round) = (&instance.aggregator.peer, instance.clients[0].assert_own_message_lands());
+        let from = ["tail", "--instance", NAME, "--bootstrap", peer, "--from", &round, "--count", "4"];
         let to = ["--format", "json", "--state-dir", state.to_str().unwrap()];
         let read = zipnet(&[&from[..], &to].concat());
         read.assert_code(0);

@@ -4,7 +4,9 @@ use std::net::TcpStream;
 
 use nix::sys::signal::Signal;
 
-use crate::support::{Instance, Node, Process, exchange, reserved_address, until, variables, zipnet};
+use crate::support::{
+    Instance, Node, Process, exchange, reserved_address, until, until_fits, variables, zipnet,
+};
 
 fn with_metrics(node: &mut Node) {
     node.set("ZIPNET_METRICS", reserved_address().to_string());
@@ -31,9 +33,11 @@ fn any_server_shows_all_nodes_and_their_health() {
             assert_eq!([row["log_index"].is_u64(), row["lag"].is_u64()], [node.role == "server"; 2], "{row}");
         }
     }
-    let table = instance.servers[0].tool(&["nodes"]).stdout;
-    assert!(table.lines().count() == 5 && table.lines().all(|line| line.len() <= 80), "{table}");
-    assert_eq!(instance.aggregator.tool(&["members"]).stdout.lines().count(), 4);
+    let nodes = || instance.servers[0].tool(&["nodes"]).stdout;
+    let table = until_fits("a row for each node", nodes, |table| table.lines().count() == 5);
+    assert!(table.lines().all(|line| line.len() <= 80), "{table}");
+    let members = || instance.aggregator.tool(&["members"]).stdout;
+    until_fits("a row for each server", members, |table| table.lines().count() == 4);
     assert!(instance.aggregator.tool(&["status"]).stdout.contains("(a round needs 2)"));
     let page = exchange(&mut TcpStream::connect(endpoint(&instance.servers[0])).unwrap(), "/").unwrap();
     assert!(page.0 == 200 && page.1.contains("<h2>Nodes</h2>"), "{page:?}");
@@ -50,7 +54,7 @@ fn any_server_shows_all_nodes_and_their_health() {
     {
         until(note, || node.data("/status")["notes"].to_string().contains(note).then_some(()));
     }
-    assert_eq!(instance.clients[0].tool(&["health"]).code, 1);
+    until_fits("an unhealthy client", || instance.clients[0].tool(&["health"]), |health| health.code == 1);
 
     // Its output is a pipe here, and errors go to standard error.
     let watched = endpoint(&instance.servers[2]).to_owned();

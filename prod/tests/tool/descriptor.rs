@@ -2,9 +2,11 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use crate::support::{Ended, Instance, Line, NAME, Node, Process, WITHIN_REFUSED_FOR, long_fold, zipnet};
+use crate::support::{
+    Ended, Instance, Line, NAME, Node, Process, WITHIN_REFUSED_FOR, assert_lands, long_fold, zipnet,
+};
 
 mod files;
 pub(crate) mod init;
@@ -36,17 +38,6 @@ impl Operator {
     fn fails(&self, arguments: &str, cause: &str) {
         self.run(arguments).assert_code(1).assert_stderr(cause);
     }
-}
-
-/// Publishes a message and returns its round. Waits for rounds first, because one may be abandoned while servers
-/// change.
-#[track_caller]
-pub(crate) fn assert_lands(state: &Path, message: &str) -> String {
-    let tool = |words: &[&str]| zipnet(&[words, &["--state-dir", state.to_str().unwrap()]].concat());
-    tool(&["wait", "rounds", "--count", "2", "--within", "2m"]).assert_code(0);
-    let published = tool(&["publish", "--format", "json", message]).assert_code(0).json();
-    assert_eq!(published["outcome"], "landed");
-    published["round"].to_string()
 }
 
 pub(crate) fn wait_accepted(node: &Process, sequence: &str) {

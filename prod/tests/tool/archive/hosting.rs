@@ -19,7 +19,8 @@ use zipnet_transport::archive::Source;
 use super::objects;
 use super::site::{nginx, pins, write_archive};
 use crate::support::{
-    Ended, Instance, NAME, Process, command, concurrently, own_host, run, until, variables, zipnet,
+    Ended, Instance, NAME, Process, command, concurrently, own_host, run, until, until_fits, variables,
+    zipnet,
 };
 
 /// Each log has a sealed and a partial file.
@@ -74,12 +75,15 @@ fn ordinary_web_hosting_works_and_no_token_is_printed() {
         let first = scratch.path().join(format!("archive/{}/00000000.records", all[0].parts().0));
         fs::rename(&first, first.with_extension("partial")).unwrap();
         let Some((_nginx, address)) = nginx(scratch.path(), directives) else { return };
-        let read =
-            zipnet(&offline(&pins(), &format!("http://{}", url.replace("HOST", &address.to_string())), &[]));
-        assert_eq!(positions(read.assert_code(0)), all, "{directives}");
-        assert!(!read.stderr.contains("token"), "{}", read.stderr);
-        let log = fs::read_to_string(scratch.path().join("access.log")).unwrap();
-        assert!(log.contains(logged), "{directives}: {log}");
+        let url = format!("http://{}", url.replace("HOST", &address.to_string()));
+        let read_and_log = || {
+            let read = zipnet(&offline(&pins(), &url, &[]));
+            assert_eq!(positions(read.assert_code(0)), all, "{directives}");
+            assert!(!read.stderr.contains("token"), "{}", read.stderr);
+            fs::read_to_string(scratch.path().join("access.log")).unwrap()
+        };
+        // A slow reader stays below the rate limit, and nginx logs a request only after it has answered.
+        until_fits(directives, read_and_log, |log| log.contains(logged));
     });
 }
 
@@ -259,8 +263,8 @@ fn a_reader_that_is_killed_ten_times_misses_nothing_of_a_throttled_and_stale_arc
     tail.signal(Signal::SIGTERM);
     tail.assert_exits(1);
     let tail = waiting();
-    let index = |folder: &str| fs::read_to_string(Path::new(folder).join("index")).unwrap();
-    let live = index(&current).lines().last().unwrap().to_owned();
+    let index = |folder: &str| fs::read_to_string(Path::new(folder).join("index")).unwrap_or_default();
+    let live = until("the archiver lists the live log", || index(&current).lines().nth(2).map(str::to_owned));
     std::os::unix::fs::symlink(Path::new(&current).join(&live[..64]), Path::new(&folder).join(&live[..64]))
         .unwrap();
     fs::write(Path::new(&folder).join("index"), index(&folder) + &live).unwrap();

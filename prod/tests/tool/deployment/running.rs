@@ -7,8 +7,8 @@ use std::io::Read as _;
 use nix::pty::{Winsize, openpty};
 
 use super::Folder;
-use crate::support::{WITHIN_REFUSED_FOR, command, reserved_address, until_fits};
-use crate::tool::descriptor::{assert_lands, init::start, wait_accepted};
+use crate::support::{WITHIN_REFUSED_FOR, assert_lands, command, reserved_address, until_fits};
+use crate::tool::descriptor::{init::start, wait_accepted};
 
 /// What a command prints on a terminal of 80 columns.
 fn on_terminal(folder: &Folder, arguments: &str) -> String {
@@ -77,11 +77,15 @@ fn a_server_is_rotated_without_a_restart_and_no_statement_stops_the_rounds() {
     folder
         .ok("descriptor verify ./descriptor.json")
         .assert_stdout(&format!("pin: {}", folder.id("server-4")));
-    let status = folder.run("status --state-dir ./server-4/state");
-    status
-        .assert_stdout("ZIPNET_ALLOWED_SERVERS is set on")
-        .assert_stdout("ZIPNET_ALLOWED_CLIENTS is set on");
+    let notes = ["ZIPNET_ALLOWED_SERVERS is set on", "ZIPNET_ALLOWED_CLIENTS is set on"];
+    until_fits(
+        "a note about each list",
+        || folder.run("status --state-dir ./server-4/state"),
+        |status| notes.iter().all(|note| status.stdout.contains(note)),
+    );
     assert!(!folder.run("status --state-dir ./server-2/state").stdout.contains("is set on"));
+    // The new voter may have linked only with the leader so far.
+    until_fits("a safe stop", || folder.run("plan stop --state-dir ./server-4/state"), |plan| plan.code == 0);
     for (arguments, word) in
         [("members", "voter"), ("status", "note:"), ("plan stop", "votes"), ("plan stop ff", "error")]
     {
@@ -95,7 +99,6 @@ fn a_server_is_rotated_without_a_restart_and_no_statement_stops_the_rounds() {
     folder
         .ok("deployment remove ./ server-3")
         .assert_stdout("zipnet leave --wait --state-dir server-3/state");
-    // The new voter may have linked only with the leader so far.
     until_fits(
         "a safe removal",
         || folder.run("plan remove --state-dir ./server-3/state"),
