@@ -242,10 +242,11 @@ fn a_group_elects_replicates_and_hands_over() {
         group.propose(20..30).await;
         group.settle(&[1, 2, 3], 30).await;
 
+        eventually("a majority has answered", || group.node(2).state().quorum_acked.is_some()).await;
         let state = group.node(2).state();
         assert_eq!(state.role, Role::Leader);
         assert_eq!(state.followers.keys().copied().collect::<BTreeSet<_>>(), [id(1), id(2), id(3)].into());
-        assert!(state.quorum_acked.is_some() && state.members_committed);
+        assert!(state.members_committed);
         assert!(!group.node(1).propose(b"from a follower".to_vec()));
         let wrong = group.node(1).add_learner(id(9)).await;
         assert_eq!(wrong, Err(ChangeError::NotLeader(Some(id(2)))));
@@ -358,7 +359,8 @@ fn a_late_learner_gets_a_snapshot_and_is_promoted() {
         group.open(2).await;
         change(async || group.node(1).add_learner(id(2)).await).await;
         group.settle(&[1, 2], 100).await;
-        assert!(group.events(2).iter().any(|event| matches!(event, Event::SnapshotInstalled { .. })));
+        let is_installed = |event: &Event| matches!(event, Event::SnapshotInstalled { .. });
+        eventually("the snapshot is reported", || group.events(2).iter().any(is_installed)).await;
 
         let unknown = group.node(1).change_voters([id(1), id(9)].into(), false).await;
         assert_eq!(unknown, Err(ChangeError::UnknownLearner(id(9))));
@@ -408,9 +410,8 @@ fn a_voter_is_replaced_in_one_change() {
         group.open(4).await;
         change(async || group.node(1).add_learner(id(4)).await).await;
         change(async || group.node(1).change_voters([id(1), id(2), id(4)].into(), false).await).await;
-        let members = group.node(1).state().members;
         let expected = Members { voters: [id(1), id(2), id(4)].into(), learners: [].into(), joint: false };
-        assert_eq!(members, expected);
+        eventually("the leader shows the change", || group.node(1).state().members == expected).await;
         group.propose(5..10).await;
         group.settle(&[1, 2, 4], 10).await;
     });
@@ -458,11 +459,16 @@ fn a_change_that_was_left_half_done_ends_as_it_was_meant() {
 fn an_idle_group_writes_nothing() {
     block_on(async {
         let group = Group::with_commands(3, 5).await;
-        tokio::time::sleep(Duration::from_millis(500)).await;
         let syncs = || (1..=3).map(|number| group.disk(number).syncs()).collect::<Vec<_>>();
-        let (leader, before) = (group.leading(), syncs());
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        assert!(syncs() == before || group.leading() != leader, "heartbeats are written down");
+        // The last writes may come late, but writes for heartbeats would leave no window without any.
+        for _ in 0..15 {
+            let before = syncs();
+            tokio::time::sleep(Duration::from_millis(4 * group.heartbeat_ms)).await;
+            if syncs() == before {
+                return;
+            }
+        }
+        panic!("heartbeats are written down");
     });
 }
 
@@ -473,8 +479,9 @@ fn a_failing_disk_stops_the_node_and_the_others_go_on() {
         group.disk(1).set_broken(true);
         group.node(1).propose(b"not to be stored".to_vec());
         eventually("the node stops", || group.node(1).state().role == Role::Stopped).await;
+        let is_failure = |event: &Event| matches!(event, Event::Failed { .. });
+        eventually("the failure is reported", || group.events(1).iter().any(is_failure)).await;
         assert!(group.node(1).state().failure.is_some());
-        assert!(group.events(1).iter().any(|event| matches!(event, Event::Failed { .. })));
         eventually("another leads", || group.leading().is_some_and(|leader| leader != 1)).await;
     });
 }
@@ -510,8 +517,17 @@ fn messages_that_lie_about_their_sender_are_refused() {
 }
 
 /// Nodes in one process, connected by function calls.
-#[derive(Clone, Default)]
-struct Group(Arc<Mutex<BTreeMap<RaftId, Member>>>);
+#[derive(Clone)]
+struct Group {
+    members: Arc<Mutex<BTreeMap<RaftId, Member>>>,
+    heartbeat_ms: u64,
+}
+
+impl Default for Group {
+    fn default() -> Self {
+        Self { members: Arc::default(), heartbeat_ms: 100 }
+    }
+}
 
 #[derive(Clone, Default)]
 struct Member {
@@ -532,7 +548,11 @@ struct Member {
 impl Group {
     /// A group led by its first node.
     async fn start(count: u64) -> Self {
-        let group = Self::default();
+        let mut group = Self::default();
+        if count > 1 {
+            // With the short heartbeat, a stall of one second would cost the first node its leadership.
+            group.heartbeat_ms = Tuning::default().heartbeat_ms;
+        }
         group.open(1).await;
         assert!(group.node(1).was_fresh());
         group.node(1).start_group().await.expect("the node is fresh");
@@ -558,14 +578,18 @@ impl Group {
     /// Starts a node on its existing disk.
     async fn open(&self, number: u64) {
         let member = {
-            let mut members = lock(&self.0);
+            let mut members = lock(&self.members);
             let member = members.entry(id(number)).or_default();
             member.journal = Arc::default();
             member.life += 1;
             member.clone()
         };
-        let tuning =
-            Tuning { heartbeat_ms: 100, snapshot_every: 20, keep_after_snapshot: 0, ..Tuning::default() };
+        let tuning = Tuning {
+            heartbeat_ms: self.heartbeat_ms,
+            snapshot_every: 20,
+            keep_after_snapshot: 0,
+            ..Tuning::default()
+        };
         let events = Arc::clone(&member.events);
         let consensus = Consensus::open(
             member.world,
@@ -580,16 +604,16 @@ impl Group {
         .expect("the disk is in order");
         // Trust the first node, as a server trusts its bootstrap peer.
         consensus.believe(AcceptedSenders { pointed: [id(1)].into(), ..AcceptedSenders::default() });
-        lock(&self.0).get_mut(&id(number)).expect("the node was opened").consensus = Some(consensus);
+        lock(&self.members).get_mut(&id(number)).expect("the node was opened").consensus = Some(consensus);
     }
 
     fn member(&self, number: u64) -> Member {
-        lock(&self.0)[&id(number)].clone()
+        lock(&self.members)[&id(number)].clone()
     }
 
     /// Gives a node a world with prepared state.
     fn place(&self, number: u64, world: Memory) {
-        lock(&self.0).entry(id(number)).or_default().world = world;
+        lock(&self.members).entry(id(number)).or_default().world = world;
     }
 
     fn node(&self, number: u64) -> Node {
@@ -610,12 +634,13 @@ impl Group {
 
     /// No message reaches or leaves the node from here on.
     fn forget(&self, number: u64) {
-        let consensus = lock(&self.0).get_mut(&id(number)).expect("the node was opened").consensus.take();
+        let consensus =
+            lock(&self.members).get_mut(&id(number)).expect("the node was opened").consensus.take();
         drop(consensus);
     }
 
     fn leading(&self) -> Option<u64> {
-        let members = lock(&self.0).clone();
+        let members = lock(&self.members).clone();
         members.iter().find_map(|(id, member)| {
             let state = member.consensus.as_ref()?.state();
             (state.role == Role::Leader).then_some(id.store.0)
@@ -660,14 +685,28 @@ impl Group {
         }
     }
 
+    /// Waits until a node's state shows that its whole log is applied. The state lags behind the journal and the events.
+    async fn wait_idle(&self, number: u64) {
+        let applied = |event: &Event| match event {
+            Event::Applied { index, .. } => Some(*index),
+            _ => None,
+        };
+        eventually("the node is idle", || {
+            let (state, last) =
+                (self.node(number).state(), self.events(number).iter().rev().find_map(applied));
+            state.applied >= last && [state.committed, state.last_log] == [state.applied; 2]
+        })
+        .await;
+    }
+
     /// Asserts that each term has one leader, each index has one entry, and no message was refused.
     fn check_events(&self) {
-        for (id, member) in lock(&self.0).iter() {
+        for (id, member) in lock(&self.members).iter() {
             assert_eq!(*lock(&member.refused), [], "{id} refuses what honest nodes send");
         }
         let mut leaders = BTreeMap::new();
         let mut applied = BTreeMap::new();
-        let members = lock(&self.0).clone();
+        let members = lock(&self.members).clone();
         for (id, member) in members {
             for event in lock(&member.events).iter() {
                 match event {
@@ -706,7 +745,7 @@ struct Wire {
 impl Transport for Wire {
     fn send(&self, to: RaftId, _: Channel, message: Bytes) -> Result<(), LinkError> {
         let target = {
-            let members = lock(&self.group.0);
+            let members = lock(&self.group.members);
             let sender = members.get(&self.from);
             let up = sender.is_some_and(|sender| sender.consensus.is_some() && sender.life == self.life);
             members.get(&to).filter(|_| up).cloned()

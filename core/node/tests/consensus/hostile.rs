@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::select;
 use openraft::entry::RaftEntry;
+use tokio::time::Instant;
 use zipnet_link::host::lock;
 use zipnet_node::consensus::codec::{Ballot, Frame, Reply, Request, decode_frame};
 use zipnet_node::consensus::types::{
@@ -37,6 +38,7 @@ fn whoever_is_no_member_is_refused_and_changes_nothing() {
             group
                 .node(number)
                 .believe(AcceptedSenders { pointed: [id(1)].into(), ..AcceptedSenders::default() });
+            group.wait_idle(number).await;
             let before = group.node(number).state();
             for request in &requests {
                 let sent = send(&group.node(number), 9, request.clone());
@@ -158,13 +160,13 @@ fn a_joiner_is_added_by_a_leader_that_its_pointer_names() {
         let leader = group.node(1);
         assert!(leader.is_leader());
         change(async || leader.add_learner(id(4)).await).await;
-        tokio::time::sleep(Duration::from_secs(1)).await;
+        let refusals = || group.refused(4).iter().filter(|refusal| **refusal == Refusal::NotMember).count();
+        eventually("the leader is refused again and again", || refusals() >= 3).await;
         assert_eq!(joiner.state().last_log, None, "it was not pointed to the leader, and nobody named it");
-        assert!(group.refused(4).contains(&Refusal::NotMember));
 
         // The driver passes on the voters that the bootstrap server reports.
-        let (_, voters) = group.node(2).voters();
-        assert_eq!(voters, (1..=3).map(id).collect());
+        let voters: BTreeSet<_> = (1..=3).map(id).collect();
+        eventually("it reports all voters", || group.node(2).voters().1 == voters).await;
         joiner.believe(AcceptedSenders {
             pointed: [id(2)].into(),
             named: voters,
@@ -294,12 +296,13 @@ fn a_snapshot_that_the_machine_refuses_leaves_the_node_as_it_was() {
         let rubbish = Request::Snapshot(vote, meta(at(5, 50), members(&[1, 2])), Bytes::from_static(&[9]));
         assert_eq!(send(&node, 1, rubbish), Ok(()));
         eventually("it is refused", || group.refused(2).len() == 2).await;
-        assert_eq!(node.state().applied, Some(5));
+        eventually("only the entries are applied", || node.state().applied == Some(5)).await;
 
         let whole: Vec<_> = (1..=7).map(|byte| vec![byte]).collect();
         let reply = ask(&group, &node, snapshot(vote, at(5, 50), members(&[1, 2]), &whole)).await;
         assert_eq!(reply, Reply::SnapshotInstalled(vote));
-        assert_eq!((node.state().applied, group.journal(2).followed), (Some(50), Some(7)));
+        assert_eq!(group.journal(2).followed, Some(7));
+        eventually("the state shows it", || node.state().applied == Some(50)).await;
         // The same snapshot again, or an older one, changes nothing.
         for index in [50, 40] {
             let reply = ask(&group, &node, snapshot(vote, at(5, index), members(&[1, 2]), &lacking)).await;
@@ -343,7 +346,8 @@ fn a_snapshot_replaces_a_longer_term_that_was_never_committed() {
         let vote = leader_vote(8, 3);
         let reply = ask_as(&group, &node, 3, snapshot(vote, at(6, 30), members(&[1, 2, 3]), &[])).await;
         assert_eq!(reply, Reply::SnapshotInstalled(vote));
-        assert_eq!((node.state().applied, node.state().last_log), (Some(30), Some(30)));
+        let is_shown = || (node.state().applied, node.state().last_log) == (Some(30), Some(30));
+        eventually("the state shows it", is_shown).await;
         assert!(!group.failed(2));
     });
 }
@@ -361,8 +365,17 @@ fn answers_do_not_make_a_leader_out_of_the_one_who_asked() {
             (Reply::HigherVote(leader_vote(COUNTER_MAX + 1, 2)), Refusal::Numbers),
             (Reply::HigherVote(Vote::new(term + TERM_AHEAD_MAX + 1, NodeId(id(2)))), Refusal::Numbers),
         ] {
-            let number = group.asked(2).await;
-            assert_eq!(send_reply(&node, 2, number, reply), Err(expected), "{reply:?}");
+            // A reply is ignored if its request has timed out meanwhile.
+            let mut ignored = 0;
+            let (number, refusal) = loop {
+                let number = group.asked(2).await;
+                if let Err(refusal) = send_reply(&node, 2, number, reply) {
+                    break (number, refusal);
+                }
+                ignored += 1;
+                assert!(ignored < 100, "{reply:?} is never refused");
+            };
+            assert_eq!(refusal, expected, "{reply:?}");
             assert_eq!(send_reply(&node, 2, number, reply), Ok(()), "nobody waits for a second answer");
         }
         assert_eq!((node.state().term, node.state().role), (term, Role::Leader));
@@ -528,7 +541,7 @@ fn a_leader_sends_no_heavy_entries_before_the_peer_has_what_they_go_on_from() {
         group.puppet(2);
         change(async || node.add_learner(id(2)).await).await;
         let (mut taken, mut guesses) = (None, 0);
-        for _ in 0..3000 {
+        for _ in 0..30_000 {
             if taken == node.state().last_log {
                 break;
             }
@@ -561,6 +574,7 @@ fn a_lost_link_is_not_waited_for() {
         group.propose(0..5).await;
         let node = group.node(1);
         group.puppet(2);
+        let begun = Instant::now();
         change(async || node.add_learner(id(2)).await).await;
         let asked = || {
             let heard = group.heard(2);
@@ -570,15 +584,20 @@ fn a_lost_link_is_not_waited_for() {
             });
             requests.count()
         };
-        // The peer never replies, so the timeout backs off to several seconds.
-        eventually("it was asked again and again", || asked() >= 5).await;
-        let before = asked();
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        assert_eq!(asked(), before, "it is waited for");
-        node.parted(id(2));
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        // The leader retries with the initial timeout again.
-        assert!(asked() >= before + 2, "{} and then {}", before, asked());
+        // The peer never replies, so the timeout doubles from 75 ms. After the fifth request, it exceeds a second.
+        eventually("it was asked again and again", || asked() >= 6).await;
+        assert!(begun.elapsed() > Duration::from_secs(2), "it is waited for");
+        // A busy machine can delay two requests, but only the initial timeout lets them come within a second.
+        for _ in 0..10 {
+            let (begun, before) = (Instant::now(), asked());
+            node.parted(id(2));
+            eventually("it is asked twice more", || asked() >= before + 2).await;
+            if begun.elapsed() < Duration::from_secs(1) {
+                return;
+            }
+            eventually("the timeout has grown again", || asked() >= before + 6).await;
+        }
+        panic!("the timeout of the lost link is kept");
     });
 }
 
@@ -786,17 +805,17 @@ async fn eventually_heard(group: &Group, puppet: u64, count: usize) -> Vec<Reply
 impl Group {
     /// Puts this node under the test's control.
     fn puppet(&self, number: u64) {
-        lock(&self.0).entry(id(number)).or_default().is_puppet = true;
+        lock(&self.members).entry(id(number)).or_default().is_puppet = true;
     }
 
     /// The messages sent to a node that the test controls.
     fn heard(&self, number: u64) -> Vec<Bytes> {
-        lock(&lock(&self.0)[&id(number)].heard).clone()
+        lock(&lock(&self.members)[&id(number)].heard).clone()
     }
 
     /// Like [`Self::heard`], but also clears the messages.
     fn take_heard(&self, number: u64) -> Vec<Bytes> {
-        std::mem::take(&mut *lock(&lock(&self.0)[&id(number)].heard))
+        std::mem::take(&mut *lock(&lock(&self.members)[&id(number)].heard))
     }
 
     /// Like [`Self::take_heard`], but returns only the requests, with their numbers.
@@ -810,7 +829,7 @@ impl Group {
 
     /// Waits for a request to a node that the test controls, and returns its number.
     async fn asked(&self, puppet: u64) -> u64 {
-        for _ in 0..1500 {
+        for _ in 0..15_000 {
             let mut requests = self.take_requests(puppet).into_iter();
             if let Some((number, _)) = requests.rfind(|(_, it)| matches!(it, Request::Append { .. })) {
                 return number;
