@@ -166,7 +166,7 @@ impl Instance {
 
     /// The name of the server that the first server reports as the leader.
     pub(super) async fn leader(&self) -> Option<String> {
-        let status: Value = page(&self.nodes[0].folder, "/status").await.ok()?;
+        let status = self.status().await.ok()?;
         let leader = status["servers"].as_array()?.iter().find(|server| server["leader"] == true)?;
         let peer = leader["peer"].as_str()?;
         self.nodes.iter().find(|node| node.peer.starts_with(peer)).map(|node| node.name.clone())
@@ -174,11 +174,16 @@ impl Instance {
 
     /// The error for a lack of progress, with the causes that the first server knows.
     async fn stalled(&self, what: &str) -> CliError {
-        let causes = match page::<Value>(&self.nodes[0].folder, "/status").await {
+        let causes = match self.status().await {
             Ok(status) => status["causes"].to_string(),
             Err(reason) => reason.to_string(),
         };
         format!("{what} for {} s: {causes}", self.patience.as_secs()).into()
+    }
+
+    /// The status page of the first server.
+    async fn status(&self) -> Result<Value, CliError> {
+        page(&self.nodes[0].folder, "/status").await
     }
 
     /// Waits until the outcome of every message is known, or the patience is used up.

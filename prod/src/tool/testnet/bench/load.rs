@@ -3,6 +3,8 @@
 //! The measured window begins and ends with the opening of a round, so it contains whole rounds.
 
 use std::collections::BTreeMap;
+use std::iter::Cycle;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use clap::{Arg, ArgMatches, Command};
@@ -21,6 +23,7 @@ use super::{
     Interrupt, Shape, count, count_option, reference, report, time, time_option, unless_interrupted,
 };
 use crate::error::{CliError, Outcome};
+use crate::tool::testnet::processes::Node;
 use crate::{flags, terminal};
 
 /// The most rounds in which the nodes' own counters are read, before the timed ones.
@@ -124,27 +127,19 @@ async fn measure_instance(plan: &Plan, instance: &mut Instance) -> Result<Window
 
     // A message fills its slot, so that a record's size depends only on the number of used slots.
     let bytes = if params.code().is_some() { MESSAGE } else { params.payload_bytes() };
-    let mut turns = (0..clients - 1).cycle();
-    let mut next_step = async |instance: &mut Instance, watch: &mut Watch| {
-        let step = instance.next_step(async |nodes| watch.look(nodes).await).await?;
-        watch.set_open(matches!(step, Step::Opened { .. }));
-        if matches!(step, Step::Finalized) {
-            turns.by_ref().take(plan.writers).for_each(|client| generator.publish(client, bytes));
-        }
-        Ok::<_, CliError>(step)
-    };
-    let mut watch = Watch::start(Source::System, &instance.nodes).await;
+    let turns = (0..clients - 1).cycle();
+    let mut load = Load { generator: &mut generator, turns, writers: plan.writers, bytes };
     for _ in 0..=plan.warm_up {
-        while !matches!(next_step(instance, &mut watch).await?, Step::Opened { .. }) {}
+        load.until_round_opens(instance, None).await?;
     }
     // The nodes are read one after another, so counting begins and ends where they do least: after a round.
-    while matches!(next_step(instance, &mut watch).await?, Step::Opened { .. }) {}
+    load.until_round_ends(instance, None).await?;
     sleep(MARGIN).await;
-    watch = Watch::start(Source::Nodes, &instance.nodes).await;
+    let mut watch = Watch::start(Source::Nodes, &instance.nodes).await;
     let counted_rounds = plan.rounds.min(COUNTED_ROUNDS);
     terminal::to_stderr(&format!("counting in {}", counted_len(counted_rounds, "round")));
     for _ in 0..counted_rounds {
-        while matches!(next_step(instance, &mut watch).await?, Step::Opened { .. }) {}
+        load.until_round_ends(instance, Some(&mut watch)).await?;
     }
     sleep(MARGIN).await;
     let counts = Counted {
@@ -152,15 +147,14 @@ async fn measure_instance(plan: &Plan, instance: &mut Instance) -> Result<Window
         leader: instance.leader().await,
     };
 
-    watch = Watch::start(Source::System, &instance.nodes).await;
-    while !matches!(next_step(instance, &mut watch).await?, Step::Opened { .. }) {}
+    load.until_round_opens(instance, None).await?;
     instance.rounds.reset();
-    watch = Watch::start(Source::System, &instance.nodes).await;
+    let mut watch = Watch::start(Source::System, &instance.nodes).await;
     let (started, before) = (Instant::now(), cpu_times(instance)?);
     terminal::to_stderr(&format!("measuring {}", counted_len(plan.rounds, "round")));
     let mut loaded_kib = idle_kib;
     for _ in 0..plan.rounds {
-        while !matches!(next_step(instance, &mut watch).await?, Step::Opened { .. }) {}
+        load.until_round_opens(instance, Some(&mut watch)).await?;
         loaded_kib = loaded_kib.max(resident_kib(aggregator)?);
     }
     let (elapsed, mut cpu) = (started.elapsed(), cpu_times(instance)?);
@@ -185,6 +179,60 @@ async fn measure_instance(plan: &Plan, instance: &mut Instance) -> Result<Window
         counts,
         aggregator_kib: loaded_kib - idle_kib,
     })
+}
+
+/// The writers, who publish after each finalized round.
+struct Load<'a> {
+    generator: &'a mut Generator,
+    /// The generator's clients take turns.
+    turns: Cycle<Range<usize>>,
+    writers: usize,
+    /// The length of each message.
+    bytes: usize,
+}
+
+impl Load<'_> {
+    async fn until_round_opens(
+        &mut self,
+        instance: &mut Instance,
+        mut watch: Option<&mut Watch>,
+    ) -> Result<(), CliError> {
+        while !matches!(self.next_step(instance, watch.as_deref_mut()).await?, Step::Opened { .. }) {}
+        Ok(())
+    }
+
+    async fn until_round_ends(
+        &mut self,
+        instance: &mut Instance,
+        mut watch: Option<&mut Watch>,
+    ) -> Result<(), CliError> {
+        while matches!(self.next_step(instance, watch.as_deref_mut()).await?, Step::Opened { .. }) {}
+        Ok(())
+    }
+
+    /// Waits until a round opens or ends. Meanwhile, `watch` takes its readings of idle time.
+    async fn next_step(
+        &mut self,
+        instance: &mut Instance,
+        mut watch: Option<&mut Watch>,
+    ) -> Result<Step, CliError> {
+        let look = async |nodes: &[Node]| {
+            if let Some(watch) = &mut watch {
+                watch.look(nodes).await;
+            }
+        };
+        let step = instance.next_step(look).await?;
+        if let Some(watch) = watch {
+            watch.set_open(matches!(step, Step::Opened { .. }));
+        }
+        if step == Step::Finalized {
+            self.turns
+                .by_ref()
+                .take(self.writers)
+                .for_each(|client| self.generator.publish(client, self.bytes));
+        }
+        Ok(step)
+    }
 }
 
 /// Checks that a lone message lands, which requires correct pads from all participants. With many writers, wrong pads
