@@ -13,7 +13,6 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use futures_util::StreamExt as _;
@@ -113,9 +112,8 @@ pub struct QuicLink(Arc<Inner>);
 
 struct Inner {
     endpoint: quinn::Endpoint,
-    client: quinn::ClientConfig,
-    /// Whether [`QuicLink::only_dial`] was called.
-    only_dials: AtomicBool,
+    /// The configuration of outbound connections.
+    client: Mutex<quinn::ClientConfig>,
     address: Address,
     limits: Limits,
     incoming: tokio::sync::Mutex<mpsc::Receiver<QuicConnection>>,
@@ -152,18 +150,8 @@ impl QuicLink {
         let (accepted, incoming) = mpsc::channel(BACKLOG_MAX);
         let accepting = tokio::spawn(accept(endpoint.clone(), accepted, limits)).abort_handle();
         let incoming = tokio::sync::Mutex::new(incoming);
-        let failures = Mutex::default();
-        let only_dials = AtomicBool::new(false);
-        Ok(Self(Arc::new(Inner {
-            endpoint,
-            client,
-            only_dials,
-            address,
-            limits,
-            incoming,
-            failures,
-            accepting,
-        })))
+        let (client, failures) = (Mutex::new(client), Mutex::default());
+        Ok(Self(Arc::new(Inner { endpoint, client, address, limits, incoming, failures, accepting })))
     }
 
     /// The bound socket address.
@@ -178,20 +166,15 @@ impl QuicLink {
     /// peers never need to dial them.
     pub fn only_dial(&self) {
         self.0.endpoint.set_server_config(None);
-        self.0.only_dials.store(true, Ordering::Relaxed);
+        let mut acknowledgements = AckFrequencyConfig::default();
+        acknowledgements.ack_eliciting_threshold(VarInt::from_u32(UNACKNOWLEDGED_MAX));
+        let mut transport = transport(self.0.limits);
+        transport.ack_frequency_config(Some(acknowledgements));
+        self.client().transport_config(Arc::new(transport));
     }
 
-    /// The configuration of an outbound connection.
-    fn dialling(&self) -> quinn::ClientConfig {
-        let mut config = self.0.client.clone();
-        if self.0.only_dials.load(Ordering::Relaxed) {
-            let mut acknowledgements = AckFrequencyConfig::default();
-            acknowledgements.ack_eliciting_threshold(VarInt::from_u32(UNACKNOWLEDGED_MAX));
-            let mut transport = transport(self.0.limits);
-            transport.ack_frequency_config(Some(acknowledgements));
-            config.transport_config(Arc::new(transport));
-        }
-        config
+    fn client(&self) -> MutexGuard<'_, quinn::ClientConfig> {
+        self.0.client.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Why the last dial of `address` failed, if it did.
@@ -227,8 +210,9 @@ impl QuicLink {
                 ));
             }
             tokio::time::sleep(wait).await;
+            let config = self.client().clone();
             let connecting = endpoint
-                .connect_with(self.dialling(), to, tls::SERVER_NAME)
+                .connect_with(config, to, tls::SERVER_NAME)
                 .map_err(|reason| format!("{to} cannot be dialled: {reason}"))?;
             let quic =
                 connecting.await.map_err(|reason| format!("the handshake with {to} failed: {reason}"))?;
