@@ -155,8 +155,11 @@ impl Files for StateFolder {
     }
 }
 
-/// Syncs a file or a folder, and reports that to the observer.
-fn sync(path: &Path) -> io::Result<()> {
+/// Syncs a file or a folder, and reports that to [`crate::activity`].
+///
+/// # Errors
+/// If the file system reports an error.
+pub fn sync(path: &Path) -> io::Result<()> {
     report(Activity::Synced);
     File::open(path)?.sync_all()
 }

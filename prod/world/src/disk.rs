@@ -1,7 +1,7 @@
 //! Adds databases to a node's state folder. They are created atomically, and a node sets them aside rather than
 //! deleting them.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::ops::Deref;
 use std::os::unix::fs::DirBuilderExt;
@@ -12,7 +12,7 @@ use redb::backends::FileBackend;
 use zipnet_node::node::DATABASES;
 use zipnet_node::world::Disk;
 pub use zipnet_transport::folder::{FolderError, LEGACY_IDS, OWN, PORT};
-use zipnet_transport::folder::{LOCK, StateFolder, UNFINISHED};
+use zipnet_transport::folder::{LOCK, StateFolder, UNFINISHED, sync};
 
 use crate::counted::Counted;
 
@@ -241,8 +241,8 @@ impl Disk for Folder {
         for name in exist {
             fs::rename(self.path().join(name), aside.join(name))?;
             // Each rename is synced before the next, so that a power failure cannot reorder them.
-            File::open(&aside)?.sync_all()?;
-            File::open(self.path())?.sync_all()?;
+            sync(&aside)?;
+            sync(self.path())?;
         }
         Ok(())
     }
@@ -252,8 +252,8 @@ impl Disk for Folder {
         let [source, target] = [&from, &to].map(|file| file.parent().unwrap_or(self.path()));
         fs::DirBuilder::new().recursive(true).mode(0o700).create(target)?;
         fs::rename(&from, &to)?;
-        File::open(target)?.sync_all()?;
-        File::open(source)?.sync_all()?;
+        sync(target)?;
+        sync(source)?;
         if source != self.path() {
             // It fails as long as the subfolder has more files.
             drop(fs::remove_dir(source));

@@ -4,10 +4,9 @@
 //! is on disk before the first one moves, and the folder that receives them is renamed last. So after a crash, the next
 //! start either begins again or completes the move.
 
-use std::fs::{self, File};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
-use std::{fmt, io};
+use std::{fmt, fs, io};
 
 use zipnet_core::legacy::StoredRecord;
 use zipnet_core::types::id::{GroupId, PeerId};
@@ -18,6 +17,7 @@ use zipnet_node::server::founding::{self, Former};
 use zipnet_node::server::migration::{self, Contents, Legacy, NODE_FILE, Unreadable};
 use zipnet_node::succession;
 use zipnet_node::world::Disk;
+use zipnet_transport::folder::sync;
 
 use crate::disk::{Folder, KEPT};
 use crate::{derivation, read_only};
@@ -204,10 +204,6 @@ fn keep(folder: &Path, name: &str) -> io::Result<()> {
     }
     sync(&moving)?;
     sync(folder)
-}
-
-fn sync(folder: &Path) -> io::Result<()> {
-    File::open(folder)?.sync_all()
 }
 
 fn contents(folder: &Path) -> Result<Contents, Unreadable> {
