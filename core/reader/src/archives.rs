@@ -164,7 +164,8 @@ impl<I: Io> Archives<I> {
         for extension in extensions {
             absent = match self.get(source, &file_name(log, number, extension), bytes_max).await? {
                 Ok(bytes) => {
-                    (fetched.bytes, fetched.file) = (bytes.len(), File::parse(bytes, log, number, &params));
+                    (fetched.bytes, fetched.file) =
+                        (bytes.len(), self.io.file_size().parse(bytes, log, number, &params));
                     // Some hosts answer a request for a missing file with their start page.
                     fetched.file.flaw.take_if(|flaw| *flaw == Flaw::Format).map(|flaw| flaw.to_string())
                 }

@@ -34,6 +34,8 @@ struct State {
     events: VecDeque<Event>,
     /// Reports that were dropped since the last one that fit.
     dropped: u64,
+    /// How often a report has found the queue full.
+    overflows: u64,
     trust: Trust,
     /// Positions that the node has not been told yet.
     reached: Vec<Position>,
@@ -71,6 +73,18 @@ impl Feed {
             }),
             waker: AtomicWaker::new(),
         }
+    }
+
+    /// The same queue with room for this many reports, so that a short simulation can fill it.
+    #[must_use]
+    pub fn with_capacity(self, capacity: usize) -> Self {
+        Self { capacity: capacity.max(1), ..self }
+    }
+
+    /// How many reports were dropped because the queue was full.
+    #[must_use]
+    pub fn overflows(&self) -> u64 {
+        lock(&self.state).overflows
     }
 
     /// Whether the reader knows of confirmed records that it cannot deliver yet, because earlier ones are missing.
@@ -119,6 +133,7 @@ impl Feed {
 
     fn push(&self, state: &mut State, event: Event) {
         if state.events.len() >= self.capacity {
+            state.overflows = state.overflows.saturating_add(1);
             // Archives can supply an old record again, but may never get the newest one.
             let oldest = state.events.iter().position(Event::is_record).filter(|_| self.has_archives);
             if oldest.and_then(|oldest| state.events.remove(oldest)).is_none() {

@@ -11,6 +11,7 @@ use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::Record;
 
 use crate::Position;
+use crate::layout::FileSize;
 
 /// The environment of a [`CatchUp`](crate::CatchUp).
 pub trait Io: Send {
@@ -29,6 +30,10 @@ pub trait Io: Send {
     fn deliver(&mut self, item: Item) -> impl Future<Output = ()> + Send;
     /// Reports a warning at once. Its name is `archive`, `unverified` or `ended-log`.
     fn warn(&mut self, name: &'static str, text: String);
+    /// The size of the archives' files. Only simulations change it.
+    fn file_size(&self) -> FileSize {
+        FileSize::default()
+    }
 }
 
 /// When a download is given up.

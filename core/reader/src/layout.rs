@@ -7,6 +7,10 @@ use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::LogId;
 use zipnet_link::config::{parameter_settings, parse_peer, read_parameters};
 
+mod files;
+
+pub use self::files::FileSize;
+
 /// The list of logs.
 pub const INDEX: &str = "index";
 /// The extension of a complete file, which never changes again.
@@ -18,6 +22,12 @@ pub const PARTIAL: &str = "partial";
 #[must_use]
 pub fn file_name(log: LogId, number: u64, extension: &str) -> String {
     format!("{log}/{number:08}.{extension}")
+}
+
+/// The path of a copy of a damaged record file. `count` is the number of earlier copies.
+pub(crate) fn damaged_name(log: LogId, number: u64, count: u64) -> String {
+    let name = file_name(log, number, "damaged");
+    if count == 0 { name } else { format!("{name}.{count}") }
 }
 
 pub(crate) fn parameters_name(log: LogId) -> String {

@@ -17,12 +17,14 @@ mod io;
 pub mod layout;
 mod position;
 mod trust;
+mod verification;
 mod writer;
 
 pub use self::catch_up::{ARCHIVE_WAIT, CatchUp, Settings};
 pub use self::feed::Feed;
 pub use self::io::{Delivered, FetchError, Gap, Io, Item, Limits};
 pub use self::position::{NoPosition, Position, Positions, Saved};
+pub use self::verification::{Summary, Verdict, Verification};
 pub use self::writer::{Catalog, Retention, Store, Writer};
 
 #[cfg(test)]

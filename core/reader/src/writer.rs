@@ -2,24 +2,27 @@
 //!
 //! Records are appended to a partial file, which is renamed once it is complete. Every other change replaces a whole file
 //! atomically. A crash can therefore only leave an incomplete last entry, which readers ignore and the next start removes.
+//! Damage can look the same, so no byte is removed before the file has been copied.
 //! Only confirmed records decide where the archive resumes and what it deletes, because a majority can forge any other.
 
 use core::fmt::Debug;
 use core::time::Duration;
 use std::io;
 
-use zipnet_core::archive::{Entry, File, Flaw, ROUNDS_PER_FILE, file_of};
+use zipnet_core::archive::{Entry, File, Flaw};
 use zipnet_core::checks::Strict;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::{Digest, LogId};
 
 use crate::layout::{
-    INDEX, PARTIAL, SEALED, file_name, order_name, order_text, parameters_name, parameters_text,
+    FileSize, INDEX, PARTIAL, SEALED, damaged_name, file_name, order_name, order_text, parameters_name,
+    parameters_text,
 };
 
 mod catalog;
 
 pub use self::catalog::Catalog;
+pub(crate) use self::catalog::Stored;
 
 /// The folder of an archive. Names are relative paths, and errors are those of the file system.
 #[expect(clippy::missing_errors_doc, reason = "the trait's own comment covers them")]
@@ -40,6 +43,10 @@ pub trait Store: Debug + Send + Sync {
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
     /// Deletes a file if it exists.
     fn remove(&self, name: &str) -> io::Result<()>;
+    /// The size of the record files. Only simulations change it.
+    fn file_size(&self) -> FileSize {
+        FileSize::default()
+    }
 }
 
 /// How much history an archive keeps at least. A file is deleted as a whole, once it is beyond either limit.
@@ -91,7 +98,8 @@ impl Writer {
     /// # Errors
     /// If the store fails.
     pub fn add(&mut self, entry: Entry, params: &RoundParams) -> io::Result<()> {
-        let (log, number, confirmed) = (entry.log, file_of(entry.round), entry.confirmed);
+        let (log, number, confirmed) =
+            (entry.log, self.catalog.file_size().file_of(entry.round), entry.confirmed);
         self.begin(&entry, params)?;
         // After a restart, the previous file may still need its seal.
         if self.open.is_none()
@@ -166,7 +174,8 @@ impl Writer {
             return None;
         }
         // The last file of each log may be nearly empty, so it does not count.
-        let rounds = newer.map(|files| files.saturating_sub(1)).sum::<u64>() * ROUNDS_PER_FILE;
+        let rounds =
+            newer.map(|files| files.saturating_sub(1)).sum::<u64>() * self.catalog.file_size().rounds();
         let is_old = retention.age.is_some_and(|limit| self.catalog.age(oldest.0, oldest.1) >= Some(limit));
         (is_old || retention.rounds.is_some_and(|limit| rounds >= limit)).then_some(oldest)
     }
@@ -195,19 +204,28 @@ impl Writer {
 
     fn load(&self, log: LogId, number: u64) -> io::Result<Open> {
         let store = &self.catalog.store;
-        let (mut file, mut is_sealed) = self.catalog.read(log, number)?;
-        if let Some(flaw) = file.flaw.take() {
-            let name = file_name(log, number, if is_sealed { SEALED } else { PARTIAL });
-            if flaw == Flaw::Format {
-                return Err(io::Error::other(format!("{name}: {flaw}; move it away")));
-            }
-            // The records after the damage may be the only copy.
-            store.replace(&file_name(log, number, "damaged"), &store.read(&name)?.unwrap_or_default())?;
+        let Stored { mut file, mut is_sealed, unread } =
+            self.catalog.stored(log, number)?.unwrap_or_default();
+        let name = file_name(log, number, if is_sealed { SEALED } else { PARTIAL });
+        if file.flaw.take() == Some(Flaw::Format) {
+            return Err(io::Error::other(format!("{name}: {}; move it away", Flaw::Format)));
+        }
+        if unread > 0 {
+            self.keep_copy(log, number, &store.read(&name)?.unwrap_or_default())?;
             store.replace(&file_name(log, number, PARTIAL), &file.to_bytes())?;
             store.remove(&file_name(log, number, SEALED))?;
             is_sealed = false;
         }
         Ok(Open { log, number, file, is_sealed, is_appendable: false })
+    }
+
+    /// The records after the damage may exist nowhere else, and the same holds for those in earlier copies.
+    fn keep_copy(&self, log: LogId, number: u64, bytes: &[u8]) -> io::Result<()> {
+        let (store, mut count) = (&self.catalog.store, 0);
+        while store.read(&damaged_name(log, number, count))?.is_some_and(|earlier| earlier != bytes) {
+            count += 1;
+        }
+        store.replace(&damaged_name(log, number, count), bytes)
     }
 
     fn sync_file(&self, open: &Open) -> io::Result<()> {
@@ -230,11 +248,12 @@ impl Writer {
             Some(number) => self.catalog.read(log, *number).map(|(file, _)| file),
             None => Ok(File::default()),
         };
-        let starts = first.previous == Digest::default() || first.round.0 % ROUNDS_PER_FILE == 1 || {
+        let size = self.catalog.file_size();
+        let starts = first.previous == Digest::default() || first.round == size.first_round(number) || {
             let before = neighbor(numbers.iter().rfind(|other| **other < number))?;
             before.entries().last().is_some_and(|entry| entry.digest == first.previous)
         };
-        let ends = last.round.0.is_multiple_of(ROUNDS_PER_FILE) || {
+        let ends = size.ends_file(last.round) || {
             let after = neighbor(numbers.iter().find(|other| **other > number))?;
             after.entries().first().is_some_and(|entry| entry.confirmed && entry.previous == last.digest)
         };

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use zipnet_core::archive::{Link, Progress, Span, Start, Walk, file_of};
+use zipnet_core::archive::{Link, Progress, Span, Start, Walk};
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::signatures::signed::SignedRecord;
@@ -106,9 +106,10 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
             return None;
         };
         let last = goal.map_or(Round(u64::MAX), |goal| goal.round);
-        let first = file_of(self.cursor(log).start.round()).min(*files.end()).max(*files.start());
+        let size = self.archives.io.file_size();
+        let first = size.file_of(self.cursor(log).start.round()).min(*files.end()).max(*files.start());
         let (mut searched, mut missing, mut newest, mut is_sound) = (0, 0, None, true);
-        for number in first..=file_of(last).min(*files.end()) {
+        for number in first..=size.file_of(last).min(*files.end()) {
             let fetched = self.archives.file(source, log, number).await?;
             let entries = fetched.file.entries();
             newest = newest.max(entries.last().map(|entry| entry.round));
@@ -141,7 +142,7 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
             }
         }
         beyond.is_final |= !is_growing && is_sound;
-        if is_growing && newest < Some(last) && *files.end() <= file_of(last) {
+        if is_growing && newest < Some(last) && *files.end() <= size.file_of(last) {
             beyond.lagging.push(source);
         }
         Some(())
@@ -164,7 +165,8 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
     async fn step(&mut self, source: usize, log: LogId, next: Link, walk: &mut Walk) -> Option<()> {
         let files = self.archives.index(source).await?.files(log)?;
         // The record is in an earlier file if the rounds up to `next.round` were abandoned.
-        let numbers = (*files.start()..=file_of(next.round).min(*files.end())).rev();
+        let numbers =
+            (*files.start()..=self.archives.io.file_size().file_of(next.round).min(*files.end())).rev();
         for (number, _) in numbers.zip(0..SEARCH_MAX.1) {
             let fetched = self.archives.file(source, log, number).await?;
             if fetched.file.entries().first().is_some_and(|entry| entry.round <= next.round) {
@@ -200,19 +202,36 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
         for span in walk.spans() {
             while !self.read_span(log, span).await {
                 if !self.retry().await {
-                    self.skip(log, after(span.last.round)).await;
-                    break;
+                    let readable = self.next_readable(log, span).await;
+                    self.skip(log, readable.unwrap_or(after(span.last.round))).await;
+                    if readable.is_none() {
+                        break;
+                    }
                 }
             }
         }
     }
 
+    /// The first record of a span after the next one that some archive has with valid signatures.
+    async fn next_readable(&mut self, log: LogId, span: Span) -> Option<Round> {
+        let (next, number) =
+            (self.cursor(log).start.round(), self.archives.io.file_size().file_of(span.first));
+        let mut rounds = Vec::new();
+        for source in self.archives.order() {
+            let Some(copy) = self.archives.file(source, log, number).await else { continue };
+            let mut entries = span.entries(&copy.file).unwrap_or_default().iter();
+            let found = entries.find(|it| it.round > next && it.open(&copy.params, &self.checks).is_ok());
+            rounds.extend(found.map(|entry| entry.round));
+        }
+        rounds.into_iter().min()
+    }
+
     /// Delivers the rest of a span, and returns whether that was possible. Copies with more signatures come first, because
     /// an archive could strip some.
     async fn read_span(&mut self, log: LogId, span: Span) -> bool {
-        let mut incomplete = Vec::new();
+        let (mut incomplete, number) = (Vec::new(), self.archives.io.file_size().file_of(span.first));
         for source in self.archives.order() {
-            let Some(copy) = self.archives.file(source, log, file_of(span.first)).await else { continue };
+            let Some(copy) = self.archives.file(source, log, number).await else { continue };
             let Ok(entries) = span.entries(&copy.file) else { continue };
             match entries.iter().filter(|entry| !entry.confirmed).count() {
                 0 if self.read_copy(log, span, &copy).await => return true,

@@ -3,7 +3,7 @@
 //! No record names the log before its own. Only the operators' statements prove that a log has ended, and only the archives'
 //! unsigned indexes give the order of logs.
 
-use zipnet_core::archive::{Index, ROUNDS_PER_FILE, Start};
+use zipnet_core::archive::{Index, Start};
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::types::id::{LogId, Round};
 
@@ -40,7 +40,7 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
                 let first = index.logs.iter().find_map(|(log, files)| Some((*log, *files.as_ref()?.start())));
                 let Some((log, number)) = first else { continue };
                 let Some(fetched) = self.archives.file(source, log, number).await else { continue };
-                let listed = after(Round(number.saturating_mul(ROUNDS_PER_FILE)));
+                let listed = self.archives.io.file_size().first_round(number);
                 let round = fetched.file.entries().first().map_or(listed, |entry| entry.round);
                 let is_later =
                     |(known, from)| if known == log { from > round } else { index.files(known).is_some() };

@@ -5,13 +5,14 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::io;
 
-use zipnet_core::archive::{Entry, File, Index};
+use zipnet_core::archive::{Entry, File, HEADER, Index};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::LogId;
 
 use super::Store;
 use crate::layout::{
-    INDEX, PARTIAL, SEALED, file_name, order_name, parameters_name, parse_log, parse_order, parse_parameters,
+    FileSize, INDEX, PARTIAL, SEALED, file_name, order_name, parameters_name, parse_log, parse_order,
+    parse_parameters,
 };
 use crate::{Position, Positions};
 
@@ -25,6 +26,17 @@ pub struct Catalog {
     /// Oldest first.
     pub(super) logs: Vec<Log>,
     unlisted: Vec<LogId>,
+    /// The file `index`, as it was found.
+    stored_index: Option<Index>,
+}
+
+/// A record file as it is stored.
+#[derive(Debug, Default)]
+pub(crate) struct Stored {
+    pub(crate) file: File,
+    pub(crate) is_sealed: bool,
+    /// The number of bytes after the last entry that can be read.
+    pub(crate) unread: usize,
 }
 
 #[derive(Debug)]
@@ -41,7 +53,7 @@ impl Catalog {
     /// # Errors
     /// If it cannot be read, has a malformed index, or belongs to another instance.
     pub fn open(store: Box<dyn Store>, instance: &str, params: RoundParams) -> io::Result<Self> {
-        let mut listed = Vec::new();
+        let (mut listed, mut stored_index) = (Vec::new(), None);
         if let Some(bytes) = store.read(INDEX)? {
             let unusable = |flaw| {
                 io::Error::other(format!("its file `{INDEX}` is unusable: {flaw}; delete it to rebuild it"))
@@ -50,12 +62,18 @@ impl Catalog {
             if !index.is_of(instance) {
                 return Err(io::Error::other(format!("it belongs to instance {}", index.instance)));
             }
-            listed.extend(index.logs.into_iter().map(|(log, _)| log));
+            listed.extend(stored_index.insert(index).logs.iter().map(|(log, _)| *log));
         }
         let folders = store.list("")?.into_iter().filter_map(|name| parse_log(&name));
         let mut unlisted: Vec<_> = folders.filter(|log| !listed.contains(log)).collect();
-        let mut catalog =
-            Self { store, instance: instance.to_owned(), params, logs: Vec::new(), unlisted: Vec::new() };
+        let mut catalog = Self {
+            store,
+            instance: instance.to_owned(),
+            params,
+            logs: Vec::new(),
+            unlisted: Vec::new(),
+            stored_index,
+        };
         for log in unlisted.iter().chain(&listed) {
             catalog.scan(*log)?;
         }
@@ -170,7 +188,23 @@ impl Catalog {
         &mut self.logs[at]
     }
 
-    pub(super) fn numbers(&self, id: LogId) -> Vec<u64> {
+    pub(crate) const fn stored_index(&self) -> Option<&Index> {
+        self.stored_index.as_ref()
+    }
+
+    pub(crate) fn file_size(&self) -> FileSize {
+        self.store.file_size()
+    }
+
+    /// The names of a log's small files that exist, but cannot be parsed.
+    pub(crate) fn malformed(&self, log: LogId) -> io::Result<Vec<String>> {
+        let (parameters, order) = (parameters_name(log), order_name(log));
+        let bad_parameters = self.store.read(&parameters)?.is_some_and(|it| parse_parameters(&it).is_none());
+        let bad_order = self.store.read(&order)?.is_some_and(|it| parse_order(&it).is_none());
+        Ok(bad_parameters.then_some(parameters).into_iter().chain(bad_order.then_some(order)).collect())
+    }
+
+    pub(crate) fn numbers(&self, id: LogId) -> Vec<u64> {
         self.logs.iter().filter(|log| log.id == id).flat_map(|log| log.files.keys().copied()).collect()
     }
 
@@ -183,13 +217,21 @@ impl Catalog {
     /// # Errors
     /// If the store fails.
     pub fn read(&self, id: LogId, number: u64) -> io::Result<(File, bool)> {
+        let Stored { file, is_sealed, .. } = self.stored(id, number)?.unwrap_or_default();
+        Ok((file, is_sealed))
+    }
+
+    pub(crate) fn stored(&self, id: LogId, number: u64) -> io::Result<Option<Stored>> {
         let params =
             self.logs.iter().find(|log| log.id == id).and_then(|log| log.params).unwrap_or(self.params);
         for extension in [SEALED, PARTIAL] {
             if let Some(bytes) = self.store.read(&file_name(id, number, extension))? {
-                return Ok((File::parse(bytes, id, number, &params), extension == SEALED));
+                let (len, file) = (bytes.len(), self.file_size().parse(bytes, id, number, &params));
+                let read = HEADER.len() + file.entries().iter().map(|it| it.as_bytes().len()).sum::<usize>();
+                let (is_sealed, unread) = (extension == SEALED, len.saturating_sub(read));
+                return Ok(Some(Stored { file, is_sealed, unread }));
             }
         }
-        Ok((File::default(), false))
+        Ok(None)
     }
 }

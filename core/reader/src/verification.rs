@@ -1,0 +1,131 @@
+//! Decides whether an archive is intact, for `zipnet archive --verify` and for the simulator.
+//!
+//! A reader tolerates what it cannot tell from an archive that lags. So the folder's files are also checked against each
+//! other, and against what an offline reader delivers from them.
+
+use std::io;
+
+use zipnet_core::types::id::{LogId, Round};
+
+use crate::layout::{INDEX, PARTIAL, SEALED, file_name};
+use crate::writer::Stored;
+use crate::{Catalog, Delivered};
+
+/// A verification in progress. Give it the stream and the warnings of an offline reader that has only this archive.
+#[derive(Debug, Default)]
+pub struct Verification {
+    /// The last confirmed round of each log, according to its files.
+    ends: Vec<(LogId, Round)>,
+    verdict: Verdict,
+}
+
+/// The result of a [`Verification`].
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct Verdict {
+    /// What was read of each log, oldest first.
+    pub logs: Vec<Summary>,
+    /// What is wrong with the files.
+    pub flaws: Vec<String>,
+    /// The first gap or damage that the reader reported.
+    pub complaint: Option<String>,
+    /// What is unusual, but is also left by a running or interrupted writer.
+    pub notes: Vec<String>,
+}
+
+/// What was read of one log.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Summary {
+    /// The log.
+    pub log: LogId,
+    /// The first round and the last one.
+    pub rounds: (Round, Round),
+    /// The number of confirmed records.
+    pub confirmed: u64,
+    /// The number of provisional ones.
+    pub provisional: u64,
+}
+
+impl Verdict {
+    /// The first reason why the archive is not intact, if there is one.
+    #[must_use]
+    pub fn failure(&self) -> Option<&str> {
+        let found = self.flaws.first().or(self.complaint.as_ref()).map(String::as_str);
+        found.or_else(|| self.logs.is_empty().then_some("no record could be verified"))
+    }
+}
+
+impl Verification {
+    /// Checks the files. Start the reader afterwards, so that a running writer can only have added to them.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub fn new(catalog: &Catalog) -> io::Result<Self> {
+        let ends = catalog.last_records()?.iter().map(|last| (last.log, last.round)).collect();
+        let mut verification = Self { ends, verdict: Verdict::default() };
+        let (flaws, index) = (&mut verification.verdict.flaws, catalog.index());
+        if catalog.stored_index().is_none_or(|stored| stored.logs != index.logs) {
+            flaws.push(format!("`{INDEX}` does not match the files; --reindex rebuilds it"));
+        }
+        for (log, _) in &index.logs {
+            flaws.extend(catalog.malformed(*log)?.iter().map(|name| format!("{name}: it is damaged")));
+        }
+        for (log, _) in index.logs {
+            let numbers = catalog.numbers(log);
+            for number in &numbers {
+                verification.check_file(catalog, log, *number, numbers.last() == Some(number))?;
+            }
+        }
+        Ok(verification)
+    }
+
+    fn check_file(&mut self, catalog: &Catalog, log: LogId, number: u64, is_last: bool) -> io::Result<()> {
+        let Some(Stored { file, is_sealed, unread }) = catalog.stored(log, number)? else { return Ok(()) };
+        let name = file_name(log, number, if is_sealed { SEALED } else { PARTIAL });
+        let is_full = file.entries().last().is_some_and(|last| catalog.file_size().ends_file(last.round));
+        let Verdict { flaws, notes, .. } = &mut self.verdict;
+        if let Some(flaw) = file.flaw {
+            flaws.push(format!("{name}: {flaw}; its last {unread} bytes cannot be read"));
+        } else if is_sealed && (unread > 0 || is_last && !is_full) {
+            flaws.push(format!("{name}: it is truncated, or the file after it is missing"));
+        } else if unread > 0 {
+            notes.push(format!("{name}: its last {unread} bytes are an incomplete record"));
+        }
+        Ok(())
+    }
+
+    /// Takes the reader's next record.
+    pub fn record(&mut self, delivered: &Delivered) {
+        let (log, round, logs) = (delivered.record.log, delivered.record.round, &mut self.verdict.logs);
+        let new = Summary { log, rounds: (round, round), confirmed: 0, provisional: 0 };
+        let mut summary = logs.pop_if(|last| last.log == log).unwrap_or(new);
+        summary.rounds.1 = round;
+        *if delivered.confirmed { &mut summary.confirmed } else { &mut summary.provisional } += 1;
+        logs.push(summary);
+    }
+
+    /// Takes a gap or another doubt of the reader.
+    pub fn doubt(&mut self, text: String) {
+        self.verdict.complaint.get_or_insert(text);
+    }
+
+    /// Takes a [warning](crate::Io::warn) of the reader.
+    pub fn warning(&mut self, name: &str, text: String) {
+        if name == "archive" {
+            self.doubt(text);
+        }
+    }
+
+    /// The verdict, after the reader's stream has ended.
+    #[must_use]
+    pub fn conclude(self) -> Verdict {
+        let Self { ends, mut verdict } = self;
+        for (log, end) in ends {
+            if !verdict.logs.iter().any(|read| read.log == log && read.rounds.1 >= end) {
+                verdict.flaws.push(format!("a reader does not reach {end} of log {}", log.short()));
+            }
+        }
+        verdict
+    }
+}
