@@ -584,9 +584,17 @@ impl<C: Checks> Reader<C> {
     /// The round to request next. It is periodically earlier than the first missing one, to find late signatures or
     /// another log.
     fn next_request(&self) -> Round {
-        let late = self.asks.is_multiple_of(LATE_PACE);
         let chain = self.newest.as_ref().and_then(|newest| self.chains.get(&newest.log));
-        let shown = chain.and_then(|chain| chain.kept.keys().next().copied()).filter(|_| late);
+        let shown = chain.and_then(|chain| {
+            if self.asks.is_multiple_of(LATE_PACE) {
+                return chain.kept.keys().next().copied();
+            }
+            // A peer ignores a request that arrives less than an interval after the last one, but never two in a row.
+            // So the reader asks twice for the signatures that servers can still have.
+            let is_second = self.asks.wrapping_add(1).is_multiple_of(LATE_PACE);
+            let recent = chain.seen.keys().rev().take(RECORDS_KEPT).min().filter(|_| is_second)?;
+            chain.kept.keys().find(|round| *round >= recent).copied()
+        });
         // The configured first round may belong to an earlier log, and be ahead of the current one.
         let probes = !self.answered && self.in_vain < START_PATIENCE;
         if probes || (self.in_vain >= QUIET && self.in_vain.is_power_of_two()) {
