@@ -1,9 +1,13 @@
 """The library and both chat examples on the output of `zipnet init`, which has an allow-list."""
 
 import contextlib
+import ipaddress
+import itertools
+import os
 import socket
 import subprocess
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 from subprocess import DEVNULL, PIPE
 
@@ -15,15 +19,27 @@ ROOT = Path(__file__).parents[1]
 FIXTURE_SERVER = "77e799b7951fae6582536c9cd6da9b99ff8d47aa84edb52d8aaee25991f7b4dd"
 
 
+def reserved_addresses() -> Iterator[str]:
+    """Addresses for UDP and TCP that no other socket takes while nothing listens there.
+
+    The host contains the process id, and the ports are below those that Linux picks.
+    """
+    host = str(ipaddress.IPv4Address("127.64.0.0") + os.getpid())
+    for port in range(5_000, 32_768):
+        try:
+            # Only a service that listens on all addresses can hold the port.
+            for kind in (socket.SOCK_DGRAM, socket.SOCK_STREAM):
+                with socket.socket(type=kind) as probe:
+                    probe.bind((host, port))
+        except OSError:
+            continue
+        yield f"{host}:{port}"
+
+
 @pytest.fixture(scope="module")
 def deployment(binaries, tmp_path_factory):
     folder = tmp_path_factory.mktemp("init") / "acme"
-    with contextlib.ExitStack() as sockets:
-        addresses = []
-        for _ in range(4):
-            reserved = sockets.enter_context(socket.socket(type=socket.SOCK_DGRAM))
-            reserved.bind(("127.0.0.1", 0))
-            addresses.append(f"127.0.0.1:{reserved.getsockname()[1]}")
+    addresses = list(itertools.islice(reserved_addresses(), 4))
     init = [binaries / "zipnet", "init", folder, "--instance=acme.test", "--clients=4"]
     init += ["--servers", ",".join(addresses[:3]), "--aggregators", addresses[3]]
     subprocess.run(init, check=True, capture_output=True)
