@@ -216,6 +216,8 @@ pub enum Seen<'a> {
         /// Whether the clock has returned to its normal speed.
         over: bool,
     },
+    /// The [`Seen::Hindered`] that follows concerns a fault which only delays the server's signatures of records.
+    SignsLate,
     /// The round that a server is about to report as opened is a repeat.
     OpensRepeat(Round),
     /// The full contents of a record that the node holds.
@@ -290,6 +292,7 @@ impl<'a> Seen<'a> {
             | Self::HandsOver
             | Self::Misreports(_)
             | Self::Drifts { .. }
+            | Self::SignsLate
             | Self::Paces { .. }
             | Self::AllowsServers(_)
             | Self::Cramped

@@ -10,6 +10,9 @@
 //! | `ended-log` | a log with a declared end is read up to that end, and is not entered again |
 //! | `retry` | a record that an archive holds is not given up before the waiting time is over |
 //! | `unconfirmed` | a forged provisional record does not lead across a gap, or far ahead |
+//! | `gap` | no record is passed that an archive served, or that the nodes offered to a healthy reader |
+//! | `confirmation` | a record does not stay provisional if its source had all signatures |
+//! | `archive` | an archive keeps its confirmed records, seals only complete files, and notices damage |
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +24,12 @@ use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::Record;
 use zipnet_facts::Fact;
 
+use self::nodes::Nodes;
+use self::owed::Owed;
 use super::{Property, Seen, Subject};
+
+mod nodes;
+mod owed;
 
 /// How many rounds the manual lets provisional records be ahead.
 const AHEAD_MAX: u64 = 64;
@@ -60,6 +68,15 @@ pub enum Read<'a> {
     Enters(LogId),
     /// It has durably stored a confirmed record or its position.
     Saved(LogId, Round),
+    /// The fully signed records that archives serve of the rounds which the next event concerns, each with the time since
+    /// when it is served.
+    Served(&'a [(Record, Time)]),
+    /// The application was so slow that the reader's queue has overflowed.
+    Overflows,
+    /// Its files were damaged or edited while it was down. Its position may now have this digest.
+    Edited(Option<Digest>),
+    /// An archive's files show a mistake. The text follows its name.
+    Mishandles(&'a str),
 }
 
 /// The rule, and what the reader did.
@@ -82,6 +99,7 @@ pub struct Reading {
     newest: Round,
     /// The first confirmed record of each round, with the pins of its reader.
     confirmed: BTreeMap<(LogId, Round), (Digest, Vec<PeerId>)>,
+    nodes: Nodes,
     broken: Option<&'static str>,
     cases: u64,
 }
@@ -99,6 +117,8 @@ struct Reader {
     saved: Option<(LogId, Round)>,
     /// What any of its processes has delivered.
     delivered: BTreeSet<Digest>,
+    /// Only a simulated reader has one.
+    owed: Option<Owed>,
 }
 
 /// What the current process knows of a log.
@@ -138,9 +158,28 @@ impl Reading {
     }
 
     fn judge(&mut self, reader: &mut Reader, now: Time, read: &Read<'_>) -> Verdict {
+        self.judge_stream(reader, now, read)?;
+        let pins = if matches!(read, Read::Served(_)) { self.pins(reader) } else { Vec::new() };
+        let Some(owed) = &mut reader.owed else { return Ok(()) };
+        match *read {
+            Read::Served(records) => owed.serve(records, &pins),
+            Read::Overflows => owed.overflow(),
+            Read::Record { record, confirmed, .. } => {
+                let known = reader.logs.get(&record.log).into_iter().flat_map(|log| &log.provisional);
+                let provisional = known.map(|(round, _)| *round).collect();
+                owed.record(now, (record.log, record.round), confirmed, &provisional)?;
+            }
+            Read::Gap { log, rounds: (from, oldest), .. } => owed.gap(log, from, oldest)?,
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn judge_stream(&mut self, reader: &mut Reader, now: Time, read: &Read<'_>) -> Verdict {
         match *read {
             Read::Begins { positions, pins, wait } => {
                 (reader.pins, reader.wait, reader.progress) = (pins.clone(), wait, now);
+                reader.owed = Some(Owed::new(now));
                 reader.log = positions.last().map(|(log, ..)| *log);
                 let resumed =
                     |&(log, round, digest): &_| (log, Log { last: (round, digest), ..Log::default() });
@@ -187,6 +226,7 @@ impl Reading {
                 need(end.0 <= reached, "ended-log", || {
                     format!("leaves a log at r{reached} without a gap, but it ended at {end}")
                 })?;
+                reader.owed.iter_mut().try_for_each(|owed| owed.leave(Round(reached)))?;
                 let is_back = reader.logs.contains_key(&new) && self.end(reader, new).is_some();
                 need(!is_back, "ended-log", || format!("goes back into the ended log {}", new.short()))
             }
@@ -194,6 +234,13 @@ impl Reading {
                 reader.saved = Some((log, round));
                 Ok(())
             }
+            Read::Edited(digest) => {
+                reader.saved = None;
+                reader.delivered.extend(digest);
+                Ok(())
+            }
+            Read::Mishandles(what) => Err(("archive", what.to_owned())),
+            Read::Served(_) | Read::Overflows => Ok(()),
         }
     }
 
@@ -282,6 +329,12 @@ impl Property for Reading {
     }
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+        self.nodes.see(now, subject, seen);
+        if let Seen::Fact(fact) = seen
+            && let Some(Reader { owed: Some(owed), log, .. }) = self.readers.get_mut(&subject.node)
+        {
+            owed.follow(now, fact, *log, &self.nodes);
+        }
         let mut accept = |operator: PeerId, sequence: u64| {
             let known = self.readers.entry(subject.node).or_default().sequences.entry(operator).or_default();
             *known = sequence.max(*known);
@@ -340,7 +393,9 @@ impl Property for Reading {
 
 #[cfg(test)]
 mod tests {
-    use super::super::sample::{Judge, record};
+    use zipnet_core::types::id::Role;
+
+    use super::super::sample::{Judge, RecordSample, peer, record};
     use super::*;
 
     fn deliver(judge: &mut Judge<Reading>, record: &Record) -> Result<(), String> {
@@ -384,6 +439,77 @@ mod tests {
             let gap = Read::Gap { log: first.log, rounds: (Round(2), Round(4)), archived: &[] };
             judge.see("client-1", Seen::Read(&gap)).expect("a gap");
             assert_eq!(deliver(&mut judge, &record(5, lost.0.digest()).0).is_ok(), holds);
+        }
+    }
+
+    /// A reader that pins a server and is linked with it, after the first record and a calm minute.
+    fn linked() -> (Judge<Reading>, Vec<RecordSample>) {
+        let (mut judge, pins) = (Judge::new(Reading::default()), BTreeSet::from([peer("server-1")]));
+        let begins = Read::Begins { positions: &[], pins: &pins, wait: Duration::ZERO };
+        judge.see("client-1", Seen::Read(&begins)).expect("a start");
+        judge.fact("client-1", Fact::Linked { peer: peer("server-1"), role: Role::Server }).expect("a link");
+        judge.pass(Duration::from_secs(60));
+        let mut chain = vec![record(1, Digest::default())];
+        (2..=6).for_each(|round| chain.push(record(round, chain[chain.len() - 1].0.digest())));
+        for it in &chain {
+            judge.fact("server-1", it.finalized()).expect("a record");
+            let confirmed = Fact::RecordConfirmed { round: it.0.round, record: it.0.digest() };
+            judge.fact("server-1", confirmed).expect("its signatures");
+        }
+        deliver(&mut judge, &chain[0].0).expect("the first record");
+        (judge, chain)
+    }
+
+    #[test]
+    fn a_gap_is_a_violation_if_healthy_nodes_or_an_archive_had_the_record() {
+        for (is_faulty, served_since, holds) in [
+            (false, None, false),
+            (true, None, true),
+            (true, Some(Time(0)), false),
+            (true, Some(Time::NEVER), true),
+        ] {
+            let (mut judge, chain) = linked();
+            let (log, from, oldest) = (chain[0].0.log, Round(2), Round(4));
+            if is_faulty {
+                judge.see("server-2", Seen::Hindered { over: false }).expect("a fault");
+            }
+            judge.pass(Duration::from_secs(8));
+            judge.fact("client-1", Fact::RecordsMissing { log, from, oldest }).expect("archives may have it");
+            let served = Vec::from_iter(served_since.map(|since| (chain[2].0.clone(), since)));
+            judge.see("client-1", Seen::Read(&Read::Served(&served))).expect("an archive");
+            let gap = Read::Gap { log, rounds: (from, oldest), archived: &[] };
+            assert_eq!(
+                judge.see("client-1", Seen::Read(&gap)).is_ok(),
+                holds,
+                "{is_faulty} {served_since:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_provisional_record_must_be_confirmed_once_the_servers_have_offered_its_signatures() {
+        for (seconds, is_confirmed, holds) in [(8, false, false), (8, true, true), (2, false, true)] {
+            let (mut judge, chain) = linked();
+            let Record { log, round, .. } = chain[1].0;
+            let seen = Fact::RecordSeen {
+                log,
+                round,
+                record: chain[1].0.digest(),
+                participants: 0,
+                confirmed: false,
+            };
+            judge.fact("client-1", seen).expect("a provisional record");
+            let provisional = Read::Record { record: &chain[1].0, confirmed: false, signers: &[] };
+            judge.see("client-1", Seen::Read(&provisional)).expect("it is delivered");
+            judge.pass(Duration::from_secs(seconds));
+            if is_confirmed {
+                deliver(&mut judge, &chain[1].0).expect("its confirmation");
+            }
+            let read = chain[2..].iter().try_for_each(|it| {
+                judge.fact("client-1", it.seen())?;
+                deliver(&mut judge, &it.0)
+            });
+            assert_eq!(read.is_ok(), holds, "{read:?}");
         }
     }
 

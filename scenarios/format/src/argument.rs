@@ -9,8 +9,9 @@ use crate::node::{NodeRef, Nodes, Role, Which};
 use crate::reader::{Reader, Value, found};
 use crate::value::{Draw, Drawn, Int, NotSpan, Scalar, Share, Span, Spread};
 use crate::words::{
-    Apply, Cause, Damage, Deviation, Disk, DiskFate, Foretold, Guard, Hosting, Layout, Leftover, LogEvent,
-    Metric, Outcome, Plan, Platform, Property, Reason, Signal, Since, Stat, State, Subject, Update, Word,
+    Apply, Cause, Corruption, Damage, Deviation, Disk, DiskFate, Foretold, Guard, Hosting, Layout, Leftover,
+    LogEvent, Metric, Outcome, Plan, Platform, Property, Reason, Signal, Since, Stat, State, Subject, Update,
+    Word,
 };
 
 /// Quotes a TOML string. Control characters are escaped, so that every string that can be read can be written back.
@@ -329,7 +330,8 @@ macro_rules! word_arguments {
 
 word_arguments!(
     Apply, Cause, Deviation, Disk, Damage, DiskFate, Foretold, Hosting, Guard, Layout, Leftover, LogEvent,
-    Metric, Outcome, Plan, Platform, Property, Reason, Signal, Since, Stat, State, Subject, Update
+    Metric, Outcome, Plan, Platform, Property, Reason, Signal, Since, Stat, State, Subject, Update,
+    Corruption
 );
 
 impl Argument for NodeRef {

@@ -12,7 +12,7 @@ use crate::node::Nodes;
 use crate::params::{MessageBytes, RowBytes};
 use crate::runbook::RUNBOOKS;
 use crate::scenario::{ACTIONS_MAX, BANDWIDTH_KIB_MAX};
-use crate::tuning::TUNING;
+use crate::tuning;
 use crate::value::{Draw, Int};
 use crate::verbs::{PlaceTable, Row, tables};
 use crate::words::{Cause, Guard, Layout, Leftover, Metric, Property, Stat, Word};
@@ -83,7 +83,7 @@ fn schema() -> Json {
                 ("bandwidth_kib", Draw::<Int<0, BANDWIDTH_KIB_MAX>>::shape().schema(), false),
                 ("compact_records", bool::shape().schema(), false),
             ]),
-            "tuning": object(&TUNING.map(|(name, min, max)| (name, integer(min, max), false))),
+            "tuning": object(&Vec::from_iter(tuning::all().map(|(name, min, max)| (name, integer(min, max), false)))),
             "generated": object(&[
                 ("actions", Draw::<Int<1, ACTIONS_MAX>>::shape().schema(), true),
                 ("swarm", bool::shape().schema(), false),

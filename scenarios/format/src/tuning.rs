@@ -20,6 +20,22 @@ pub const TUNING: [(&str, u64, u64); 10] = [
     ("rekey_s", 120, 86_400),
 ];
 
+/// How many rounds a file of an archive covers. It is rounded down to a power of two.
+pub const ROUNDS_PER_FILE: &str = "rounds_per_file";
+/// The archives' `--keep-rounds`.
+pub const KEEP_ROUNDS: &str = "keep_rounds";
+/// How many reports of a reader's node can wait for its application.
+pub const READER_QUEUE: &str = "reader_queue";
+
+/// [`TUNING`], followed by the constants of readers and archives.
+pub fn all() -> impl Iterator<Item = (&'static str, u64, u64)> {
+    TUNING.into_iter().chain([
+        (ROUNDS_PER_FILE, 2, 1_024),
+        (KEEP_ROUNDS, 1, 100_000),
+        (READER_QUEUE, 2, 4_096),
+    ])
+}
+
 /// Overrides of some constants. The others keep their production values.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tuning(pub BTreeMap<&'static str, u64>);
@@ -29,7 +45,7 @@ impl Tuning {
     pub(crate) fn read(body: &mut Body<'_, '_, '_>) -> Option<Self> {
         let mut values = BTreeMap::new();
         let mut good = true;
-        for (name, min, max) in TUNING {
+        for (name, min, max) in all() {
             let Some(value) = body.value(name) else { continue };
             let number = value.get_ref().as_integer();
             let number = number.and_then(|number| u64::from_str_radix(number.as_str(), number.radix()).ok());

@@ -14,8 +14,8 @@ use crate::params::{MessageBytes, RowBytes};
 use crate::reader::{Place, Reader, Value};
 use crate::value::{Draw, Int, Permille, Share, Span, Spread};
 use crate::words::{
-    Apply, Cause, Damage, Deviation, Disk, DiskFate, Foretold, Hosting, LogEvent, Metric, Outcome, Plan,
-    Platform, Reason, Signal, Since, State, Subject, Update,
+    Apply, Cause, Corruption, Damage, Deviation, Disk, DiskFate, Foretold, Hosting, LogEvent, Metric,
+    Outcome, Plan, Platform, Reason, Signal, Since, State, Subject, Update,
 };
 
 /// A verb of a place, as the documentation and the schema show it.
@@ -281,6 +281,22 @@ verbs! {
             node: Nodes,
             /// How they answer from now on.
             state: Hosting,
+        }
+        /// Damages what archives or resuming readers have stored.
+        Corrupt = "corrupt" {
+            /// The archives or resuming readers, which must be down.
+            node: Nodes,
+            /// What happens to their files.
+            what: Corruption,
+        }
+        /// Withholds a server's signatures of its next records from the leader, and does not wait for the end of that.
+        DelaySignatures = "delay-signatures" {
+            /// The server. The signatures of a leader are not delayed.
+            node: NodeRef,
+            /// When the signatures are sent after all, counted from now.
+            r#for: Draw<Span>,
+            /// How many records are affected.
+            records: Draw<Int<1, 1000>> = "1",
         }
         /// Replaces the client allow-list of nodes. Needs the hardened configuration.
         AllowClients = "allow-clients" {

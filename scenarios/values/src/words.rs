@@ -169,10 +169,38 @@ words! {
         Stale = "stale",
         /// It serves only the first half of each record file.
         Truncated = "truncated",
-        /// It alters records, omits them, or removes a signature.
+        /// One of the six states after `empty`, which the seed draws for each archive.
         Forged = "forged",
         /// It answers that no file exists.
         Empty = "empty",
+        /// It alters the contents of every fifth record.
+        Altered = "altered",
+        /// It removes a signature from every fifth record.
+        Unsigned = "unsigned",
+        /// It gives every fifth record an invalid signature.
+        Missigned = "missigned",
+        /// It omits every fifth record.
+        Gapped = "gapped",
+        /// It flips a bit in the length of every fifth record.
+        Corrupt = "corrupt",
+        /// It answers that every fifth record file does not exist.
+        Fileless = "fileless",
+    }
+}
+
+words! {
+    /// What happens to the files of a reader that is down.
+    Corruption {
+        /// In an archive, a bit flips in the length of a recent record that has others after it.
+        Length = "length",
+        /// In an archive, such a record can no longer be decoded.
+        Record = "record",
+        /// A bit flips in the digest of a resuming reader's position.
+        PositionDigest = "position-digest",
+        /// The round of the position is set back by twelve, and its digest stays.
+        PositionRound = "position-round",
+        /// The position of twelve records ago is restored, as from a backup.
+        OlderPosition = "older-position",
     }
 }
 
@@ -943,6 +971,28 @@ words! {
         DeliveryMessages = "delivery_messages",
         /// How many of a million messages land. Only for thresholds of simulations.
         DeliveryPpm = "delivery_ppm",
+        /// Records that a simulated reader has delivered as provisional. Like the following, it counts the whole run.
+        ReaderProvisional = "reader_provisional",
+        /// Records that a simulated reader has confirmed after a later one.
+        ReaderLateConfirmations = "reader_late_confirmations",
+        /// Reports that did not fit the queue of a simulated reader.
+        ReaderOverflows = "reader_overflows",
+        /// Warnings of a simulated reader that its saved position does not match the log.
+        ReaderWrongPositions = "reader_wrong_positions",
+        /// Failures of a simulated reader's disk or power while it saved a record or a position.
+        ReaderFailedWrites = "reader_failed_writes",
+        /// Starts of a simulated archive with an incomplete last entry.
+        ArchiveTornStarts = "archive_torn_starts",
+        /// Starts of a simulated archive whose newest record was provisional.
+        ArchiveProvisionalStarts = "archive_provisional_starts",
+        /// Files that a simulated archive has sealed.
+        ArchiveFilesSealed = "archive_files_sealed",
+        /// Intact files that a simulated archive has deleted.
+        ArchiveFilesDeleted = "archive_files_deleted",
+        /// Copies that a simulated archive has kept of damaged files.
+        ArchiveDamagedCopies = "archive_damaged_copies",
+        /// Requests for which the web server of a simulated archive has denied or altered a file.
+        ArchiveBadAnswers = "archive_bad_answers",
     }
 }
 
@@ -951,6 +1001,12 @@ impl Metric {
     #[must_use]
     pub const fn is_of_delivery(self) -> bool {
         matches!(self, Self::DeliveryMessages | Self::DeliveryPpm)
+    }
+
+    /// Whether only simulated readers and archives have the metric.
+    #[must_use]
+    pub fn is_of_readers(self) -> bool {
+        self.name().starts_with("reader_") || self.name().starts_with("archive_")
     }
 
     /// Whether the metric is a duration.

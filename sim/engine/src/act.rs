@@ -12,7 +12,7 @@ use zipnet_scenarios_format::value::Span;
 use zipnet_scenarios_format::verbs::Do;
 use zipnet_scenarios_format::words::{Aspect, Disk, DiskFate, Platform, Reason, Signal, State, Word as _};
 
-use super::fault::{ARMED_MAX, Faults};
+use super::fault::{ARMED_MAX, Faults, READER_ARMED, READER_ARMED_MAX};
 use super::select::Purpose;
 use super::{End, Going, Run};
 use crate::site::cast::{Hint, NodeId};
@@ -175,6 +175,23 @@ impl<S: Site> Run<'_, S> {
                     self.machines.hostings.insert(node, *state);
                 }
                 Ok(())
+            }
+            Do::Corrupt { node, what } => {
+                for node in self.choose(node, Purpose::Install).await? {
+                    if !self
+                        .site
+                        .corrupt(node, *what)
+                        .map_err(|why| self.impossible(act.verb(), line, why))?
+                    {
+                        self.remark(&format!("no effect: {} has stored too little", self.name(node)));
+                    }
+                }
+                Ok(())
+            }
+            Do::DelaySignatures { node, r#for, records } => {
+                let node = self.choose_one(node, Purpose::Act).await?;
+                let delayed = self.site.delay_signatures(node, records.get().get(), r#for.get().duration());
+                delayed.map_err(|why| self.impossible(act.verb(), line, why))
             }
             Do::AllowClients { node, clients } => {
                 let clients = self.choose_listed(clients.as_ref()).await?;
@@ -463,8 +480,15 @@ impl<S: Site> Run<'_, S> {
 
     /// Waits for the moment of a power failure, which is equally likely between two writes and during one.
     async fn fail_power(&mut self, nodes: &[NodeId]) -> Going {
+        let are_readers = nodes.iter().all(|node| self.site.cast().stores_records(*node));
         let operations = self.step_stream().decide(|step| {
-            step.count(Aspect::Operations, |random| random.range(0, 2 * ARMED_MAX).saturating_sub(ARMED_MAX))
+            step.count(Aspect::Operations, |random| {
+                if are_readers {
+                    random.range(1, READER_ARMED_MAX)
+                } else {
+                    random.range(0, 2 * ARMED_MAX).saturating_sub(ARMED_MAX)
+                }
+            })
         });
         if operations == 0 {
             return Ok(());
@@ -473,9 +497,11 @@ impl<S: Site> Run<'_, S> {
         for node in nodes {
             armed |= self.site.arm(*node, operations);
         }
-        let end = self.now().after(POWER_WAIT);
+        let (wait, poll) =
+            if are_readers { (READER_ARMED, S::LOOK) } else { (POWER_WAIT, Duration::from_millis(1)) };
+        let end = self.now().after(wait);
         while armed && self.now() < end && !nodes.iter().any(|node| self.site.is_frozen(*node)) {
-            self.pass_for(Duration::from_millis(1)).await?;
+            self.pass_for(poll).await?;
         }
         Ok(())
     }

@@ -22,6 +22,9 @@ use crate::site::{NodeFault, Site};
 pub(super) const ARMED_MAX: u64 = 24;
 /// The maximum time between arming a power failure and the failure.
 const ARMED: Duration = Duration::from_millis(600);
+/// The same two limits for an archive or a resuming reader, which writes only once or twice in a round.
+pub(super) const READER_ARMED_MAX: u64 = 4;
+pub(super) const READER_ARMED: Duration = Duration::from_secs(12);
 
 /// All faults of a run.
 #[derive(Debug)]
@@ -188,9 +191,14 @@ impl<S: Site> Run<'_, S> {
             FaultDo::Crash { down, disk, .. } => {
                 let ends = lasting(down);
                 // Power fails in the middle of a write as well as between two.
-                let operations = strike.count(Aspect::Operations, |random| random.range(0, ARMED_MAX));
+                let (least, most, armed) = if self.site.cast().stores_records(node) {
+                    (1, READER_ARMED_MAX, READER_ARMED)
+                } else {
+                    (0, ARMED_MAX, ARMED)
+                };
+                let operations = strike.count(Aspect::Operations, |random| random.range(least, most));
                 let dies = operations > 0 && self.site.arm(node, operations);
-                let by = if dies { now.after(ARMED) } else { now };
+                let by = if dies { now.after(armed) } else { now };
                 (ends.after(by.since(now)), Trouble::Dying { disk: *disk, by })
             }
             FaultDo::Partition { lasts, one_way, .. } => {

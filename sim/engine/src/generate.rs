@@ -171,8 +171,9 @@ struct Committee {
     operators: Option<Operators>,
     /// The client that is refused, and by which server.
     refused: Option<((Role, u32), (Role, u32))>,
-    /// The clients that only read, and the archives among them.
+    /// The clients that only read, and among them those that save positions and the archives.
     readers: Vec<(Role, u32)>,
+    resuming: Vec<(Role, u32)>,
     archives: Vec<(Role, u32)>,
     /// A reader that is down, and stays so while the others are started.
     away: Option<(Role, u32)>,
@@ -203,6 +204,7 @@ impl Committee {
             features: Features::default(),
             relays: members.iter().copied().filter(is_relay).collect(),
             readers: members.iter().copied().filter(reads).collect(),
+            resuming: members.iter().copied().filter(|(role, number)| main.resumes(*role, *number)).collect(),
             archives: members
                 .iter()
                 .copied()

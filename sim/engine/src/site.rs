@@ -179,6 +179,22 @@ pub trait Site {
         Err(Refusal(NO_READERS.to_owned()))
     }
 
+    /// Damages the files of a reader that is down. Returns whether it had stored anything.
+    ///
+    /// # Errors
+    /// Why that is not possible here.
+    fn corrupt(&mut self, _: NodeId, _: words::Corruption) -> Result<bool, Refusal> {
+        Err(Refusal(NO_READERS.to_owned()))
+    }
+
+    /// Withholds a server's signatures of its next records for a while.
+    ///
+    /// # Errors
+    /// Why that is not possible here.
+    fn delay_signatures(&mut self, _: NodeId, _records: u64, _: Duration) -> Result<(), Refusal> {
+        Err(Refusal("only a simulation can delay signatures".to_owned()))
+    }
+
     /// How many logs an archive holds, if a reader with these pins can read all of it offline.
     ///
     /// # Errors

@@ -110,6 +110,7 @@ pub fn cases(scenario: &Scenario) -> Vec<Case> {
     let mut cases = Vec::new();
     for step in 1..scenario.steps.len() {
         let mut victims = up_in(scenario, step);
+        victims.retain(|node| node.role != Role::Client);
         if victims.iter().any(|node| node.role == Role::Server) {
             victims.push(NodeRef::new(Role::Server, Which::Leader));
         }
@@ -139,7 +140,7 @@ pub fn struck(whole: &Scenario, case: &Case, seed: u64) -> (Trouble, Scenario) {
     (trouble, troubled(whole, case, trouble, gap))
 }
 
-/// Every step with every server and aggregator that is up in it.
+/// Every step with every server, aggregator, archive and resuming reader that is up in it.
 pub fn machines(scenario: &Scenario) -> Vec<Case> {
     let cases = |step| up_in(scenario, step).into_iter().map(move |victim| Case { step, victim });
     (0..scenario.steps.len()).flat_map(cases).collect()
@@ -319,12 +320,15 @@ fn names(nodes: &Nodes, node: &NodeRef) -> bool {
     nodes.0.iter().any(named)
 }
 
-/// The servers and aggregators that are up at some point in a step. Nodes of a `for_each` group restart within it.
+/// The nodes with stored state that are up at some point in a step. Nodes of a `for_each` group restart within it.
 fn up_in(scenario: &Scenario, place: usize) -> Vec<NodeRef> {
     let main = scenario.main();
-    let every = [Role::Server, Role::Aggregator]
+    let every = [Role::Server, Role::Aggregator, Role::Client]
         .into_iter()
-        .flat_map(|role| (1..=main.count(role)).map(move |number| (role, number)));
+        .flat_map(|role| (1..=main.count(role)).map(move |number| (role, number)))
+        .filter(|&(role, number)| {
+            role != Role::Client || main.resumes(role, number) || main.is_archive(role, number)
+        });
     let is_up = |&(role, number): &(Role, u32)| {
         let node = NodeRef::new(role, Which::Number(number));
         let mut up = main.starts(role, number);

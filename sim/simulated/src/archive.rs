@@ -1,73 +1,114 @@
-//! The folder of a simulated archive, and the web server in front of it.
+//! The folder of a simulated archive.
 //!
 //! Faults work on whole records and not on bytes. The size of a record depends on its messages, and a run must not.
+//!
+//! - `hosting`: the web server in front of it
+//! - `inventory`: what it must hold
 
+use core::ops::Range;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, Mutex};
 
-use zipnet_core::archive::{Entry, File, HEADER, file_of};
-use zipnet_core::layout::params::RoundParams;
+use zipnet_core::archive::HEADER;
 use zipnet_core::types::id::LogId;
 use zipnet_core::types::time::Time;
-use zipnet_core::wire::message::Record;
 use zipnet_node::world::Disk as _;
-use zipnet_properties::remembered::Remembering;
-use zipnet_reader::layout::{PARTIAL, SEALED, file_name, parse_log};
-use zipnet_reader::{FetchError, Gap, Store};
-use zipnet_scenarios_format::words::Hosting;
+use zipnet_reader::Store;
+use zipnet_reader::layout::{FileSize, PARTIAL, SEALED, parse_log};
+use zipnet_scenarios_format::words::{Corruption, Metric};
 use zipnet_sim_world::disk::{Crash, SimDisk};
+use zipnet_sim_world::random::Random;
 use zipnet_sim_world::runtime::now;
 use zipnet_sim_world::util::lock;
 
-/// The time between two requests that a throttled server answers.
-const THROTTLE: Duration = Duration::from_secs(2);
+use self::hosting::WebServer;
+use self::inventory::Inventory;
+use crate::readers::{Counters, Sizes};
+
+mod hosting;
+mod inventory;
 
 /// Outlives the processes of its node. Clones share state.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(super) struct Archive(Arc<Mutex<State>>);
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct State {
-    files: BTreeMap<String, Stored>,
-    /// `None` means that the web server works correctly.
-    hosting: Option<Hosting>,
-    /// Whether its web server has ever denied or altered records.
-    has_lied: bool,
-    /// The files that a stale web server serves.
-    copy: BTreeMap<String, Stored>,
-    busy_until: Time,
+    files: Files,
+    sizes: Sizes,
+    server: WebServer,
+    inventory: Inventory,
+    counters: Counters,
 }
+
+type Files = BTreeMap<String, Stored>;
 
 #[derive(Clone, Debug)]
 struct Stored {
     bytes: Vec<u8>,
     synced: usize,
     written: Time,
+    /// A power failure has left a part of its last entry.
+    is_torn: bool,
+    is_damaged: bool,
 }
 
 impl Archive {
-    pub(super) fn serve(&self, hosting: Hosting) {
-        let mut state = lock(&self.0);
-        state.has_lied |= matches!(hosting, Hosting::Truncated | Hosting::Forged | Hosting::Empty);
-        (state.hosting, state.copy) = (Some(hosting), state.files.clone());
+    /// `random` decides how its web server forges records.
+    pub(super) fn new(sizes: Sizes, counters: Counters, mut random: Random) -> Self {
+        let (files, server, inventory) = (Files::new(), WebServer::new(&mut random), Inventory::default());
+        Self(Arc::new(Mutex::new(State { files, sizes, server, inventory, counters })))
     }
 
     /// A copy of its files without this one.
     pub(super) fn without(&self, name: &str) -> Self {
-        let mut files = lock(&self.0).files.clone();
-        files.remove(name);
-        Self(Arc::new(Mutex::new(State { files, ..State::default() })))
+        let state = lock(&self.0);
+        let copy = Self::new(state.sizes, Counters::default(), Random::new(0));
+        lock(&copy.0).files = state.files.clone();
+        lock(&copy.0).files.remove(name);
+        copy
     }
 
     pub(super) fn clear(&self) {
-        lock(&self.0).files.clear();
+        let mut state = lock(&self.0);
+        (state.files, state.inventory) = Default::default();
+    }
+
+    /// Whether a power failure has left a part of an entry.
+    pub(super) fn is_torn(&self) -> bool {
+        lock(&self.0).files.values().any(|stored| stored.is_torn)
+    }
+
+    /// Damages a record with intact ones after it, in the newest file that has several. Returns the name of the file.
+    pub(super) fn corrupt(&self, what: Corruption) -> Option<String> {
+        let State { files, inventory, server, .. } = &mut *lock(&self.0);
+        let is_suitable = |(name, stored): &(&String, &mut Stored)| {
+            place(name).is_some()
+                && !stored.is_damaged
+                && !stored.is_torn
+                && entry_ranges(&stored.bytes).count() > 1
+        };
+        let (name, stored) = files.iter_mut().filter(is_suitable).max_by_key(|(_, stored)| stored.written)?;
+        let ranges = Vec::from_iter(entry_ranges(&stored.bytes));
+        let ranges = &ranges[ranges.len() / 2 - 1..];
+        inventory.damage(name, &Vec::from_iter(ranges.iter().map(|at| &stored.bytes[at.clone()])));
+        let entry = &mut stored.bytes[ranges[0].clone()];
+        if what == Corruption::Length {
+            lengthen(entry);
+        } else {
+            // DEFLATE has no such type of block.
+            entry[size_of::<u32>()] |= 0b110;
+        }
+        (stored.is_damaged, server.changed) = (true, now());
+        Some(name.clone())
     }
 
     /// Decides what remains of a record that was appended and not synced.
     pub(super) fn crash(&self, crash: Crash) {
-        for Stored { bytes, synced, .. } in lock(&self.0).files.values_mut() {
+        for Stored { bytes, synced, is_torn, .. } in lock(&self.0).files.values_mut() {
+            *is_torn |= *synced < bytes.len() && matches!(crash, Crash::Torn | Crash::Prefix);
             match crash {
                 Crash::Torn => bytes[*synced..].fill(0),
                 Crash::Prefix => bytes.truncate(synced.midpoint(bytes.len())),
@@ -77,65 +118,27 @@ impl Archive {
             *synced = bytes.len();
         }
     }
-
-    /// The web server's answer.
-    pub(super) fn get(&self, name: &str, params: &RoundParams) -> Result<Vec<u8>, FetchError> {
-        let mut state = lock(&self.0);
-        let unavailable =
-            |cause: &str, retry_after| Err(FetchError::Unavailable { cause: cause.to_owned(), retry_after });
-        let hosting = state.hosting.unwrap_or(Hosting::Sound);
-        match hosting {
-            Hosting::Down => return unavailable("connection refused", None),
-            Hosting::Throttled if now() < state.busy_until => {
-                return unavailable("status 429", Some(THROTTLE));
-            }
-            _ => state.busy_until = now().after(THROTTLE),
-        }
-        let files = if hosting == Hosting::Stale { &state.copy } else { &state.files };
-        let stored = files.get(name).filter(|_| hosting != Hosting::Empty);
-        let bytes = stored.ok_or_else(|| FetchError::NotFound("status 404".to_owned()))?.bytes.clone();
-        let Some((log, number)) =
-            place(name).filter(|_| matches!(hosting, Hosting::Truncated | Hosting::Forged))
-        else {
-            return Ok(bytes);
-        };
-        let mut entries = File::parse(bytes, log, number, params).entries().to_vec();
-        if hosting == Hosting::Truncated {
-            entries.truncate(entries.len() / 2);
-        } else {
-            entries = entries.into_iter().filter_map(|entry| forged(entry, params)).collect();
-        }
-        Ok(Vec::from_iter([HEADER.as_bytes()].into_iter().chain(entries.iter().map(Entry::as_bytes)))
-            .concat())
-    }
-
-    /// The first record of a gap, if it is fully signed and a reader would get it by waiting.
-    pub(super) fn first_of(&self, gap: Gap, params: &RoundParams) -> Option<Record> {
-        let (state, number) = (lock(&self.0), file_of(gap.from));
-        let stored = [SEALED, PARTIAL].iter().find_map(|it| state.files.get(&file_name(gap.log, number, it)));
-        let file = File::parse(stored.filter(|_| !state.has_lied)?.bytes.clone(), gap.log, number, params);
-        let first = file.entries().iter().find(|entry| (gap.from..gap.oldest).contains(&entry.round))?;
-        Some(Record::clone(&first.open(params, &Remembering).ok().filter(|it| it.confirmed())?.record))
-    }
 }
 
 /// The log and the number of a record file.
 fn place(name: &str) -> Option<(LogId, u64)> {
     let (log, file) = name.split_once('/')?;
-    Some((parse_log(log)?, file.split_once('.')?.0.parse().ok()?))
+    let (number, _) = file.split_once('.').filter(|(_, extension)| [SEALED, PARTIAL].contains(extension))?;
+    Some((parse_log(log)?, number.parse().ok()?))
 }
 
-fn forged(entry: Entry, params: &RoundParams) -> Option<Entry> {
-    let signed = entry.open(params, &Remembering).ok()?;
-    let (mut record, mut note) = (Record::clone(&signed.record), signed.note());
-    match entry.round.0 % 11 {
-        2 | 3 => _ = note.signatures.pop(),
-        5 => record.index ^= 1,
-        7 => note.signatures.first_mut()?.1 = note.signatures.last()?.1,
-        9 => return None,
-        _ => return Some(entry),
-    }
-    Some(Entry::new(&record, &note))
+/// Where the entries of a record file are, according to their lengths.
+fn entry_ranges(file: &[u8]) -> impl Iterator<Item = Range<usize>> {
+    let entry_at = move |start: usize| {
+        let length = usize::try_from(u32::from_le_bytes(*file.get(start..)?.first_chunk()?)).ok()?;
+        Some(start..start + size_of::<u32>() + length).filter(|at| length > 0 && at.end <= file.len())
+    };
+    core::iter::successors(entry_at(HEADER.len()), move |last| entry_at(last.end))
+}
+
+/// Flips the bit that adds 64 KiB to the length of a small entry. It then seems to be the incomplete end of a small file.
+fn lengthen(entry: &mut [u8]) {
+    entry[2] ^= 1;
 }
 
 /// An archive's folder as one process has it.
@@ -148,13 +151,13 @@ pub(super) struct Folder {
 
 impl Folder {
     /// Each change is also an operation of the node's disk, so that it fails when that does, or loses power.
-    fn change(
-        &self,
-        what: &str,
-        change: impl FnOnce(&mut BTreeMap<String, Stored>) -> Option<()>,
-    ) -> io::Result<()> {
+    fn change(&self, what: &str, change: impl FnOnce(&mut Files) -> Option<()>) -> io::Result<()> {
         self.disk.as_ref().ok_or(io::ErrorKind::PermissionDenied)?.write("archive", what)?;
         change(&mut lock(&self.archive.0).files).ok_or_else(|| io::ErrorKind::NotFound.into())
+    }
+
+    fn count(&self, metric: Metric) {
+        lock(&self.archive.0).counters.add(metric);
     }
 }
 
@@ -175,13 +178,16 @@ impl Store for Folder {
     }
 
     fn replace(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
+        let (bytes, synced) = (bytes.to_vec(), bytes.len());
+        let stored = Stored { bytes, synced, written: now(), is_torn: false, is_damaged: false };
         self.change("replace", |files| {
-            files.insert(
-                name.to_owned(),
-                Stored { bytes: bytes.to_vec(), synced: bytes.len(), written: now() },
-            );
+            files.insert(name.to_owned(), stored);
             Some(())
-        })
+        })?;
+        if name.contains(".damaged") {
+            self.count(Metric::ArchiveDamagedCopies);
+        }
+        Ok(())
     }
 
     fn append(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
@@ -200,13 +206,26 @@ impl Store for Folder {
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         self.change("rename", |files| {
             files.remove(from).map(|stored| _ = files.insert(to.to_owned(), stored))
-        })
+        })?;
+        if to.ends_with(SEALED) {
+            self.count(Metric::ArchiveFilesSealed);
+        }
+        Ok(())
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
+        let mut removed = None;
         self.change("remove", |files| {
-            files.remove(name);
+            removed = files.remove(name);
             Some(())
-        })
+        })?;
+        if removed.is_some_and(|stored| !stored.is_damaged) {
+            self.count(Metric::ArchiveFilesDeleted);
+        }
+        Ok(())
+    }
+
+    fn file_size(&self) -> FileSize {
+        lock(&self.archive.0).sizes.file
     }
 }

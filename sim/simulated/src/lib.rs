@@ -10,6 +10,7 @@
 //! - `platforms`: attestation evidence and its verification
 //! - `paths`: network partitions and degraded paths
 //! - `node_faults`: faults that degrade a running node
+//! - `late_signatures`: a server whose signatures of records are delayed
 //! - `impostor`: what can be guessed without the memory of a client
 //! - `inspector`, `remains`: what a server acknowledges as durable, and what is on its disk
 //! - `key_scan`: round keys that can be recovered from a disk
@@ -82,6 +83,7 @@ mod expanding;
 mod impostor;
 mod inspector;
 mod key_scan;
+mod late_signatures;
 mod ledger;
 mod migration;
 mod monitoring;
@@ -97,8 +99,9 @@ mod verification;
 use answers::Answers;
 use archive::Archive;
 use collector::Collector;
+use late_signatures::LateSignatures;
 use ledger::Ledger;
-use readers::Progress;
+use readers::{Counters, Progress, Sizes};
 use remains::Remains;
 use submissions::Submissions;
 
@@ -260,8 +263,17 @@ fn run_once(
 /// Resolves every choice that the seed makes before the run, including the nodes' tuning.
 pub fn resolve(scenario: &Scenario, seed: u64) -> Resolved {
     // Mix in the title, so that the same seed gives each scenario of a suite a different tuning.
-    engine::resolve(scenario, seed)
-        .tuned(|| tuning::draw(&mut Random::new(seed).fork("tuning").fork(&scenario.title)))
+    let mut random = Random::new(seed).fork("tuning").fork(&scenario.title);
+    let resolved = engine::resolve(scenario, seed);
+    let main = resolved.scenario().main();
+    let reads = (1..=main.clients).any(|number| main.reads(Role::Client, number));
+    resolved.tuned(|| {
+        let mut tuning = tuning::draw(&mut random);
+        if reads && scenario.generated.is_some() {
+            Sizes::draw(&mut tuning, &mut random.fork("readers"));
+        }
+        tuning
+    })
 }
 
 /// The defects of the simulator itself: text that depends on more than scenario and seed. Within a simulation, the clock
@@ -308,7 +320,9 @@ struct Machine {
     /// A graceful shutdown was requested.
     told_to_stop: bool,
     liar: Liar,
+    late: LateSignatures,
     archive: Option<Archive>,
+    counters: Counters,
     /// How far it has read, if it is a reader.
     progress: Arc<Mutex<Progress>>,
 }
@@ -320,6 +334,7 @@ struct Machines {
     collector: Collector,
     cast: Cast,
     tuning: Tuning,
+    sizes: Sizes,
     machines: Vec<Machine>,
     /// What they run on, if they run in TDX guests.
     platforms: Option<Platforms>,
@@ -375,7 +390,7 @@ impl Machines {
         let borrows = |one: &Deviation| matches!(one, Deviation::ReplayEvidence | Deviation::ReflectEvidence);
         let replays = deviations.iter().any(borrows);
         let shown = if replays { Shown::noted() } else { Shown::default() };
-        let mut machines = Vec::new();
+        let (mut machines, sizes) = (Vec::new(), Sizes::of(scenario.tuning.as_ref()));
         // On such a network every node delays the others, even without a fault.
         let slow = wires::model(scenario);
         let slow = slow.bandwidth.is_some() || slow.latency.median() > Duration::from_millis(300);
@@ -389,6 +404,9 @@ impl Machines {
             if slow {
                 collector.hindered(node, simulation.now(), "a slow network", false);
             }
+            let counters = Counters::default();
+            let archive =
+                || Archive::new(sizes, counters.clone(), simulation.random(&format!("hosting {node}")));
             machines.push(Machine {
                 host,
                 build: build_of(cast.deployment(node)),
@@ -400,7 +418,9 @@ impl Machines {
                 refused: BTreeSet::new(),
                 told_to_stop: false,
                 liar: Liar::new(heard, public_data.clone(), shown.clone(), ring.clone(), remembers),
-                archive: cast.is_archive(node).then(Archive::default),
+                late: LateSignatures::default(),
+                archive: cast.is_archive(node).then(archive),
+                counters,
                 progress: Arc::default(),
             });
         }
@@ -413,6 +433,7 @@ impl Machines {
             collector,
             cast,
             tuning: scenario.tuning.as_ref().map(tuning::of).unwrap_or_default(),
+            sizes,
             machines,
             planted: Planted::default(),
             gauged_at: Time::default(),
@@ -737,6 +758,15 @@ impl Site for Machines {
         self.archive(node).map(|archive| archive.serve(hosting))
     }
 
+    fn corrupt(&mut self, node: NodeId, what: words::Corruption) -> Result<bool, Refusal> {
+        self.corrupt_files(node, what)
+    }
+
+    fn delay_signatures(&mut self, node: NodeId, records: u64, lasts: Duration) -> Result<(), Refusal> {
+        self.sign_late(node, records, lasts);
+        Ok(())
+    }
+
     fn verify_archive(&self, node: NodeId, pins: &[NodeId]) -> Result<u64, String> {
         let (archive, machine) = (self.archive(node).map_err(|_| "is not an archive")?, self.get(node));
         let pins = pins.iter().map(|server| self.cast.peer(*server)).collect();
@@ -959,6 +989,9 @@ impl Site for Machines {
     }
 
     fn metric(&self, node: NodeId, name: &str) -> Option<u64> {
+        if let Some(count) = self.get(node).counters.get(name) {
+            return self.cast.reads(node).then_some(count * 1_000);
+        }
         let now = self.simulation.now();
         self.collector.metrics(node, |metrics| {
             if name == Metric::RoundStalled.name() {

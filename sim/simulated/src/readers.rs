@@ -1,6 +1,7 @@
 //! Runs a reader's catch-up, and does with its stream what `zipnet tail --resume` or `zipnet archive` would.
 
 use core::future::pending;
+use core::ops::Range;
 use core::pin::pin;
 use core::time::Duration;
 use std::io;
@@ -22,10 +23,11 @@ use zipnet_node::world::{Disk as _, World as _};
 use zipnet_properties::Seen;
 use zipnet_properties::reading::Read;
 use zipnet_properties::remembered::Remembering;
+use zipnet_reader::layout::FileSize;
 use zipnet_reader::{
-    Catalog, CatchUp, Delivered, Feed, FetchError, Io, Item, Limits, Position, Positions, Retention,
-    Settings, Writer,
+    Catalog, CatchUp, Delivered, Feed, FetchError, Io, Item, Limits, Position, Positions, Settings, Writer,
 };
+use zipnet_scenarios_format::words::Metric;
 use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_engine::site::{Refusal, Site as _};
 use zipnet_sim_node::defect::Defects;
@@ -33,13 +35,18 @@ use zipnet_sim_world::SimWorld;
 use zipnet_sim_world::runtime::{SimRuntime, now};
 use zipnet_sim_world::util::lock;
 
+pub(super) use self::counters::Counters;
+pub(super) use self::sizes::Sizes;
 use crate::Machines;
 use crate::archive::{Archive, Folder};
 use crate::collector::Collector;
 
-/// The readers' `--archive-wait`, and the archives' `--keep`. Both are short, so that runs reach them.
+mod corruption;
+mod counters;
+mod sizes;
+
+/// The readers' `--archive-wait`. It is short, so that runs reach it.
 const ARCHIVE_WAIT: Duration = Duration::from_secs(45);
-const RETENTION: Retention = Retention { age: Some(Duration::from_secs(600)), rounds: None };
 /// How long a request takes, and how long it takes to save a record or a position.
 const REQUEST: Duration = Duration::from_millis(50);
 const SAVE: Duration = Duration::from_millis(100);
@@ -54,6 +61,8 @@ pub(super) struct Progress {
     last: Option<Position>,
     feed: Option<Arc<Feed>>,
     saved: Positions,
+    /// Every position that it has written to its file.
+    history: Vec<Position>,
     gaps: u64,
 }
 
@@ -62,6 +71,8 @@ pub(super) struct Application {
     node: NodeId,
     collector: Collector,
     progress: Arc<Mutex<Progress>>,
+    counters: Counters,
+    sizes: Sizes,
     resumes: bool,
     own: Option<Archive>,
     /// The other archives of its instance, with their names.
@@ -78,6 +89,8 @@ impl Machines {
             node,
             collector: self.collector.clone(),
             progress: Arc::clone(&machine.progress),
+            counters: machine.counters.clone(),
+            sizes: self.sizes,
             resumes: self.cast.resumes(node),
             own: machine.archive.clone(),
             archives: others
@@ -145,6 +158,9 @@ impl Application {
             )?)
         };
         let writer = self.own.clone().map(open).transpose()?;
+        if let Some((archive, writer)) = self.own.as_ref().zip(writer.as_ref()) {
+            self.count_start(archive, writer.catalog())?;
+        }
         let text = |name| disk.read(name).map(Option::unwrap_or_default);
         let positions = match &writer {
             Some(writer) => writer.catalog().positions()?,
@@ -163,14 +179,23 @@ impl Application {
             archives: self.archives.iter().map(|(name, _)| name.clone()).collect(),
             archive_wait: ARCHIVE_WAIT,
         };
-        let feed = Arc::new(Feed::new(&settings));
+        let feed = Arc::new(self.sizes.queue.into_iter().fold(Feed::new(&settings), Feed::with_capacity));
         controls.read_with(feed.clone());
-        let gaps = lock(&self.progress).gaps;
-        *lock(&self.progress) =
-            Progress { last: None, feed: Some(feed.clone()), saved: settings.positions.clone(), gaps };
+        {
+            let mut progress = lock(&self.progress);
+            (progress.last, progress.feed) = (None, Some(feed.clone()));
+            progress.saved.clone_from(&settings.positions);
+        }
         let (failed, failure) = oneshot::channel();
-        let process =
-            Process { application: self, world: world.clone(), params, writer, failed: Some(failed) };
+        let process = Process {
+            application: self,
+            world: world.clone(),
+            params,
+            writer,
+            feed: feed.clone(),
+            overflows: 0,
+            failed: Some(failed),
+        };
         let catch_up = pin!(CatchUp::new(&settings, feed, process, checks.clone()).run());
         match select(zipnet_sim_node::run(world.clone(), checks, config, controls), select(failure, catch_up))
             .await
@@ -179,6 +204,19 @@ impl Application {
             Either::Right((Either::Left((Ok(error), _)), _)) => Err(error),
             Either::Right((_, node)) => Ok(node.await),
         }
+    }
+
+    /// Counts the states in which an archive starts.
+    fn count_start(&self, archive: &Archive, catalog: &Catalog) -> io::Result<()> {
+        if archive.is_torn() {
+            self.counters.add(Metric::ArchiveTornStarts);
+        }
+        if let Some((log, Some(files))) = catalog.index().logs.pop()
+            && catalog.read(log, *files.end())?.0.entries().last().is_some_and(|newest| !newest.confirmed)
+        {
+            self.counters.add(Metric::ArchiveProvisionalStarts);
+        }
+        Ok(())
     }
 
     fn show(&self, read: &Read<'_>) {
@@ -191,10 +229,31 @@ struct Process {
     world: SimWorld,
     params: RoundParams,
     writer: Option<Writer>,
+    feed: Arc<Feed>,
+    /// How many of the feed's overflows were counted.
+    overflows: u64,
     failed: Option<oneshot::Sender<io::Error>>,
 }
 
 impl Process {
+    /// Shows the properties which records of these rounds the archives serve, before the item that concerns them.
+    fn show_served(&self, log: LogId, rounds: &Range<Round>) {
+        let archives = self.application.archives.iter();
+        let served = Vec::from_iter(archives.flat_map(|(_, it)| it.served(log, rounds, &self.params)));
+        self.application.show(&Read::Served(&served));
+    }
+
+    fn count_overflows(&mut self) {
+        let overflows = self.feed.overflows();
+        for _ in core::mem::replace(&mut self.overflows, overflows)..overflows {
+            self.application.counters.add(Metric::ReaderOverflows);
+            // No run is long enough to fill a queue of the size in production.
+            if self.application.sizes.queue.is_some() {
+                self.application.show(&Read::Overflows);
+            }
+        }
+    }
+
     async fn take(&mut self, delivered: &Delivered) -> io::Result<()> {
         let (Delivered { record, confirmed, note, params, .. }, application) = (delivered, &self.application);
         let text = note.checkpoint.to_string();
@@ -203,23 +262,37 @@ impl Process {
             .iter()
             .filter(|(server, signature)| Remembering.verify(server, text.as_bytes(), signature));
         let signers = Vec::from_iter(valid.map(|(server, _)| *server));
+        if !confirmed {
+            self.show_served(record.log, &(record.round..record.round.next()));
+        }
         application.show(&Read::Record { record, confirmed: *confirmed, signers: &signers });
-        if let Some(writer) = &mut self.writer {
-            writer.add(Entry::new(record, note), params)?;
+        if let Some((writer, archive)) = self.writer.as_mut().zip(application.own.as_ref()) {
+            let entry = Entry::new(record, note);
+            archive.expect(&entry);
+            writer.add(entry.clone(), params)?;
             SimRuntime::sleep(SAVE).await;
             writer.sync()?;
-            writer.prune(RETENTION)?;
+            writer.prune(application.sizes.retention)?;
+            if let Err(mistake) = archive.audit(&entry) {
+                application.show(&Read::Mishandles(&mistake));
+            }
         } else if application.resumes {
             SimRuntime::sleep(SAVE).await;
         }
         let mut progress = lock(&application.progress);
         let Some(saved) = confirmed.then(|| progress.saved.advance(delivered.position())).flatten() else {
+            application.counters.add(if *confirmed {
+                Metric::ReaderLateConfirmations
+            } else {
+                Metric::ReaderProvisional
+            });
             return Ok(());
         };
         progress.last = Some(delivered.position());
         if application.resumes {
             saved.earlier.iter().try_for_each(|text| self.world.disk().write(EARLIER_FILE, text))?;
             self.world.disk().write(POSITION_FILE, &saved.current)?;
+            progress.history.push(delivered.position());
         }
         if application.resumes || self.writer.is_some() {
             application.show(&Read::Saved(record.log, record.round));
@@ -243,9 +316,11 @@ impl Io for Process {
     }
 
     async fn deliver(&mut self, item: Item) {
+        self.count_overflows();
         match item {
             Item::Record(delivered) => {
                 if let Err(error) = self.take(&delivered).await {
+                    self.application.counters.add(Metric::ReaderFailedWrites);
                     drop(self.failed.take().map(|failed| failed.send(error)));
                     pending::<()>().await;
                 }
@@ -253,21 +328,33 @@ impl Io for Process {
             Item::Gap(gap) => {
                 lock(&self.application.progress).gaps += 1;
                 self.warn("gap", format!("records from {} are missing, up to {}", gap.from, gap.oldest));
-                let archives = self.application.archives.iter();
-                let archived =
-                    Vec::from_iter(archives.filter_map(|(_, archive)| archive.first_of(gap, &self.params)));
+                let (archives, rounds) = (self.application.archives.iter(), gap.from..gap.oldest);
+                let archived = Vec::from_iter(
+                    archives.filter_map(|(_, it)| it.first_of(gap.log, &rounds, &self.params)),
+                );
+                self.show_served(gap.log, &rounds);
                 self.application.show(&Read::Gap {
                     log: gap.log,
                     rounds: (gap.from, gap.oldest),
                     archived: &archived,
                 });
             }
-            Item::NewLog { new, .. } => self.application.show(&Read::Enters(new)),
+            Item::NewLog { old, new } => {
+                self.show_served(old, &(Round(1)..Round(u64::MAX)));
+                self.application.show(&Read::Enters(new));
+            }
             Item::Doubt(_) | Item::Dropped(_) => {}
         }
     }
 
     fn warn(&mut self, _: &'static str, text: String) {
+        if text.starts_with("the saved position does not match") {
+            self.application.counters.add(Metric::ReaderWrongPositions);
+        }
         self.world.observe(Event::Warned(text));
+    }
+
+    fn file_size(&self) -> FileSize {
+        self.application.sizes.file
     }
 }

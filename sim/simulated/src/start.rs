@@ -27,6 +27,7 @@ use crate::collector::Start;
 use crate::expanding::Expanding;
 use crate::impostor::Impostor;
 use crate::inspector::Inspector;
+use crate::late_signatures::Withholding;
 use crate::{Machines, checkpoints};
 
 impl Machines {
@@ -226,7 +227,10 @@ impl Machines {
             if self.compact_records { Arc::new(Expanding { params, inner: behind }) } else { behind };
         match (leaking, self.cast.get(node).role) {
             (Some(leaking), _) => leaking,
-            (None, Role::Server) => Arc::new(Inspector::new(self.collector.clone(), node, behind)),
+            (None, Role::Server) => {
+                let behind = Arc::new(Withholding { late: self.get(node).late.clone(), inner: behind });
+                Arc::new(Inspector::new(self.collector.clone(), node, behind))
+            }
             (None, Role::Client | Role::Aggregator) => behind,
         }
     }

@@ -2,17 +2,19 @@
 
 use core::time::Duration;
 use std::collections::BTreeSet;
+use std::io;
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
-use zipnet_core::archive::Link;
 use zipnet_core::layout::params::RoundParams;
-use zipnet_core::signatures::descriptor::Pins;
-use zipnet_core::types::id::{LogId, PeerId};
+use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
 use zipnet_properties::remembered::Remembering;
-use zipnet_reader::layout::INDEX;
-use zipnet_reader::{Catalog, CatchUp, Feed, FetchError, Io, Item, Limits, Positions, Settings, Store as _};
+use zipnet_reader::layout::{FileSize, INDEX};
+use zipnet_reader::{
+    Catalog, CatchUp, Feed, FetchError, Io, Item, Limits, Positions, Settings, Store as _, Verification,
+};
+use zipnet_sim_world::util::count;
 
 use crate::archive::{Archive, Folder};
 
@@ -23,17 +25,8 @@ pub(super) fn verify(
     params: RoundParams,
     pins: BTreeSet<PeerId>,
 ) -> Result<u64, String> {
-    let folder = || Folder { archive: archive.clone(), disk: None };
     let unreadable = |error| format!("cannot be read: {error}");
-    let catalog = Catalog::open(Box::new(folder()), instance, params).map_err(unreadable)?;
-    if let Some(log) = catalog.unlisted().first() {
-        return Err(format!("does not list log {}", log.short()));
-    }
-    let copy = Box::new(Folder { archive: archive.without(INDEX), disk: None });
-    if Catalog::open(copy, instance, params).map_err(unreadable)?.index() != catalog.index() {
-        return Err("would get another index if that were rebuilt".to_owned());
-    }
-    let anchors = Pins { servers: pins.iter().copied().collect(), ..Pins::default() };
+    let catalog = open(archive.clone(), instance, params).map_err(unreadable)?;
     let settings = Settings {
         instance: instance.to_owned(),
         params,
@@ -42,31 +35,34 @@ pub(super) fn verify(
         archives: vec!["folder".to_owned()],
         archive_wait: Duration::ZERO,
     };
-    let mut read = Offline { folder: folder(), ends: Vec::new(), flaw: None };
+    let verification = Verification::new(&catalog).map_err(unreadable)?;
+    let mut read = Offline { folder: Folder { archive: archive.clone(), disk: None }, verification };
     let reader = CatchUp::new(&settings, Arc::new(Feed::new(&settings)), &mut read, Remembering);
     reader.run_offline(None).now_or_never().expect("reading a folder never waits");
-    if let Some(flaw) = read.flaw {
-        return Err(flaw);
+    let verdict = read.verification.conclude();
+    if let Some(failure) = verdict.failure() {
+        return Err(format!("fails its verification: {failure}"));
     }
-    // The command cannot notice that its reader has stopped early, so the files are compared with the stream.
-    let mut logs = 0;
-    for (log, files) in catalog.index().logs {
-        let Some(files) = files else { continue };
-        let (file, _) = catalog.read(log, *files.end()).map_err(unreadable)?;
-        let newest = file.newest_confirmed(&anchors, &params, &Remembering);
-        if newest.is_some_and(|newest| !read.ends.contains(&(log, newest))) {
-            return Err(format!("was not read to the end of log {}", log.short()));
-        }
-        logs += 1;
+    // This checks the writer and not the archive: the folders of earlier releases do not state their order.
+    if open(archive.without(INDEX), instance, params).map_err(unreadable)?.index() != catalog.index() {
+        return Err("would get another index if that were rebuilt".to_owned());
     }
-    Ok(logs)
+    Ok(count(verdict.logs.len()))
+}
+
+/// Whether a verification names this file as damaged.
+pub(super) fn finds_damage(archive: &Archive, instance: &str, params: RoundParams, name: &str) -> bool {
+    let verification = open(archive.clone(), instance, params).and_then(|it| Verification::new(&it));
+    verification.map_or(true, |it| it.conclude().flaws.iter().any(|flaw| flaw.starts_with(name)))
+}
+
+fn open(archive: Archive, instance: &str, params: RoundParams) -> io::Result<Catalog> {
+    Catalog::open(Box::new(Folder { archive, disk: None }), instance, params)
 }
 
 struct Offline {
     folder: Folder,
-    /// The last confirmed record that was delivered of each log.
-    ends: Vec<(LogId, Link)>,
-    flaw: Option<String>,
+    verification: Verification,
 }
 
 impl Io for &mut Offline {
@@ -82,22 +78,20 @@ impl Io for &mut Offline {
 
     async fn deliver(&mut self, item: Item) {
         match item {
-            Item::Record(delivered) if delivered.confirmed => {
-                let (log, round, digest) = delivered.position().parts();
-                self.ends.pop_if(|(last, _)| *last == log);
-                self.ends.push((log, Link { round, digest }));
-            }
+            Item::Record(delivered) => self.verification.record(&delivered),
             Item::Gap(gap) => {
-                self.flaw
-                    .get_or_insert_with(|| format!("has a gap at {} of log {}", gap.from, gap.log.short()));
+                self.verification.doubt(format!("it has a gap at {} of log {}", gap.from, gap.log.short()));
             }
-            Item::Record(_) | Item::NewLog { .. } | Item::Doubt(_) | Item::Dropped(_) => {}
+            Item::Doubt(_) | Item::Dropped(_) => self.verification.doubt(format!("{item:?}")),
+            Item::NewLog { .. } => {}
         }
     }
 
     fn warn(&mut self, name: &'static str, text: String) {
-        if name == "archive" {
-            self.flaw.get_or_insert_with(|| format!("is damaged ({text})"));
-        }
+        self.verification.warning(name, text);
+    }
+
+    fn file_size(&self) -> FileSize {
+        self.folder.file_size()
     }
 }

@@ -338,6 +338,8 @@ fn act_fits(reader: &mut Reader<'_>, call: &Value<'_>, act: &Do) {
         }
         Do::Suspect { node, by } => expect_role(Role::Server, &[node.clone(), by.clone()]),
         Do::TransferLeadership { to } => expect_role(Role::Server, to.as_slice()),
+        Do::Corrupt { node, .. } => expect_role(Role::Client, &node.0),
+        Do::DelaySignatures { node, .. } => expect_role(Role::Server, slice::from_ref(node)),
         Do::EndLogs { from } => expect_role(Role::Client, slice::from_ref(from)),
         Do::Publish { node, .. } | Do::Serve { node, .. } => expect_role(Role::Client, &node.0),
         Do::Start { .. }

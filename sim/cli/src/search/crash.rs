@@ -118,7 +118,7 @@ impl<'a> Visit<'a> {
         }
         if points.is_empty() {
             to_stderr(
-                "error: nothing was selected: no server or aggregator makes a durable write in a step where \
+                "error: nothing was selected: no node makes a durable write in a step where \
                  it may crash",
             );
             return Err(Exit::NothingSelected);

@@ -1,6 +1,7 @@
-//! Readers and archives that are away during other actions, and web servers that fail.
+//! Readers and archives that are away during other actions, web servers that fail, damaged files and late signatures.
 
-use zipnet_scenarios_format::words::{Hosting, Word as _};
+use zipnet_scenarios_format::node::Role;
+use zipnet_scenarios_format::words::{Corruption, Hosting, Word as _};
 
 use super::{Committee, name, names};
 
@@ -10,23 +11,50 @@ impl Committee {
         if self.readers.is_empty() {
             return;
         }
+        if self.random.permille(250) {
+            self.delay_signatures();
+        }
         if self.away.is_none() && self.random.permille(400) {
             self.send_away();
         }
         if let Some(node) = self.away.take_if(|_| is_last || self.random.permille(400)) {
-            if let Some(&archive) = self.random.pick(&self.archives) {
-                let (archive, state) =
-                    (name(archive), self.random.pick(Hosting::ALL).expect("there are some").0);
-                let body = format!("do.serve = {{ node = \"{archive}\", state = \"{state}\" }}");
-                self.step("serve", &format!("The web server of {archive} is {state}."), &body);
-            }
+            self.break_web_servers();
             self.up.insert(node, true);
-            self.pausing(
-                "resume",
-                &format!("{} resumes.", name(node)),
-                &format!("{{ {} }}", self.starts(node, "")),
-            );
+            let mut acts = format!("{{ {} }}", self.starts(node, ""));
+            if self.random.permille(300) {
+                acts = format!("{acts}, {}, {acts}", self.power_failure(node));
+            }
+            self.pausing("resume", &format!("{} resumes.", name(node)), &acts);
         }
+    }
+
+    /// Records stay provisional for a while. A reader may lose power meanwhile.
+    fn delay_signatures(&mut self) {
+        self.settle();
+        let (seconds, records) = (self.random.range(13, 20), if self.random.permille(500) { 1 } else { 8 });
+        let mut acts = format!(
+            "{{ delay-signatures = {{ node = \"server:follower\", for = \"{seconds}s\", records = {records} }} }}, \
+             {{ wait = {{ for = \"9s\" }} }}"
+        );
+        let reader = self.random.pick(&self.readers).copied().filter(|node| self.away != Some(*node));
+        if let Some(node) = reader.filter(|_| records > 1) {
+            acts = format!("{acts}, {}, {{ {} }}", self.power_failure(node), self.starts(node, ""));
+        }
+        self.pausing("late", &format!("A server's signatures are up to {seconds} s late."), &acts);
+    }
+
+    /// One web server fails, or all do. A run has one kind of failure, because one kind can hide another.
+    fn break_web_servers(&mut self) {
+        let state = self.random.fork("hosting").pick(Hosting::ALL).expect("there are some").0;
+        let Some(&one) = self.random.pick(&self.archives) else { return };
+        let archives = if self.random.permille(500) { vec![one] } else { self.archives.clone() };
+        let body = format!("do.serve = {{ node = {}, state = \"{state}\" }}", names(&archives));
+        self.step("serve", &format!("Web servers of archives are {state}."), &body);
+    }
+
+    /// The power of an archive or a resuming reader fails at one of its next writes.
+    fn power_failure(&mut self, node: (Role, u32)) -> String {
+        format!("{{ crash = {{ node = \"{}\", disk = \"{}\" }} }}", name(node), self.disk())
     }
 
     /// A reader or an archive loses power, and then the nodes lose the records that it needs.
@@ -38,9 +66,10 @@ impl Committee {
             *self.random.pick(readers).expect("there are some")
         };
         if self.up.remove(&node) == Some(true) {
-            let body = format!("do.crash = {{ node = \"{}\", disk = \"{}\" }}", name(node), self.disk());
+            let body = format!("do = [{}]", self.power_failure(node));
             self.step("away", &format!("{} loses power, and stays down for a while.", name(node)), &body);
         }
+        self.corrupt(node);
         self.away = Some(node);
         if self.random.permille(400) {
             self.rotate();
@@ -51,6 +80,22 @@ impl Committee {
                     self.restart(aggregator);
                 }
             }
+        }
+    }
+
+    /// The files of a reader that is down may be damaged, in the one way that the run has for its kind of reader.
+    fn corrupt(&mut self, node: (Role, u32)) {
+        let kinds: &[_] = if self.archives.contains(&node) {
+            &[Corruption::Length, Corruption::Record]
+        } else if self.resuming.contains(&node) {
+            &[Corruption::PositionDigest, Corruption::PositionRound, Corruption::OlderPosition]
+        } else {
+            return;
+        };
+        let what = *self.random.fork("corruption").pick(kinds).expect("there are some");
+        if self.random.permille(500) {
+            let body = format!("do.corrupt = {{ node = \"{}\", what = \"{what}\" }}", name(node));
+            self.step("corrupt", &format!("The files of {} are damaged: {what}.", name(node)), &body);
         }
     }
 

@@ -235,6 +235,11 @@ impl Cast {
         self.deployment(node).is_archive(self.get(node).role, self.get(node).number)
     }
 
+    /// Whether a node is a reader that writes to its disk in each round.
+    pub(crate) fn stores_records(&self, node: NodeId) -> bool {
+        self.resumes(node) || self.is_archive(node)
+    }
+
     /// Whether a node is an aggregator that runs as a relay.
     pub fn is_relay(&self, node: NodeId) -> bool {
         let member = self.get(node);

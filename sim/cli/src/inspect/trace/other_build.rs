@@ -3,7 +3,7 @@
 
 use zipnet_reports::cluster::Alike;
 use zipnet_reports::{Build, Exit, RunResult};
-use zipnet_scenarios_format::tuning::TUNING;
+use zipnet_scenarios_format::tuning;
 use zipnet_sim_world::chance;
 
 use super::conclude;
@@ -85,8 +85,8 @@ fn pinned(job: &Job, before: &RunResult) -> Option<Job> {
     let scenario = read(&job.text)?;
     let choices = Vec::from_iter(chance::read(&before.choices).iter().map(ToString::to_string));
     let choices = scenario.choices.is_none().then(|| format!("choices = {}", serde_json::json!(choices)));
-    let values = TUNING.iter().filter_map(|(name, least, most)| {
-        Some(format!("{name} = {}\n", before.tuning.get(*name)?.clamp(least, most)))
+    let values = tuning::all().filter_map(|(name, least, most)| {
+        Some(format!("{name} = {}\n", before.tuning.get(name)?.clamp(&least, &most)))
     });
     let tuning = scenario.tuning.is_none().then(|| format!("\n[tuning]\n{}", String::from_iter(values)));
     let text = format!("{}\n{}{}", choices.unwrap_or_default(), job.text, tuning.unwrap_or_default());

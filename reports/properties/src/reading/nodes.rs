@@ -1,0 +1,131 @@
+//! Which records the nodes could have given to a reader, judged by what the manual promises and by the injected faults.
+
+use core::time::Duration;
+use std::collections::{BTreeSet, VecDeque};
+
+use litemap::LiteMap;
+use zipnet_core::types::id::{Digest, LogId, PeerId, Role, Round};
+use zipnet_core::types::time::Time;
+use zipnet_facts::Fact;
+
+use crate::{Seen, Subject};
+
+/// How many of the newest records a server keeps.
+const SERVER_KEEPS: usize = 8;
+/// How many the aggregator keeps, and how many bytes of them at most.
+const AGGREGATOR_KEEPS: (usize, usize) = (64, 64 << 20);
+/// The time after a fault in which dead links end and new ones are made.
+const RECOVERY: Duration = Duration::from_secs(30);
+/// The time in which a linked reader gets what it lacks: it asks every second, and for signatures every four seconds.
+const FETCH: Duration = Duration::from_secs(7);
+
+/// A reader's links, with the time at which each began.
+pub(super) type Links = LiteMap<PeerId, Time>;
+
+/// The newest records of each log, and whether the nodes are free of faults.
+#[derive(Debug, Default)]
+pub(super) struct Nodes {
+    logs: LiteMap<LogId, Log>,
+    vector_bytes: usize,
+    faulty: BTreeSet<usize>,
+    /// The server whose next fault only delays its signatures.
+    signs_late: Option<usize>,
+    /// When a fault last began or ended, or a server or an aggregator did.
+    disturbed: Time,
+    /// Some node is or was Byzantine.
+    pub(super) byzantine: bool,
+}
+
+#[derive(Debug, Default)]
+struct Log {
+    /// Newest first.
+    records: VecDeque<Kept>,
+    aggregator: PeerId,
+}
+
+#[derive(Debug)]
+struct Kept {
+    round: Round,
+    digest: Digest,
+    servers: Vec<PeerId>,
+    finalized: Time,
+    confirmed: Time,
+}
+
+impl Nodes {
+    pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) {
+        self.byzantine |= subject.liar;
+        match seen {
+            Seen::SignsLate => self.signs_late = Some(subject.node),
+            Seen::Hindered { over } => {
+                if self.signs_late.take() != Some(subject.node) {
+                    self.disturbed = now;
+                    self.faulty.insert(subject.node);
+                }
+                if over {
+                    self.faulty.remove(&subject.node);
+                }
+            }
+            Seen::Started(_) | Seen::Killed | Seen::Exited { .. } if subject.role != Role::Client => {
+                self.disturbed = now;
+            }
+            Seen::Declared(_) | Seen::Fact(Fact::StatementAccepted { .. }) => self.disturbed = now,
+            Seen::Record(record) => self.vector_bytes = self.vector_bytes.max(record.broadcast.len()),
+            Seen::Fact(Fact::RoundOpened { log, aggregator, .. }) => {
+                let known = &mut self.logs.entry(*log).or_default().aggregator;
+                if core::mem::replace(known, *aggregator) != *aggregator {
+                    self.disturbed = now;
+                }
+            }
+            _ => {}
+        }
+        match seen.fact() {
+            Some(Fact::RoundFinalized { end } | Fact::RoundApplied { end }) => {
+                let records = &mut self.logs.entry(end.log).or_default().records;
+                if records.front().is_none_or(|newest| newest.round < end.round) {
+                    let (round, digest, servers) = (end.round, end.record, end.servers.clone());
+                    records.push_front(Kept {
+                        round,
+                        digest,
+                        servers,
+                        finalized: now,
+                        confirmed: Time::NEVER,
+                    });
+                    records.truncate(AGGREGATOR_KEEPS.0);
+                }
+            }
+            Some(Fact::RecordConfirmed { record, .. }) => {
+                let mut all = self.logs.iter_mut().flat_map(|(_, log)| &mut log.records);
+                if let Some(kept) = all.find(|kept| kept.digest == *record) {
+                    kept.confirmed = kept.confirmed.min(now);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// The rounds whose confirmed records a reader with these links could have fetched, if it had wanted them since then.
+    pub(super) fn offered(&self, now: Time, log: LogId, links: &Links, wanted: Time) -> Vec<Round> {
+        let calm = if self.byzantine || !self.faulty.is_empty() {
+            Time::NEVER
+        } else {
+            self.disturbed.after(RECOVERY)
+        };
+        let is_settled = |since: Time| since.max(calm).max(wanted).after(FETCH) <= now;
+        let is_linked = |peer: &PeerId| links.get(peer).is_some_and(|since| is_settled(*since));
+        let Some(Log { records, aggregator }) = self.logs.get(&log) else { return Vec::new() };
+        // The nodes may have left a log without a recent record, and a reader may rightly refuse an earlier roster.
+        let Some(newest) = records.front().filter(|newest| newest.finalized >= calm) else {
+            return Vec::new();
+        };
+        let fit = AGGREGATOR_KEEPS.1 / self.vector_bytes.max(1);
+        let is_offered = |(age, kept): &(usize, &Kept)| {
+            let by_server = *age < SERVER_KEEPS && newest.servers.iter().any(is_linked);
+            // The aggregator only gets the signatures that arrive before the next record.
+            let is_prompt = kept.confirmed < kept.finalized.after(Duration::from_secs(1));
+            let by_aggregator = *age < fit && kept.finalized >= calm && is_prompt && is_linked(aggregator);
+            kept.servers == newest.servers && is_settled(kept.confirmed) && (by_server || by_aggregator)
+        };
+        records.iter().enumerate().filter(is_offered).map(|(_, kept)| kept.round).collect()
+    }
+}

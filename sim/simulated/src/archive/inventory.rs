@@ -1,0 +1,133 @@
+//! Compares an archive's files with the records that its writer was given. It compares bytes, and uses none of the writer's
+//! code.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use zipnet_core::archive::Entry;
+use zipnet_core::types::id::{LogId, Round};
+use zipnet_core::types::time::Time;
+use zipnet_reader::Retention;
+use zipnet_reader::layout::{PARTIAL, SEALED, file_name};
+use zipnet_sim_world::runtime::now;
+use zipnet_sim_world::util::lock;
+
+use super::{Archive, Files, State, entry_ranges};
+
+/// The confirmed records that an archive was given, and has not deleted.
+#[derive(Debug, Default)]
+pub(super) struct Inventory {
+    records: BTreeMap<(LogId, Round), Given>,
+    /// The newest round of each log, oldest log first.
+    logs: Vec<(LogId, Round)>,
+    /// The sealed files, as they were at the last comparison.
+    sealed: BTreeMap<String, Vec<u8>>,
+}
+
+#[derive(Debug)]
+struct Given {
+    entry: Entry,
+    given_at: Time,
+    /// When the writer said that it is durable. `None` until then.
+    stored: Option<Time>,
+    /// Its file was damaged before it, so it may be in a copy of that file.
+    is_behind_damage: bool,
+}
+
+impl Inventory {
+    /// Since when the archive has durably held a confirmed record.
+    pub(super) fn stored_at(&self, entry: &Entry) -> Option<Time> {
+        self.records.get(&(entry.log, entry.round)).filter(|given| !given.is_behind_damage)?.stored
+    }
+
+    /// A file is about to be damaged in the first of these entries.
+    pub(super) fn damage(&mut self, name: &str, entries: &[&[u8]]) {
+        self.sealed.remove(name);
+        self.records.retain(|_, given| entries.first() != Some(&given.entry.as_bytes()));
+        for given in self.records.values_mut() {
+            given.is_behind_damage |= entries.contains(&given.entry.as_bytes());
+        }
+    }
+
+    /// Whether the retention lets an archive delete this record.
+    fn has_expired(&self, (log, round): (LogId, Round), given_at: Time, retention: Retention) -> bool {
+        let rounds: u64 = self.logs.iter().skip_while(|(id, _)| *id != log).map(|(_, newest)| newest.0).sum();
+        let newer = rounds - round.0;
+        let is_old = retention.age.is_some_and(|age| given_at.after(age) <= now());
+        newer > 0 && (is_old || retention.rounds.is_some_and(|rounds| newer >= rounds))
+    }
+
+    /// A sealed file has consecutive confirmed records, and is only ever deleted.
+    fn check_sealed(&mut self, files: &Files) -> Result<(), String> {
+        self.sealed.retain(|name, _| files.contains_key(name));
+        for (name, stored) in files.iter().filter(|(name, it)| name.ends_with(SEALED) && !it.is_damaged) {
+            let file = name.rsplit('/').next().unwrap_or_default();
+            if let Some(earlier) = self.sealed.get(name) {
+                if *earlier != stored.bytes {
+                    return Err(format!("changes the sealed file {file}"));
+                }
+                continue;
+            }
+            let given =
+                |bytes: &[u8]| self.records.values().map(|it| &it.entry).find(|it| it.as_bytes() == bytes);
+            let entries: Option<Vec<_>> =
+                entry_ranges(&stored.bytes).map(|at| given(&stored.bytes[at])).collect();
+            if !entries.is_some_and(|all| all.array_windows().all(|[one, next]| next.previous == one.digest))
+            {
+                return Err(format!("seals {file}, which lacks a record or a signature"));
+            }
+            self.sealed.insert(name.clone(), stored.bytes.clone());
+        }
+        Ok(())
+    }
+}
+
+impl Archive {
+    /// The writer is about to be given a record.
+    pub(crate) fn expect(&self, entry: &Entry) {
+        let Inventory { records, logs, .. } = &mut lock(&self.0).inventory;
+        if !entry.confirmed {
+            return;
+        }
+        match logs.iter_mut().find(|(log, _)| *log == entry.log) {
+            Some((_, newest)) => *newest = entry.round.max(*newest),
+            None => logs.push((entry.log, entry.round)),
+        }
+        let given = Given { entry: entry.clone(), given_at: now(), stored: None, is_behind_damage: false };
+        records.insert((entry.log, entry.round), given);
+    }
+
+    /// The writer says that this record is durable.
+    ///
+    /// # Errors
+    /// What it has done wrong so far, in words that follow its name.
+    pub(crate) fn audit(&self, entry: &Entry) -> Result<(), String> {
+        let State { inventory, files, sizes, .. } = &mut *lock(&self.0);
+        if let Some(given) = inventory.records.get_mut(&(entry.log, entry.round)).filter(|_| entry.confirmed)
+        {
+            given.stored = Some(now());
+        }
+        inventory.check_sealed(files)?;
+        let is_served = |name: &str| name.ends_with(SEALED) || name.ends_with(PARTIAL);
+        let durable = files.iter().filter(|(name, _)| is_served(name)).map(|(_, it)| &it.bytes[..it.synced]);
+        let held: BTreeSet<_> =
+            durable.flat_map(|bytes| entry_ranges(bytes).map(move |at| &bytes[at])).collect();
+        let is_anywhere =
+            |bytes: &[u8]| files.values().any(|it| it.bytes.windows(bytes.len()).any(|it| it == bytes));
+        let mut expired = Vec::new();
+        for (&(log, round), given) in &inventory.records {
+            let bytes = given.entry.as_bytes();
+            if given.stored.is_none() || held.contains(bytes) || given.is_behind_damage && is_anywhere(bytes)
+            {
+                continue;
+            }
+            let number = sizes.file.file_of(round);
+            let has_file = [SEALED, PARTIAL].iter().any(|it| files.contains_key(&file_name(log, number, it)));
+            if has_file || !inventory.has_expired((log, round), given.given_at, sizes.retention) {
+                return Err(format!("does not keep the confirmed record of {round}"));
+            }
+            expired.push((log, round));
+        }
+        inventory.records.retain(|place, _| !expired.contains(place));
+        Ok(())
+    }
+}
