@@ -12,6 +12,7 @@ use zipnet::InclusionProof;
 
 use crate::support::{Instance, Node, run, until};
 
+mod changed;
 mod deployments;
 mod descriptors;
 mod interface;
@@ -73,11 +74,15 @@ fn stored_servers() -> String {
     ["server-1", "server-2", "server-3"].map(stored_id).join(",")
 }
 
-/// Copies a stored state folder, and decompresses its databases.
-fn unpack(node: &str, to: &Path) {
+/// Copies a stored folder, and decompresses its databases.
+fn unpack(from: impl AsRef<Path>, to: &Path) {
     fs::create_dir(to).unwrap();
-    for path in entries(fixture(&format!("8f9bb1c/state/{node}"))) {
+    for path in entries(from) {
         let name = path.file_name().unwrap().to_str().unwrap();
+        if path.is_dir() {
+            unpack(path.as_path(), &to.join(name));
+            continue;
+        }
         match name.strip_suffix(".gz") {
             Some(name) => {
                 let mut packed = GzDecoder::new(File::open(&path).unwrap());
@@ -90,7 +95,7 @@ fn unpack(node: &str, to: &Path) {
 
 /// Gives a node its stored folder and the secrets that it was made with.
 fn restore(node: &mut Node) {
-    unpack(&node.name, &node.folder);
+    unpack(fixture(&format!("8f9bb1c/state/{}", node.name)), &node.folder);
     node.set("ZIPNET_INSTANCE", "acme.fixtures");
     node.set("ZIPNET_SECRET", format!("the fixture secret of {}", node.name));
     if let Some(secret) = node.variables.get_mut("ZIPNET_COMMITTEE_SECRET") {
@@ -183,7 +188,7 @@ fn state_folders_give_the_backups_that_they_gave() {
     let scratch = tempfile::tempdir().unwrap();
     for node in ["server-1", "aggregator-1", "client-1"] {
         let folder = scratch.path().join(node);
-        unpack(node, &folder);
+        unpack(fixture(&format!("8f9bb1c/state/{node}")), &folder);
         // Equality, because older releases refuse a backup with another field.
         let backup = output("zipnet", &["backup", "--state-dir", folder.to_str().unwrap()]);
         assert_eq!(json(&backup), json(&text(&format!("8f9bb1c/backups/{node}.json"))));

@@ -36,12 +36,12 @@ fn assert_contains(actual: &Value, expected: &Value, path: &str) {
 
 #[test]
 fn scenarios_of_every_release_run_and_mean_the_same() {
-    for release in ["d345382", "8f9bb1c", "07d5a64b"] {
+    for (release, count) in [("d345382", 3), ("8f9bb1c", 3), ("07d5a64b", 3), ("3998179a", 2)] {
         let out = Folder::empty(&format!("stored-formats-{release}")).0;
         let mut run =
             fixtures(release).command("run scenarios --seed 0 --check-determinism 0 --format json --out");
         let runs = json_runs(&Said::of(run.arg(&out)).exits(0).out);
-        assert_eq!(runs.len(), 3);
+        assert_eq!(runs.len(), count);
         for run in runs {
             assert_eq!(run["verdict"], "held");
             let file = Path::new(run["scenario"].as_str().unwrap());
@@ -64,6 +64,7 @@ fn a_trace_has_all_its_events_and_its_result() {
     for (release, name, scenario, end) in [
         ("8f9bb1c", "cold-start", "scenarios/01-cold-start.toml", "held after 45.100 s and 15220 events"),
         ("07d5a64b", "short-coded", "scenarios/short-coded.toml", "held after 15.100 s and 4746 events"),
+        ("3998179a", "short-coded", "scenarios/short-coded.toml", "held after 16.000 s and 3817 events"),
     ] {
         let folder = fixtures(release);
         let shown = folder.exits(&format!("show {name}.trace"), 0).out;
@@ -137,7 +138,7 @@ fn a_baseline_with_titles_reads_back() {
 
 #[test]
 fn result_lines_are_merged_to_the_same_totals() {
-    for release in ["8f9bb1c", "07d5a64b"] {
+    for release in ["8f9bb1c", "07d5a64b", "3998179a"] {
         let read = |name: &str| fixtures(release).read(name);
         let merged = fixtures(release).exits("merge shard-1.jsonl shard-2.jsonl --format json", 0).out;
         let mut expected = json_lines(&read("expected/merged.jsonl"));
@@ -159,7 +160,7 @@ fn result_lines_are_merged_to_the_same_totals() {
 #[test]
 fn a_baseline_keeps_every_rate_when_another_scenario_is_added() {
     // Lines are sorted by scenario.
-    for (release, line) in [("8f9bb1c", 0), ("07d5a64b", 1)] {
+    for (release, line) in [("8f9bb1c", 0), ("07d5a64b", 1), ("3998179a", 1)] {
         let (saved, before) =
             (Folder::empty("stored-formats-baseline"), fixtures(release).read("baseline.jsonl"));
         saved.write("baseline.jsonl", &before);
@@ -170,6 +171,36 @@ fn a_baseline_keeps_every_rate_when_another_scenario_is_added() {
         assert_eq!(after.len(), 2);
         assert_eq!(after[line], json_lines(&before)[0]);
     }
+}
+
+#[test]
+fn a_sweep_is_compared_with_a_baseline_of_format_2() {
+    // This build's rates may differ from the stored ones, but not as much as this one.
+    let mut entry = json_lines(&fixtures("3998179a").read("baseline.jsonl")).remove(0);
+    entry["rates"]["bytes sent"] = serde_json::json!({ "mean": 12.5, "deviation": 0.5 });
+    let folder = Folder::empty("stored-formats-compared");
+    folder.write("baseline.jsonl", format!("{entry}\n"));
+    let mut run = fixtures("3998179a")
+        .command("run scenarios/short-coded.toml --seeds 6 --check-determinism 0 --format json --baseline");
+    let said = Said::of(run.arg(folder.0.join("baseline.jsonl"))).exits(1).out;
+    has_all(&said, &["bytes sent: ", "before 12.5"]);
+}
+
+#[test]
+fn a_sweep_repeats_and_keeps_the_failures_of_saved_results() {
+    let (stored, folder) = (fixtures("3998179a"), Folder::empty("stored-formats-results"));
+    for name in ["results.jsonl", "scenarios/short-coded.toml"] {
+        folder.write(name, stored.read(name));
+    }
+    let memory = "--previous results.jsonl --results results.jsonl --check-determinism 0";
+    folder.exits(&format!("run scenarios/short-coded.toml --defect chain-records --seed 9 {memory}"), 1);
+
+    let clusters = |of: &Folder| json_lines(&of.read("results.jsonl")).pop().unwrap()["clusters"].take();
+    let mut expected = clusters(&stored);
+    let runs = expected[0]["runs"].as_array_mut().unwrap();
+    runs.push(serde_json::json!({ "seed": 9 }));
+    assert_eq!(runs.len(), 3);
+    assert_contains(&clusters(&folder), &expected, "clusters");
 }
 
 #[test]

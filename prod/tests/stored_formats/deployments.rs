@@ -13,24 +13,30 @@ const LAYOUTS: [&str; 2] = ["slots", "coded"];
 
 #[test]
 fn every_node_keeps_its_identity_and_settings_and_could_start() {
-    for layout in LAYOUTS {
-        for node in ["server-1", "server-2", "server-3", "aggregator-1", "client-1", "client-2"] {
-            let folder = copy(layout, node);
+    let initial = "server-1 server-2 server-3 aggregator-1 client-1 client-2";
+    let changed = "server-1 server-2 server-4 server-5 aggregator-1 relay-1 client-1 client-2 client-3";
+    for (release, name, nodes) in
+        [("07d5a64b", "slots", initial), ("07d5a64b", "coded", initial), ("3998179a", "changed", changed)]
+    {
+        for node in nodes.split(' ') {
+            let folder = copy(&format!("{release}/{name}/deployment/{node}"));
+            let role = node.split('-').next().unwrap().replace("relay", "aggregator");
             let ask = |arguments: &[&str], environment: &BTreeMap<String, String>| {
-                let mut command = command(node.split('-').next().unwrap(), environment);
+                let mut command = command(&role, environment);
                 command.args(arguments).args(["--config", "node.env"]).current_dir(&folder);
                 let ended = command.output().unwrap();
-                assert!(ended.status.success(), "{layout}/{node}: {ended:?}");
+                assert!(ended.status.success(), "{name}/{node}: {ended:?}");
                 String::from_utf8(ended.stdout).unwrap()
             };
-            let expected = |extension: &str| text(&format!("07d5a64b/expected/{layout}/{node}.{extension}"));
+            let expected = |extension: &str| text(&format!("{release}/expected/{name}/{node}.{extension}"));
             assert_eq!(ask(&["keys", "id"], &BTreeMap::new()), expected("id"));
             let shown = ask(&["config", "show"], &BTreeMap::new());
             for setting in expected("env").lines() {
-                assert!(shown.lines().any(|line| line == setting), "{layout}/{node}: lost {setting}");
+                assert!(shown.lines().any(|line| line == setting), "{name}/{node}: lost {setting}");
             }
-            // The stored port may be in use.
-            let checked = ask(&["check"], &variables([("ZIPNET_LISTEN", "127.0.0.1:0")]));
+            // The stored ports may be in use.
+            let ports = variables([("ZIPNET_LISTEN", "127.0.0.1:0"), ("ZIPNET_METRICS", "127.0.0.1:0")]);
+            let checked = ask(&["check"], &ports);
             assert!(checked.starts_with(&format!("ok: {}@", expected("id").trim())), "{checked}");
         }
     }
@@ -40,7 +46,7 @@ fn every_node_keeps_its_identity_and_settings_and_could_start() {
 fn an_operator_key_signs_the_same_next_statement() {
     let ended_log = format!("{}:r9:{}", "44".repeat(32), "55".repeat(32));
     for layout in LAYOUTS {
-        let folder = copy(layout, "offline");
+        let folder = copy(&format!("07d5a64b/{layout}/deployment/offline"));
         let key = folder.path().join("operator-1.key").display().to_string();
         let signed = output("zipnet", &["descriptor", "sign", "--key", &key, "--ended-log", &ended_log]);
         assert_eq!(json(&signed), json(&text(&format!("07d5a64b/{layout}/statement-2.json"))));
@@ -100,9 +106,9 @@ fn assert_reader_resumes(layout: &str) {
 }
 
 /// A writable copy of a folder of a deployment.
-fn copy(layout: &str, name: &str) -> TempDir {
+fn copy(name: &str) -> TempDir {
     let folder = tempfile::tempdir().unwrap();
-    for path in entries(fixture(&format!("07d5a64b/{layout}/deployment/{name}"))) {
+    for path in entries(fixture(name)) {
         fs::write(folder.path().join(path.file_name().unwrap()), fs::read(&path).unwrap()).unwrap();
     }
     folder

@@ -7,10 +7,13 @@ use serde_json::Value;
 use super::{fixture, json, output, text};
 use crate::support::binary;
 
+/// The releases whose `build-info` names their formats.
+const WITH_FORMATS: [&str; 2] = ["07d5a64b", "3998179a"];
+
 #[test]
 fn the_server_keeps_its_commands_and_flags() {
     let help = output("server", &["--help"]);
-    for release in ["8f9bb1c", "07d5a64b"] {
+    for release in ["8f9bb1c", "07d5a64b", "3998179a"] {
         let released = text(&format!("{release}/help.txt"));
         let (released, current) = (commands_and_flags(&released), commands_and_flags(&help));
         assert!(released.contains("build-info") && released.contains("--new-log"), "{released:?}");
@@ -21,8 +24,9 @@ fn the_server_keeps_its_commands_and_flags() {
 
 #[test]
 fn build_info_keeps_its_fields_and_every_released_format_is_read() {
-    let released = json(&text("07d5a64b/build-info.json"));
-    for name in ["server", "aggregator", "client", "zipnet"] {
+    let names = ["server", "aggregator", "client", "zipnet"];
+    for (release, name) in WITH_FORMATS.into_iter().flat_map(|release| names.map(|name| (release, name))) {
+        let released = json(&text(&format!("{release}/build-info.json")));
         let info = json(&output(name, &["build-info", "--format=json"]));
         for (field, value) in released.as_object().unwrap() {
             match field.as_str() {
@@ -44,8 +48,9 @@ fn build_info_keeps_its_fields_and_every_released_format_is_read() {
 
 #[test]
 fn saved_build_info_allows_a_rolling_upgrade_and_a_rollback() {
-    let (saved, server) = (fixture("07d5a64b/build-info.json"), binary("server"));
-    for [old, new] in [[saved.as_str(), server], [server, saved.as_str()]] {
+    let saved = WITH_FORMATS.map(|release| fixture(&format!("{release}/build-info.json")));
+    let server = binary("server");
+    for [old, new] in saved.iter().flat_map(|saved| [[saved.as_str(), server], [server, saved.as_str()]]) {
         let answer = output("zipnet", &["compat", old, new]);
         assert!(answer.contains("roll one node at a time") && !answer.contains("boundary"), "{answer}");
     }

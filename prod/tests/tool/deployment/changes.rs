@@ -217,6 +217,29 @@ fn a_folder_of_release_07d5a64b_can_be_changed() {
 }
 
 #[test]
+fn a_folder_of_release_3998179a_keeps_its_earlier_changes() {
+    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/3998179a/changed/deployment");
+    let folder = Folder::copy_of(&fixture);
+    let revision = |node: &str| folder.read(&format!("{node}/revision")).trim().parse::<u32>().unwrap();
+    let (before, removed) = (revision("server-2"), revision("server-3"));
+    folder.ok("deployment add ./ server f.example:1 --key ./offline/operator-2.key");
+    assert_eq!([revision("server-2"), revision("server-3")], [before + 1, removed]);
+    // The statement that names server-5 is not published yet.
+    assert_eq!(folder.named("add-server-6"), folder.ids("server-2 server-5 server-6"));
+    assert_eq!(folder.json("statements/add-server-6.json")["sequence"], 3);
+
+    folder.ok("deployment add ./ client");
+    let servers = "server-1 server-2 server-4 server-5 server-6";
+    for server in servers.split(' ') {
+        assert_eq!(folder.settings(server)["KEY_LIFETIME"], "10m");
+        assert_eq!(folder.list(server, "ALLOWED_SERVERS"), folder.ids(servers));
+        assert_eq!(folder.list(server, "ALLOWED_CLIENTS"), folder.ids("client-1 client-2 client-3 client-4"));
+    }
+    assert_eq!(folder.list("client-4", "RELAYS"), folder.ids("relay-1"));
+    assert_eq!(folder.json("client-4/descriptor.json"), folder.json("archive-1/descriptor.json"));
+}
+
+#[test]
 fn every_file_gives_the_same_result_however_it_was_saved_or_an_error_that_names_the_cause() {
     type Save = fn(&str) -> Vec<u8>;
     let savings: [(Save, &str); 6] = [
