@@ -526,6 +526,12 @@ const _: fn(&Publisher, &Reader, Receipt) = |publisher, reader, receipt| {
     spawnable::<Delivery>(receipt.delivery());
 };
 
+// Release 3998179a.
+const _: fn(Config, Position) -> Config = Config::earlier_position;
+const_fn!(Config::archive_wait: fn(config: Config, wait: Duration) -> Config);
+const _: fn(Config) -> Result<Reader, ConnectError> = Reader::offline;
+const _: fn(&Reader) -> bool = Reader::is_behind;
+
 #[test]
 fn verdicts_keep_their_names() {
     let all: [Verdict; 4] = Verdict::ALL;

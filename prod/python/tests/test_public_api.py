@@ -33,6 +33,8 @@ class Options(TypedDict, total=False):
     connect_timeout: float | None
     tdx_attestation: bool
     archives: Sequence[str | os.PathLike[str]] | None
+    archive_wait: float | None
+    relays: Sequence[str] | None
 
 
 class Config:
@@ -94,8 +96,11 @@ class Reader(Connection):
         *,
         after: zipnet.Position | None = None,
         from_round: int | None = None,
+        earlier: Sequence[zipnet.Position] = (),
+        offline: bool = False,
         on_warning: WarningHandler | None = None,
     ) -> None: ...
+    async def is_behind(self) -> bool: ...
     def __aiter__(self) -> Self: ...
     async def __anext__(self) -> zipnet.Broadcast | zipnet.Doubt: ...
 
