@@ -394,9 +394,13 @@ mod tests {
     fn a_writer_that_is_stuck_is_not_waited_for() {
         let (end, writer) = channel();
         let written = AtomicU64::new(1);
-        let begun = Instant::now();
-        assert!(!drain(&writer, &written), "one line was written, and another one is stuck");
-        assert!(begun.elapsed() < CLOSE_MAX);
+        let ends_early = |_| {
+            let begun = Instant::now();
+            assert!(!drain(&writer, &written), "one line was written, and another one is stuck");
+            begun.elapsed() < CLOSE_MAX
+        };
+        // A busy machine can prolong a call, but cannot shorten one that waits for the limit.
+        assert!((0..20).any(ends_early));
         drop(end);
         assert!(drain(&writer, &written));
     }

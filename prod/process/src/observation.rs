@@ -117,7 +117,11 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Serves one request per connection until the process ends. Slow clients cannot block others: the oldest is evicted.
-pub async fn serve<L: Listener>(mut listener: L, pages: Router) {
+pub async fn serve<L: Listener>(listener: L, pages: Router) {
+    serve_with(listener, pages, REQUEST_TIMEOUT).await;
+}
+
+async fn serve_with<L: Listener>(mut listener: L, pages: Router, request_timeout: Duration) {
     let mut guests: VecDeque<AbortHandle> = VecDeque::new();
     loop {
         let (stream, _) = listener.accept().await;
@@ -130,7 +134,7 @@ pub async fn serve<L: Listener>(mut listener: L, pages: Router) {
         let service = TowerToHyperService::new(pages.clone());
         let answering = http1::Builder::new()
             .timer(TokioTimer::new())
-            .header_read_timeout(REQUEST_TIMEOUT)
+            .header_read_timeout(request_timeout)
             .keep_alive(false)
             .serve_connection(TokioIo::new(stream), service);
         let guest = tokio::spawn(async move {
@@ -262,40 +266,53 @@ pub(crate) fn gone() -> Response {
 
 #[cfg(test)]
 mod tests {
+    use std::net::SocketAddr;
+
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::{TcpListener, TcpStream};
+    use tokio::time::timeout;
 
     use super::*;
+
+    /// Anything that happens within this time is not caused by the end of [`CONNECTION_TIMEOUT`].
+    const PATIENCE: Duration = Duration::from_secs(CONNECTION_TIMEOUT.as_secs() / 2);
+
+    async fn begin_request(address: SocketAddr) -> TcpStream {
+        let mut stream = TcpStream::connect(address).await.unwrap();
+        stream.write_all(b"GET /livez HTTP/1.1\r\nhost:").await.unwrap();
+        stream
+    }
+
+    /// What arrives until the server closes or resets the connection.
+    async fn rest(stream: &mut TcpStream) -> String {
+        let mut text = String::new();
+        drop(timeout(PATIENCE, stream.read_to_string(&mut text)).await.expect("the connection ends"));
+        text
+    }
 
     #[tokio::test]
     async fn those_that_are_slow_hold_up_nobody() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let door = listener.local_addr().unwrap();
-        let served = tokio::spawn(serve(listener, Router::new().route("/livez", get(async || "ok\n"))));
+        let address = listener.local_addr().unwrap();
+        // No request times out, so only an eviction makes room.
+        let pages = Router::new().route("/livez", get(async || "ok\n"));
+        tokio::spawn(serve_with(listener, pages, CONNECTION_TIMEOUT));
         let mut slow = Vec::new();
         for _ in 0..3 * CONNECTIONS_MAX {
-            let mut stream = TcpStream::connect(door).await.unwrap();
-            stream.write_all(b"GET /livez HTTP/1.1\r\nhost:").await.unwrap();
-            slow.push(stream);
+            slow.push(begin_request(address).await);
         }
-        let asking = async {
-            let mut stream = TcpStream::connect(door).await.unwrap();
-            stream.write_all(b"GET /livez HTTP/1.1\r\nhost: x\r\n\r\n").await.unwrap();
-            let mut answer = String::new();
-            stream.read_to_string(&mut answer).await.unwrap();
-            answer
-        };
-        let answer =
-            tokio::time::timeout(REQUEST_TIMEOUT / 2, asking).await.expect("not behind the slow ones");
+        let mut quick = begin_request(address).await;
+        quick.write_all(b" x\r\n\r\n").await.unwrap();
+        let answer = rest(&mut quick).await;
         assert!(answer.starts_with("HTTP/1.1 200") && answer.ends_with("ok\n"), "{answer}");
-        // The oldest connections were evicted.
-        let mut rest = Vec::new();
-        let left = tokio::time::timeout(REQUEST_TIMEOUT / 2, slow[0].read_to_end(&mut rest)).await;
-        assert!(left.is_ok(), "the first one still has its place");
-        // The newest one is closed when its request times out.
-        let last = slow.last_mut().unwrap();
-        let left = tokio::time::timeout(REQUEST_TIMEOUT * 2, last.read_to_end(&mut rest)).await;
-        assert!(left.is_ok(), "a request may take as long as it likes");
-        served.abort();
+        assert_eq!(rest(&mut slow[0]).await, "", "the oldest connection was evicted");
+    }
+
+    #[tokio::test]
+    async fn a_request_that_is_never_completed_times_out() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        tokio::spawn(serve(listener, Router::new()));
+        rest(&mut begin_request(address).await).await;
     }
 }

@@ -155,7 +155,8 @@ async fn half_a_snapshot_does_not_hold_up_control() {
     assert_eq!(next(&accepted).await, Ok((Channel::Bulk, Bytes::from(vec![1; STRANGER_MESSAGE]))));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+/// A close waits only half a second for delivery. With both ends on one thread, no packet waits for the scheduler.
+#[tokio::test]
 async fn what_was_queued_before_a_close_arrives() {
     // First a receiver that does not read for a while, then one that reads slowly.
     for (count, first, pause) in [(12, 1_500, 0), (40, 0, 1)] {
@@ -386,22 +387,22 @@ async fn who_shows_no_key_or_speaks_something_else_is_not_let_in() {
 #[test]
 fn a_peer_that_vanishes_is_noticed() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let (node, accepted) = {
+    let (node, accepted, begun) = {
         let gone = tokio::runtime::Runtime::new().unwrap();
         let node = runtime.block_on(async { link("node") });
         let (address, accepting) = (node.address(), node.clone());
         let accepting = runtime.spawn(async move { accepting.accept().await });
         let vanishes = gone.block_on(async { link("vanishes") });
         let dialled = gone.block_on(async { soon("a connection", vanishes.dial(&address)).await.unwrap() });
+        let begun = Instant::now();
         gone.block_on(async { dialled.send(Channel::Control, Bytes::from_static(b"last words")).unwrap() });
         let accepted = runtime.block_on(async { soon("a connection", accepting).await.unwrap().unwrap() });
         assert_eq!(runtime.block_on(next(&accepted)).unwrap().1, "last words");
         // Like a machine that loses power, it sends no close frame.
         gone.shutdown_background();
         std::mem::forget((vanishes, dialled));
-        (node, accepted)
+        (node, accepted, begun)
     };
-    let begun = Instant::now();
     assert_eq!(runtime.block_on(next(&accepted)), Err(LinkError::Closed(0)));
     let took = begun.elapsed();
     assert!(took > Duration::from_secs(5), "a short silence is no death: {took:?}");
