@@ -41,6 +41,7 @@
 //! | `pace` | [`pace`] | facts, and every fault |
 //! | `links` | [`links`] | facts, each step of a machine, and every fault |
 //! | `reading` | [`reading`] | what readers deliver and save, and the operators' statements |
+//! | `authenticity` | [`authenticity`] | each step of a machine, control frames, and facts |
 //! | `no-mixed-groups` | [`no_mixed_groups`] | facts, and the group of each server |
 //! | `never-unblinded` | [`never_unblinded`] | facts |
 //!
@@ -50,6 +51,7 @@
 pub mod admitted_images;
 pub mod agreement;
 pub mod anonymity;
+pub mod authenticity;
 pub mod blame;
 pub mod calm;
 pub mod chain_of_records;
@@ -179,6 +181,8 @@ pub enum Seen<'a> {
     Expires(RequestId),
     /// A step of the node's state machine.
     Step(Step<'a>),
+    /// Something passes the node's control channel.
+    Traffic(authenticity::Traffic<'a>),
     /// A server grants its vote, or acknowledges a leader.
     Acknowledges {
         /// The Raft term.
@@ -299,6 +303,7 @@ impl<'a> Seen<'a> {
             | Self::ExemptsReaders
             | Self::Expires(_)
             | Self::Step(_)
+            | Self::Traffic(_)
             | Self::Acknowledges { .. }
             | Self::Vouches { .. }
             | Self::Stored(_)
@@ -339,7 +344,7 @@ impl<'a> Seen<'a> {
 
     /// Whether a property receives this observation. Most observations are steps, which few properties need.
     fn is_for(self, follows_steps: bool) -> bool {
-        follows_steps || !matches!(self, Self::Step(_) | Self::Acknowledges { .. })
+        follows_steps || !matches!(self, Self::Step(_) | Self::Traffic(_) | Self::Acknowledges { .. })
     }
 
     /// The header and the entry of a coded envelope that a client's keyring has made.
@@ -453,6 +458,7 @@ pub fn all() -> Vec<Box<dyn Property>> {
         Box::new(fresh_keys::FreshKeys::default()),
         Box::new(slots::Slots::default()),
         Box::new(votes::Votes::default()),
+        Box::new(authenticity::Authenticity::default()),
         Box::new(manners::Manners::default()),
         Box::new(admitted_images::AdmittedImages::default()),
         Box::new(blame::Blame::default()),

@@ -760,6 +760,8 @@ verbs! {
         Links = "links" {}
         /// A reader delivers every record once and in order, or reports what is missing.
         Reading = "reading" {}
+        /// An honest node neither adopts nor passes on a forged signature or proof.
+        Authenticity = "authenticity" {}
         /// Each record names the digest of the one before it.
         Chain = "chain" {}
         /// No record combines contributions from nodes with different group ids or logs.

@@ -358,6 +358,12 @@ words! {
         WriteNoise = "write-noise",
         /// A client writes more messages into each coded round than fit.
         Overfill = "overfill",
+        /// The node precedes each signed message with copies in which one signature is invalid.
+        ForgeSignatures = "forge-signatures",
+        /// A server's hellos have the proof of the committee secret from another link, the peer's own, or a wrong one.
+        ForgeGroupProof = "forge-group-proof",
+        /// A client, or an aggregator with leaked identity keys, announces a round key that no boot key has signed.
+        ForgeBootSignature = "forge-boot-signature",
     }
 }
 
@@ -595,6 +601,9 @@ impl Deviation {
             | Self::MissRepeats
             | Self::WriteNoise
             | Self::Overfill
+            | Self::ForgeSignatures
+            | Self::ForgeGroupProof
+            | Self::ForgeBootSignature
             | Self::SayNothing => &[],
         }
     }
@@ -702,6 +711,8 @@ words! {
         Links = "links",
         /// A reader delivers every record once and in order, or reports what is missing.
         Reading = "reading",
+        /// An honest node neither adopts nor passes on a forged signature or proof.
+        Authenticity = "authenticity",
         /// No node loops without waiting. This cannot be waived, because such a run would never end.
         NoBusyLoop = "no-busy-loop",
     }

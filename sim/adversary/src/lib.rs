@@ -8,6 +8,7 @@
 //! - `byzantine_leader`: attacks on the log that use this knowledge
 //! - `replayer`: replay of old messages
 //! - `forger`: small changes to signed messages
+//! - `scripted`: one forgery for each verification
 //! - `signed_mutator`, `forged_rounds`: validly signed forgeries, for servers and clients; built on `mutation` and `ring`
 //! - `hosts`: outcomes that are forged with the identity keys of honest TDX guests
 //! - `series`: attacks on the repeats of a coded instance
@@ -53,6 +54,7 @@ mod quote_replay;
 mod relay;
 mod replayer;
 mod ring;
+mod scripted;
 mod series;
 mod signed_mutator;
 mod stranger;
@@ -72,6 +74,7 @@ use self::mutation::Mutator;
 use self::parts::{frame, protocol};
 use self::relay::RelayAttack;
 use self::replayer::Replayer;
+use self::scripted::{Forging, Script};
 use self::series::{AlteringLeader, SeriesAttack};
 use self::signed_mutator::SignedMutator;
 use self::stranger::Stranger;
@@ -128,6 +131,9 @@ struct Shared {
     forged_rounds: Option<ForgedRounds>,
     series_attack: Option<SeriesAttack>,
     relay_attack: RelayAttack,
+    script: Option<Script>,
+    /// The committee of a server's latest process.
+    committee: Option<committee::Config>,
 }
 
 impl Liar {
@@ -157,6 +163,8 @@ impl Liar {
             forged_rounds: None,
             series_attack: None,
             relay_attack: RelayAttack::default(),
+            script: None,
+            committee: None,
         };
         let (left_out, announced, openings) = Default::default();
         Self { shared: Arc::new(Mutex::new(shared)), left_out, announced, openings, overheard, shown, ring }
@@ -176,7 +184,14 @@ impl Liar {
             shared.forged_rounds = (deviation == Deviation::StageRounds)
                 .then(|| ForgedRounds::new(random.fork("theatre"), ring()));
             shared.series_attack = SeriesAttack::new(deviation, &self.ring);
-            if matches!(deviation, Deviation::LeakIdentityKey | Deviation::AlterRepeats) {
+            shared.script = Script::new(deviation, random);
+            if shared.script.is_some() {
+                self.ring.begin_forgeries();
+            }
+            if matches!(
+                deviation,
+                Deviation::LeakIdentityKey | Deviation::AlterRepeats | Deviation::ForgeBootSignature
+            ) {
                 self.ring.join(shared.secret);
             }
             shared.deviation = deviation;
@@ -206,6 +221,11 @@ impl Liar {
     /// Whether it deviates. A guest whose host leaks its key does not, so all properties still apply to it.
     pub fn is_lying(&self) -> bool {
         self.with(|shared| !matches!(shared.deviation, Deviation::Honest | Deviation::LeakIdentityKey))
+    }
+
+    /// Whether any node of the run has begun to send scripted forgeries.
+    pub fn knows_of_forgeries(&self) -> bool {
+        self.ring.has_forgeries()
     }
 
     /// Turns message replay on or off.
@@ -241,6 +261,7 @@ impl Liar {
     /// Registers the start of a server of this committee.
     pub fn serves(&self, config: &committee::Config) {
         self.overheard.serves(config);
+        self.with(|shared| shared.committee = Some(config.clone()));
     }
 
     /// The switch that disables checks while the node deviates.
@@ -284,6 +305,9 @@ impl Tap for Liar {
         });
         self.with(|shared| match (shared.deviation, channel) {
             _ if shared.loses(from, channel, message) => false,
+            _ if shared.script.is_some() => {
+                shared.script.as_mut().is_none_or(|script| script.hears(from, channel, message))
+            }
             (Deviation::SignAnything, _) => {
                 shared.signed_mutator.iter_mut().for_each(|mutator| mutator.hears(channel, message));
                 true
@@ -345,6 +369,11 @@ impl Liar {
                 && let Some(hello) = self.shown.pass(own, shared.borrows(own, to), &message)
             {
                 return vec![(channel, hello)];
+            }
+            if let (Some(script), Some(identity)) = (&mut shared.script, &shared.identity) {
+                let node =
+                    Forging { own: identity.peer(), committee: shared.committee.as_ref(), ring: &self.ring };
+                return script.says(&node, to, channel, &message).unwrap_or_else(|| vec![(channel, message)]);
             }
             if let Some(lie) =
                 shared.signed_mutator.as_mut().and_then(|mutator| mutator.says(channel, &message))

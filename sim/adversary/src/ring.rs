@@ -1,6 +1,7 @@
 //! The signing keys that Byzantine nodes share.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use zipnet_core::crypto::key::{Identity, NodeSecret, Signature};
@@ -11,13 +12,24 @@ use zipnet_sim_world::util::lock;
 
 /// The keys of all nodes that joined the ring, and of two unregistered peers. Clones share state.
 #[derive(Clone, Debug, Default)]
-pub struct Ring(Arc<Mutex<BTreeMap<PeerId, Identity>>>);
+pub struct Ring {
+    keys: Arc<Mutex<BTreeMap<PeerId, Identity>>>,
+    has_forgeries: Arc<AtomicBool>,
+}
 
 impl Ring {
     pub(super) fn join(&self, secret: [u8; 32]) {
         let identities =
             [secret, [1; 32], [2; 32]].map(|secret| Identity::from_secret(&NodeSecret::from_bytes(secret)));
         self.keys().extend(identities.map(|identity| (identity.peer(), identity)));
+    }
+
+    pub(super) fn begin_forgeries(&self) {
+        self.has_forgeries.store(true, Ordering::SeqCst);
+    }
+
+    pub(super) fn has_forgeries(&self) -> bool {
+        self.has_forgeries.load(Ordering::SeqCst)
     }
 
     pub(super) fn peers(&self) -> Vec<PeerId> {
@@ -94,6 +106,6 @@ impl Ring {
     }
 
     fn keys(&self) -> MutexGuard<'_, BTreeMap<PeerId, Identity>> {
-        lock(&self.0)
+        lock(&self.keys)
     }
 }

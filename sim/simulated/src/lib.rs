@@ -13,6 +13,7 @@
 //! - `late_signatures`: a server whose signatures of records are delayed
 //! - `impostor`: what can be guessed without the memory of a client
 //! - `inspector`, `remains`: what a server acknowledges as durable, and what is on its disk
+//! - `traffic`: control frames, in runs with forgeries
 //! - `key_scan`: round keys that can be recovered from a disk
 //! - `submissions`: the messages of workloads
 //! - `answers`: what clients tell the steps that publish, which a silent run replays
@@ -94,6 +95,7 @@ mod readers;
 mod remains;
 mod start;
 mod submissions;
+mod traffic;
 mod verification;
 
 use answers::Answers;

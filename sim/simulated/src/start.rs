@@ -28,6 +28,7 @@ use crate::expanding::Expanding;
 use crate::impostor::Impostor;
 use crate::inspector::Inspector;
 use crate::late_signatures::Withholding;
+use crate::traffic::Observed;
 use crate::{Machines, checkpoints};
 
 impl Machines {
@@ -222,6 +223,8 @@ impl Machines {
     /// The message interceptor between a new process and the network.
     fn tap(&self, node: NodeId, leaking: Option<Arc<Leaking>>) -> Arc<dyn Tap> {
         let behind = self.planted.tap(self.index(node), self.get(node).liar.tap());
+        let (collector, liar) = (self.collector.clone(), self.get(node).liar.clone());
+        let behind = Arc::new(Observed { collector, node, liar, inner: behind });
         let params = self.get(node).build.params;
         let behind: Arc<dyn Tap> =
             if self.compact_records { Arc::new(Expanding { params, inner: behind }) } else { behind };

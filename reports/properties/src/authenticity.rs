@@ -1,0 +1,238 @@
+//! The `authenticity` property: an honest node does not adopt or pass on an object that its signer has not signed.
+//!
+//! The adversary makes its forgeries with the values of this module, so the property recognizes them without verifying
+//! anything. Where a node acts on a forgery without repeating it, as a client does when it seals, the `model` notices.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use zipnet_core::crypto::key::{PublicKey, Signature};
+use zipnet_core::machine::{self, Effect, Job, Report};
+use zipnet_core::signatures::checkpoint::Note;
+use zipnet_core::step::{Input, Step};
+use zipnet_core::types::id::{Digest, PeerId, Role};
+use zipnet_core::types::time::Time;
+use zipnet_core::wire::message::Message;
+use zipnet_core::{server, wire};
+use zipnet_facts::Fact;
+
+use super::{Property, Seen, Subject};
+
+/// The start of every forged signature and handshake.
+pub const MARK: [u8; 16] = *b"forged by zipnet";
+
+/// The round key in a bundle or header whose boot signature is forged.
+pub const FORGED_KEY: PublicKey = PublicKey(*b"a round key without attestation.");
+
+/// The record of a forged conflicting signature.
+pub const FORGED_RECORD: Digest = Digest(*b"a record that no server produced");
+
+/// The epoch or sequence number of a forged successor. No honest node counts that far.
+pub const FORGED_NUMBER: u64 = 1 << 62;
+
+/// The forgeries that a node may pass on, because only their final receiver verifies them.
+const VERIFIED_LATER: [&str; 3] = ["aggregate", "countersignature", "boot signature"];
+
+/// The forgeries that a relay leaves to its clients to verify.
+const RELAYED_UNVERIFIED: [&str; 2] = ["disclaimer", "retirement notice"];
+
+/// How long a handshake may take after its hello has arrived.
+const HANDSHAKE: Duration = Duration::from_secs(10);
+
+/// An invalid signature that names the kind of object that it is forged for, in at most 48 bytes.
+#[must_use]
+pub fn forged(what: &str) -> Signature {
+    let mut bytes = [0; 64];
+    bytes.iter_mut().zip(MARK.iter().chain(what.as_bytes())).for_each(|(to, from)| *to = *from);
+    Signature(bytes)
+}
+
+/// What passes the control channel of a node. It is shown once a node of the run forges.
+#[derive(Clone, Copy, Debug)]
+pub enum Traffic<'a> {
+    /// The node sends this frame.
+    Sends(&'a [u8]),
+    /// The node tells a peer of a peer entry with this sequence number.
+    Announces(u64),
+    /// A hello arrives.
+    Greeted {
+        /// Its sender.
+        peer: PeerId,
+        /// Whether its proof of the committee secret is forged.
+        is_forged: bool,
+    },
+}
+
+/// Looks for forgeries in what honest nodes send, propose, store and report.
+#[derive(Debug, Default)]
+pub struct Authenticity {
+    /// The processes that require attestation, and whether they also require it of clients.
+    attesting: BTreeMap<usize, bool>,
+    /// The processes that are relays.
+    relays: BTreeSet<usize>,
+    /// By node and peer: whether the last hello was forged, and when the last genuine one arrived.
+    hellos: BTreeMap<(usize, PeerId), (bool, Option<Time>)>,
+    cases: u64,
+}
+
+impl Authenticity {
+    /// What an honest node has done with a forgery, if anything.
+    fn misuse(&self, now: Time, subject: &Subject, seen: Seen<'_>) -> Option<String> {
+        match seen {
+            Seen::Traffic(Traffic::Sends(frame)) => {
+                Some(format!("passes on a forged {}", forgery_in(frame)?))
+            }
+            Seen::Traffic(Traffic::Announces(FORGED_NUMBER..)) => {
+                Some("has adopted a forged peer entry".into())
+            }
+            Seen::Fact(Fact::StatementAccepted { sequence: FORGED_NUMBER.., .. }) => {
+                Some("has adopted a forged statement".into())
+            }
+            Seen::Fact(Fact::Witnessed { checkpoint, .. }) => {
+                let note: Note = checkpoint.parse().ok()?;
+                Some(format!(
+                    "witnesses a forged {}",
+                    note.signatures.iter().find_map(|it| forgery_in(&it.1.0))?
+                ))
+            }
+            Seen::Fact(Fact::Linked { peer, role: Role::Server }) if subject.role == Role::Server => {
+                let (is_forged, genuine) = self.hellos.get(&(subject.node, *peer))?;
+                (*is_forged && genuine.is_none_or(|at| now.since(at) > HANDSHAKE)).then(|| {
+                    format!("has linked with {}, whose proof of the committee secret is forged", peer.short())
+                })
+            }
+            Seen::Mixed(mixed)
+                if subject.role == Role::Client && self.attesting.contains_key(&subject.node) =>
+            {
+                let is_forged = mixed.header.servers.iter().any(|server| server.round_key == FORGED_KEY);
+                is_forged.then(|| "seals for a round key that no attested process has signed".into())
+            }
+            Seen::Step(Step::Installed(snapshot, _)) => {
+                Some(format!("has installed a snapshot with a forged {}", forgery_in(snapshot)?))
+            }
+            Seen::Step(Step::Serves(_, Some(registry))) => {
+                let what = registry.iter().find_map(|(_, bundle)| forgery_in(&bundle.signature.0))?;
+                Some(format!("has registered a client by a forged {what}"))
+            }
+            Seen::Step(Step::Took { input, effects, .. }) => {
+                effects.iter().find_map(|effect| self.misuse_by(subject.node, effect, input))
+            }
+            _ => None,
+        }
+    }
+
+    /// The same for one effect of a machine.
+    fn misuse_by(&self, node: usize, effect: &Effect, input: &Input) -> Option<String> {
+        let forger = match input {
+            Input::Server(server::Input::Common(machine::Input::Received { from, bytes })) => {
+                forgery_in(bytes).map(|_| from)
+            }
+            _ => None,
+        };
+        match effect {
+            Effect::Send { to, bytes } if Some(to) != forger => {
+                let what = forgery_in(bytes)?;
+                let is_left_to_clients = self.relays.contains(&node) && RELAYED_UNVERIFIED.contains(&what);
+                (!is_left_to_clients).then(|| format!("passes on a forged {what}"))
+            }
+            // A server may enter a peer's proposal into the log, where every server verifies it.
+            Effect::Propose(command) if forger.is_none() => Some(format!(
+                "proposes a forged {}",
+                forgery_in(&wire::encode(&Message::Propose(command.clone())))?
+            )),
+            Effect::Work(Job::MakeBundle { epoch, .. }) if epoch.0 >= FORGED_NUMBER => {
+                Some("takes its epoch from a forged bundle in its own name".into())
+            }
+            Effect::Work(Job::MakePartial { clients, .. }) if self.attesting.get(&node) == Some(&true) => {
+                let is_forged = clients.iter().any(|client| client.round_key == FORGED_KEY);
+                is_forged
+                    .then(|| "counts a participant whose round key no attested process has signed".into())
+            }
+            Effect::Report(Report::RecordContradicted { other: FORGED_RECORD, .. }) => {
+                Some("accuses a server on a forged record signature".into())
+            }
+            _ => None,
+        }
+    }
+}
+
+/// The kind of the first forgery in these bytes that a node must not pass on.
+fn forgery_in(bytes: &[u8]) -> Option<&str> {
+    let signatures = bytes.windows(64).filter_map(|window| window.strip_prefix(&MARK));
+    let mut kinds = signatures.filter_map(|rest| str::from_utf8(rest.split(|byte| *byte == 0).next()?).ok());
+    kinds.find(|kind| !VERIFIED_LATER.contains(kind))
+}
+
+impl Property for Authenticity {
+    fn name(&self) -> &'static str {
+        "authenticity"
+    }
+
+    fn sentence(&self) -> &'static str {
+        "An honest node neither adopts nor passes on a forged signature or proof."
+    }
+
+    fn follows_steps(&self) -> bool {
+        true
+    }
+
+    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+        match seen {
+            Seen::Started(_) => {
+                self.attesting.remove(&subject.node);
+                self.relays.remove(&subject.node);
+            }
+            Seen::Step(Step::Relay(_)) => _ = self.relays.insert(subject.node),
+            Seen::Admits { clients, .. } => _ = self.attesting.insert(subject.node, clients),
+            Seen::Traffic(Traffic::Greeted { peer, is_forged }) => {
+                let (last, genuine) = self.hellos.entry((subject.node, peer)).or_default();
+                (*last, *genuine) = (is_forged, if is_forged { *genuine } else { Some(now) });
+            }
+            _ => {}
+        }
+        self.cases += u64::from(matches!(seen, Seen::Traffic(_)));
+        // Runs without forgeries are not searched.
+        if self.cases == 0 || subject.liar {
+            return Ok(());
+        }
+        self.misuse(now, subject, seen).map_or(Ok(()), |what| Err(format!("{} {what}", subject.name)))
+    }
+
+    fn cases(&self) -> u64 {
+        self.cases
+    }
+
+    fn cannot_tell(&self) -> Option<&'static str> {
+        (self.cases == 0).then_some("no node has forged anything")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::sample::{Judge, peer};
+    use super::*;
+
+    #[test]
+    fn only_a_forgery_that_is_verified_later_may_be_passed_on() {
+        let mut judge = Judge::new(Authenticity::default());
+        let mut sends = |what| {
+            let frame = [&[1, 2, 3][..], &forged(what).0, &[4]].concat();
+            judge.see("server-1", Seen::Traffic(Traffic::Sends(&frame)))
+        };
+        assert_eq!(sends("countersignature"), Ok(()));
+        assert_eq!(sends("statement"), Err("server-1 passes on a forged statement".to_owned()));
+    }
+
+    #[test]
+    fn a_link_needs_a_genuine_hello() {
+        let mut judge = Judge::new(Authenticity::default());
+        let greeted = |is_forged| Seen::Traffic(Traffic::Greeted { peer: peer("server-2"), is_forged });
+        let linked = || Fact::Linked { peer: peer("server-2"), role: Role::Server };
+        for is_forged in [false, true] {
+            judge.see("server-1", greeted(is_forged)).expect("a hello proves nothing yet");
+        }
+        judge.fact("server-1", linked()).expect("the genuine one may still be examined");
+        judge.pass(2 * HANDSHAKE);
+        judge.fact("server-1", linked()).expect_err("only the forged one is left");
+    }
+}

@@ -1,0 +1,58 @@
+//! Shows the properties what passes a node's control channel, once a node of the run forges.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use zipnet_core::types::id::PeerId;
+use zipnet_node::frame::Frame;
+use zipnet_node::world::Channel;
+use zipnet_properties::Seen;
+use zipnet_properties::authenticity::{MARK, Traffic};
+use zipnet_sim_adversary::Liar;
+use zipnet_sim_engine::site::cast::NodeId;
+use zipnet_sim_world::network::Tap;
+use zipnet_sim_world::runtime::now;
+
+use super::collector::Collector;
+
+/// Wraps the tap of a process, and so sees its messages before a deviation changes them.
+pub(super) struct Observed {
+    pub(super) collector: Collector,
+    pub(super) node: NodeId,
+    pub(super) liar: Liar,
+    pub(super) inner: Arc<dyn Tap>,
+}
+
+impl Observed {
+    fn show(&self, traffic: Traffic<'_>) {
+        self.collector.look(self.node, now(), Seen::Traffic(traffic));
+    }
+
+    fn is_shown(&self, channel: Channel) -> bool {
+        channel == Channel::Control && self.liar.knows_of_forgeries()
+    }
+}
+
+impl Tap for Observed {
+    fn sends(&self, to: PeerId, channel: Channel, message: Bytes) -> Vec<(Channel, Bytes)> {
+        if self.is_shown(channel) {
+            self.show(Traffic::Sends(&message));
+            let newest = match Frame::decode(&message) {
+                Ok(Frame::Peers { entries }) => entries.iter().map(|entry| entry.sequence).max(),
+                Ok(Frame::PeersWanted { have }) => have.iter().map(|(_, sequence)| *sequence).max(),
+                _ => None,
+            };
+            newest.into_iter().for_each(|sequence| self.show(Traffic::Announces(sequence)));
+        }
+        self.inner.sends(to, channel, message)
+    }
+
+    fn receives(&self, peer: PeerId, channel: Channel, message: &Bytes) -> bool {
+        if self.is_shown(channel)
+            && let Ok(Frame::Hello(hello)) = Frame::decode(message)
+        {
+            self.show(Traffic::Greeted { peer, is_forged: hello.incarnation == MARK });
+        }
+        self.inner.receives(peer, channel, message)
+    }
+}
