@@ -70,8 +70,8 @@ max = "20s"
 
 #[test]
 fn a_property_that_is_not_promised_can_not_be_expected() {
-    let lie =
-        GOOD.replace("do.stop", "do.lie = { node = \"server-1\", deviation = \"fork-log\" }\n# do.stop");
+    let acts = r#"do = [{ lie = { node = "server-1", deviation = "fork-log" } }, { wait = { for = "9s" } }]"#;
+    let lie = GOOD.replace("do.stop", &format!("{acts}\n# do.stop"));
     assert_ne!(lie, GOOD);
     let found = all(&lie);
     let expected = "expected a property that is guaranteed despite \"fork-log\", found `agreement`";

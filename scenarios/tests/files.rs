@@ -111,6 +111,18 @@ fn runbooks_have_faults_and_misuses_have_controls() {
 }
 
 #[test]
+fn the_runbook_names_are_the_procedure_pages() {
+    let pages = std::fs::read_dir(root().join("../docs/procedures")).expect("the manual has procedures");
+    let pages =
+        pages.filter_map(|page| Some(page.ok()?.file_name().to_str()?.strip_suffix(".md")?.to_owned()));
+    let pages: BTreeSet<_> = pages.filter(|page| page != "README").collect();
+    let schema: serde_json::Value = serde_json::from_str(&schema::text()).expect("the schema is JSON");
+    let names = schema["properties"]["runbook"]["enum"].as_array().expect("it lists the names");
+    let names = names.iter().filter_map(|name| Some(name.as_str()?.strip_prefix("procedures/")?.to_owned()));
+    assert_eq!(names.collect::<BTreeSet<_>>(), pages, "update scenarios/format/src/runbook.rs");
+}
+
+#[test]
 fn each_property_has_a_canary() {
     let canaries: Vec<_> =
         folder("canaries").iter().map(|path| load(path).canary.expect("a canary")).collect();
@@ -260,7 +272,7 @@ proptest! {
         match read("damaged", &damaged) {
             Ok(scenario) => {
                 let text = scenario.resolve(&mut draws()).to_toml();
-                prop_assert!(read("again", &text).is_ok(), "{}", text);
+                prop_assert!(zipnet_scenarios::read_recorded("again", &text).is_ok(), "{}", text);
             }
             Err(diagnostics) => {
                 prop_assert!(!diagnostics.is_empty());

@@ -7,7 +7,7 @@ use zipnet_core::types::id::Role;
 use zipnet_node::config::{
     Build, Config, parse_address, parse_duration, parse_peer, parse_peer_address, read_files,
 };
-use zipnet_scenarios::{Diagnostic, read};
+use zipnet_scenarios::{Diagnostic, read, read_recorded};
 
 use crate::Verdict;
 use crate::memory::bounded_besides;
@@ -153,7 +153,7 @@ pub(crate) fn scenario(bytes: &[u8]) -> Verdict {
             assert_eq!(again.to_toml(), written, "it changes with every writing");
             let resolved = scenario.resolve(&mut |below| below / 2).to_toml();
             assert!(
-                read("resolved.toml", &resolved).is_ok(),
+                read_recorded("resolved.toml", &resolved).is_ok(),
                 "what was resolved cannot be read:\n{resolved}"
             );
             Verdict::Taken

@@ -39,7 +39,7 @@ pub enum Kind {
     ImpossibleTopology,
     /// The file contains a literal secret.
     SecretLiteral,
-    /// A `for_each` that selects nothing, or a `with` that does not belong to one.
+    /// Something that can never happen, such as a `for_each` that selects nothing or a fault without effect.
     Unreachable,
 }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use toml::de::DeTable;
+use zipnet_core::wire::SERVERS_MAX;
 
 use crate::argument::text;
 use crate::body::{Argument as _, Body};
@@ -19,15 +20,28 @@ use crate::value::{Int, Span};
 use crate::verbs::{Do, UNTIL_WITHIN, WorkloadDo, read_call};
 use crate::words::{Deviation, Metric, Property, Stat, Word as _};
 
+mod deviations;
+mod effect;
 mod step;
 mod tables;
+mod timeline;
 mod topology;
 
+pub use effect::can_take_effect;
 use step::condition_fits;
 use tables::{act, calls, each, id, one, one_or_defaults, sentence};
 
-/// Reads a scenario, or returns all its errors in file order.
+/// Reads a scenario, or returns all its errors in file order. Faults and deviations that cannot take effect are reported
+/// once the file has no other error.
 pub fn read(file: &str, text: &str) -> Result<Scenario, Vec<Diagnostic>> {
+    let scenario = read_recorded(file, text)?;
+    let mut reader = Reader::new(file, text);
+    effect::check(&mut reader, &scenario);
+    if reader.diagnostics.is_empty() { Ok(scenario) } else { Err(reader.into_diagnostics()) }
+}
+
+/// Like [`read`], for the scenario of a run that was recorded or generated. Its faults and deviations need not take effect.
+pub fn read_recorded(file: &str, text: &str) -> Result<Scenario, Vec<Diagnostic>> {
     let mut reader = Reader::new(file, text);
     let (root, errors) = DeTable::parse_recoverable(text);
     if !errors.is_empty() {
@@ -60,7 +74,8 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
         deployments.iter_mut().flatten().for_each(|deployment| deployment.params.layout = layout);
     }
     let runbook = runbook(&mut body, deployments.as_ref().and_then(|all| all.first()));
-    let hardened = one(&mut body, "hardened", |_| Some(()));
+    let hardened =
+        one(&mut body, "hardened", |body| operators(body, deployments.as_deref().unwrap_or_default()));
     let network = one_or_defaults(&mut body, "network", network);
     let tuning = one(&mut body, "tuning", Tuning::read);
     let generated = one(&mut body, "generated", |body| {
@@ -122,6 +137,7 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
     let strict = one(&mut body, "strict", strict);
     body.finish();
     schema?;
+    let hardened = hardened?;
     let scenario = Scenario {
         title: title?,
         prose: prose?,
@@ -132,7 +148,8 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
         choices: choices?,
         limits: limits?,
         deployments: deployments?,
-        hardened: hardened?.is_some(),
+        hardened: hardened.is_some(),
+        operators: hardened.unwrap_or_default(),
         layout: layout?,
         network: network?,
         tuning: tuning?,
@@ -169,6 +186,20 @@ fn overruled(steps: &[Step]) -> BTreeMap<&'static str, Deviation> {
     let properties =
         |deviation: Deviation| deviation.overrules().iter().map(move |of| (of.name(), deviation));
     deviations.flat_map(properties).collect()
+}
+
+/// Reads how many servers each of the first operators has.
+fn operators(body: &mut Body<'_, '_, '_>, deployments: &[Deployment]) -> Option<Vec<u64>> {
+    let counts = body.take::<Option<Vec<Int<1, { SERVERS_MAX as u64 }>>>>("operators", None)?;
+    let counts = Vec::from_iter(counts.into_iter().flatten().map(Int::get));
+    let named: u64 = counts.iter().sum();
+    let initial = deployments.first().map(|main| main.initial_servers().count());
+    if let Some(initial) = initial.filter(|initial| named > *initial as u64) {
+        let (span, expected) =
+            (body.value_span("operators"), format!("at most the {initial} initial servers"));
+        body.reader.error(Kind::ImpossibleTopology, span, expected, format!("{named} servers"));
+    }
+    Some(counts)
 }
 
 fn limits(body: &mut Body<'_, '_, '_>) -> Option<Limits> {

@@ -97,6 +97,14 @@ impl<'t> Reader<'t> {
         Place { line: count(line), column: count(self.text[self.lines[line]..offset].chars().count()) }
     }
 
+    /// The span of the key or table header that begins at this place.
+    pub(crate) fn word_at(&self, place: Place) -> Range<usize> {
+        let index = |count: u32| usize::try_from(count - 1).unwrap_or(0);
+        let line = self.lines[index(place.line)];
+        let start = line + self.text[line..].char_indices().nth(index(place.column)).map_or(0, |(at, _)| at);
+        start..start + self.text[start..].find([' ', '=', '.', '\r', '\n']).unwrap_or(1)
+    }
+
     /// Records an error. Reading continues, so that all errors in a file are found in one pass.
     pub(crate) fn error(
         &mut self,

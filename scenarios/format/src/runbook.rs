@@ -29,6 +29,7 @@ pub(crate) const RUNBOOKS: &[(&str, u32)] = &[
     ("operating#a-server-that-is-dead-for-good", 3),
     // The pages in docs/procedures.
     ("procedures/start-an-instance", 3),
+    ("procedures/start-with-independent-operators", 3),
     ("procedures/restart-a-server", 3),
     ("procedures/add-a-server", 4),
     ("procedures/remove-a-server", 3),

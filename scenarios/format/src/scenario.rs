@@ -47,6 +47,8 @@ pub struct Scenario {
     pub deployments: Vec<Deployment>,
     /// Whether every deployment has a descriptor, floors, named aggregators and allow-lists.
     pub hardened: bool,
+    /// How many initial servers each of the first operators of the main deployment has. Every other one has its own operator.
+    pub operators: Vec<u64>,
     /// The layout of `[override]`. All deployments have it, and no seed draws another.
     pub layout: Option<Layout>,
     /// The latency, loss and bandwidth of links.
@@ -176,6 +178,14 @@ impl Deployment {
     #[must_use]
     pub fn starts(&self, role: Role, number: u32) -> bool {
         !names(&self.down, role, number)
+    }
+
+    /// The numbers of the servers that start at the beginning or, if none does, of those that its first round waits for.
+    pub fn initial_servers(&self) -> impl Iterator<Item = u32> {
+        let is_cold = !(1..=self.servers).any(|number| self.starts(Role::Server, number));
+        (1..=self.servers).filter(move |number| {
+            if is_cold { *number <= self.first_voters } else { self.starts(Role::Server, *number) }
+        })
     }
 
     /// Whether the client with this number only reads.
@@ -444,6 +454,17 @@ impl Scenario {
     #[must_use]
     pub fn main(&self) -> &Deployment {
         self.deployments.first().expect("a scenario is read with its topology")
+    }
+
+    /// The numbers of the initial servers of each operator of a deployment, in the hardened configuration.
+    #[must_use]
+    pub fn servers_by_operator(&self, deployment: &Deployment) -> Vec<Vec<u32>> {
+        let counts = self.operators.iter().filter(|_| deployment.name.is_empty());
+        let counts = counts.map(|count| usize::try_from(*count).unwrap_or(usize::MAX));
+        let mut servers = deployment.initial_servers();
+        let groups =
+            counts.chain(core::iter::repeat(1)).map(|count| Vec::from_iter(servers.by_ref().take(count)));
+        groups.take_while(|group| !group.is_empty()).collect()
     }
 
     /// The ids of everything that has one. No two are equal.

@@ -1,6 +1,7 @@
 //! The JSON Schema of the format, made from the table of verbs.
 
 use serde_json::{Map, Value as Json, json};
+use zipnet_core::wire::SERVERS_MAX;
 use zipnet_facts::VARIABLES;
 use zipnet_facts::variable::Holds;
 
@@ -73,7 +74,7 @@ fn schema() -> Json {
             ]),
             "topology": deployment(&[]),
             "instance": list(deployment(&[("name", json!({ "type": "string", "pattern": "^[a-z0-9]{1,16}$" }), true)])),
-            "hardened": object(&[]),
+            "hardened": object(&[("operators", Vec::<Int<1, { SERVERS_MAX as u64 }>>::shape().schema(), false)]),
             "override": object(&[("layout", Layout::shape().schema(), true)]),
             "network": object(&[
                 ("latency", Shape::Latency.schema(), false),
@@ -212,7 +213,7 @@ fn deployment(more: &[(&str, Json, bool)]) -> Json {
     let variables = VARIABLES.iter().filter(|variable| !is_set_by_engine(variable));
     let names: Vec<_> = variables.map(|variable| variable.name).collect();
     let mut fields = vec![
-        ("servers", integer(1, 10_000), true),
+        ("servers", integer(1, SERVERS_MAX as u64), true),
         ("aggregators", integer(1, 10_000), true),
         ("clients", integer(1, 10_000), true),
         ("down", nodes(), false),

@@ -128,6 +128,7 @@ fn written(scenario: &Scenario) -> String {
 
     if scenario.hardened {
         page.table("[hardened]");
+        page.key("operators", (!scenario.operators.is_empty()).then(|| format!("{:?}", scenario.operators)));
     }
 
     if scenario.layout.is_some() {

@@ -152,7 +152,10 @@ impl<S: Site> Run<'_, S> {
             Do::PublishStatement { operator, servers } => {
                 let operator = self.choose_one(operator, Purpose::Install).await?;
                 if !self.site.cast().has_operator(operator) {
-                    let why = format!("the descriptor does not name {}", self.name(operator));
+                    let why = format!(
+                        "{} is not the first server of an operator in the descriptor",
+                        self.name(operator)
+                    );
                     return Err(self.impossible(act.verb(), line, Refusal(why)));
                 }
                 let servers = self.choose_listed(servers.as_ref()).await?;

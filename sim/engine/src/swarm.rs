@@ -6,13 +6,13 @@
 //! Faults come in bursts (*storms*) that start with a step. A storm has no fault budget: it may hit all servers at once,
 //! and only the properties are checked. Afterwards all faults are healed, and the step's wait conditions must be met.
 
-use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::env::Setting;
 use zipnet_scenarios_format::node::{NodeRef, Role, Which};
 use zipnet_scenarios_format::scenario::{Deployment, Expectation, Fault, Latency, Placed, Step, StepId};
 use zipnet_scenarios_format::value::{Draw, Drawn, Int, Span};
 use zipnet_scenarios_format::verbs::{Check, Condition, Do, FaultDo, WorkloadDo};
 use zipnet_scenarios_format::words::{DiskFate, Layout, Since, Word as _};
+use zipnet_scenarios_format::{Scenario, can_take_effect};
 use zipnet_sim_world::random::Random;
 
 use crate::strike::{anybody_may_end, longer, range, span, with_faults};
@@ -26,7 +26,8 @@ const STORMS: usize = 3;
 /// The scenario with node counts drawn from the seed. One that depends on its server count keeps it.
 pub(crate) fn resized(scenario: &Scenario, seed: u64) -> Scenario {
     // It may name nodes, or ask for floors, that do not fit that size.
-    let fits = |resized: &Scenario| zipnet_scenarios_format::read("resized", &resized.to_toml()).is_ok();
+    let fits =
+        |resized: &Scenario| zipnet_scenarios_format::read_recorded("resized", &resized.to_toml()).is_ok();
     Some(in_any_size(scenario, seed)).filter(fits).unwrap_or_else(|| scenario.clone())
 }
 
@@ -127,6 +128,8 @@ pub(crate) fn stormy(whole: &Scenario, seed: u64) -> Scenario {
         let healed = is_parted.then(|| healed(&mut step));
         scenario.steps.extend([step].into_iter().chain(healed));
     }
+    let faults = core::mem::take(&mut scenario.faults);
+    scenario.faults = faults.into_iter().filter(|fault| can_take_effect(&scenario, fault)).collect();
     scenario
 }
 

@@ -144,10 +144,8 @@ impl<S: Site> Run<'_, S> {
         let cast = self.site.cast();
         let home = Some(cast.get(node)).filter(|member| member.role == Role::Client)?.home;
         let mut pins = cast.listed_in(node, SERVERS).unwrap_or_default();
-        for (operator, founder) in cast.operators(home) {
-            pins.extend(
-                self.witness.of(node).statements.get(&operator).cloned().unwrap_or_else(|| vec![founder]),
-            );
+        for (operator, founders) in cast.operators(home) {
+            pins.extend(self.witness.of(node).statements.get(&operator).cloned().unwrap_or(founders));
         }
         let roster = self.witness.roster(home);
         let absent: BTreeSet<_> = pins.iter().copied().filter(|pin| !roster.contains(pin)).collect();

@@ -1,5 +1,6 @@
 //! Reads and validates the deployments: `[topology]` and `[[instance]]`.
 
+use zipnet_core::wire::SERVERS_MAX;
 use zipnet_facts::VARIABLES;
 
 use super::tables::each;
@@ -64,6 +65,11 @@ fn deployment(body: &mut Body<'_, '_, '_>, name: String) -> Option<Deployment> {
     let servers = count("servers", 1, "without a server there is no committee");
     let aggregators = count("aggregators", 1, "without an aggregator no round gets its aggregate");
     let clients = count("clients", 1, "without a client there is nothing to broadcast");
+    if let Some(servers) = servers.filter(|servers| *servers as usize > SERVERS_MAX) {
+        let (span, expected) =
+            (body.value_span("servers"), format!("at most {SERVERS_MAX}: no roster is longer"));
+        body.reader.error(Kind::ImpossibleTopology, span, expected, format!("`servers = {servers}`"));
+    }
     body.reader.sizes.insert(name.clone(), Sizes::new(servers, aggregators, clients));
     let down = body.take::<Option<Nodes>>("down", None);
     let mut of_role = |key: &'static str, role: Role| {

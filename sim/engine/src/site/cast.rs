@@ -117,7 +117,7 @@ impl Cast {
             Self { members, deployments: scenario.deployments.clone(), secrets, images, hardening: None };
         cast.connect_relays();
         if scenario.hardened {
-            cast.harden();
+            cast.harden(scenario);
         }
         cast
     }

@@ -81,7 +81,7 @@ pub(super) fn replay(
 /// The job with the choices and the tuning of an earlier run in its scenario, unless that has its own. `None` if this build
 /// does not accept them.
 fn pinned(job: &Job, before: &RunResult) -> Option<Job> {
-    let read = |text: &str| zipnet_scenarios_format::read("", text).ok();
+    let read = |text: &str| zipnet_scenarios_format::read_recorded("", text).ok();
     let scenario = read(&job.text)?;
     let choices = Vec::from_iter(chance::read(&before.choices).iter().map(ToString::to_string));
     let choices = scenario.choices.is_none().then(|| format!("choices = {}", serde_json::json!(choices)));

@@ -46,7 +46,7 @@ pub(crate) fn replay(flags: &ReplayFlags) -> Result<Exit, Exit> {
     warn_of_damage(&trace);
     let Header { scenario, text, defect, .. } = &trace.header;
     let is_known = defect.as_deref().is_none_or(|name| Defect::named(name).is_some());
-    if !is_known || zipnet_scenarios_format::read(scenario, text).is_err() {
+    if !is_known || zipnet_scenarios_format::read_recorded(scenario, text).is_err() {
         let reason = "this build cannot read the scenario or the defect of the trace";
         return Err(fail(Exit::Configuration, reason));
     }

@@ -140,7 +140,13 @@ pub(super) fn without(scenario: &Scenario, part: &Part) -> Option<Scenario> {
             main.relays.retain(is_there);
         }
     }
-    let is_scenario = || zipnet_scenarios_format::read("shrunk", &smaller.to_toml()).is_ok();
+    let can_run = |scenario: &Scenario| zipnet_scenarios_format::read("shrunk", &scenario.to_toml()).is_ok();
+    // A recorded run may have faults without effect from the start.
+    let is_scenario = || {
+        can_run(&smaller)
+            || zipnet_scenarios_format::read_recorded("shrunk", &smaller.to_toml()).is_ok()
+                && !can_run(scenario)
+    };
     (smaller != *scenario && is_scenario()).then_some(smaller)
 }
 

@@ -1,8 +1,8 @@
 //! Generates the settings of the nodes in a hardened scenario, as `zipnet init` would: a descriptor, floors, named
 //! aggregators and allow-lists. It extends [`Cast`], the table of a scenario's nodes, and signs the operators' statements.
 //!
-//! Each server that an instance starts with has its own operator. Every process gets the original descriptor, so it has
-//! later statements only from its disk or its peers.
+//! Each server that an instance starts with has its own operator, unless `operators` says otherwise. Every process gets
+//! the original descriptor, so it has later statements only from its disk or its peers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,6 +18,7 @@ use zipnet_facts::variable::{
     AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, DESCRIPTOR, INSTANCE, MIN_PARTICIPANTS, SERVERS, UNIVERSE,
 };
 use zipnet_node::descriptor::Descriptor;
+use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::node::Role;
 use zipnet_sim_world::util::identity_of;
 
@@ -31,6 +32,8 @@ const FLOOR: u32 = 2;
 pub(super) struct Hardening {
     /// The servers and aggregators that the descriptors name, with their original identities.
     founders: LiteMap<NodeId, PeerId>,
+    /// The servers in the first statement of each operator, keyed by the first of them.
+    operators: LiteMap<NodeId, Vec<NodeId>>,
     /// The number of later statements of each operator, keyed by its first server.
     signed: LiteMap<NodeId, u64>,
     /// The servers in the last of these statements.
@@ -47,8 +50,16 @@ pub(super) struct Hardening {
 
 impl Cast {
     /// Gives every node the hardened settings that the scenario leaves open.
-    pub(super) fn harden(&mut self) {
+    pub(super) fn harden(&mut self, scenario: &Scenario) {
         let mut hardening = Hardening::default();
+        for (home, deployment) in scenario.deployments.iter().enumerate() {
+            for numbers in scenario.servers_by_operator(deployment) {
+                let servers =
+                    self.of_role(home, Role::Server).filter(|it| numbers.contains(&self.get(*it).number));
+                let servers = Vec::from_iter(servers);
+                hardening.operators.insert(servers[0], servers);
+            }
+        }
         for (node, member) in self.all() {
             let deployment = self.deployment(node);
             let is_cold = !self.of_role(member.home, member.role).any(|other| self.starts(other));
@@ -124,19 +135,20 @@ impl Cast {
         address: &dyn Fn(NodeId) -> String,
     ) -> Descriptor {
         let deployment = &self.deployments[home];
-        let statement = |(server, peer)| self.statement(server, 1, &[(server, peer)], address);
-        let statements: Vec<_> = self.founders(home, Role::Server).map(statement).collect();
-        let majority = u32::try_from(statements.len() / 2 + 1).ok();
+        let statement = |(operator, servers): (_, Vec<_>)| self.statement(operator, 1, &servers, address);
+        let statements: Vec<_> = self.first_statements(home).map(statement).collect();
+        let majority = |count: usize| u32::try_from(count / 2 + 1).ok();
+        let min_operators = majority(statements.len());
         let instance = Instance::new(&instance_of(deployment)).expect("a hardened instance has a valid name");
         let env = deployment.env_of(Role::Server);
         let universe = env.get(UNIVERSE).or_else(|| Variable::named(UNIVERSE)?.default());
         Descriptor {
-            operators: Operators::new(instance, statements, majority, &Strict)
+            operators: Operators::new(instance, statements, min_operators, &Strict)
                 .expect("each operator signed once"),
             universe: universe.unwrap_or_default().to_owned(),
             params,
             min_participants: env.get(MIN_PARTICIPANTS).and_then(|floor| floor.parse().ok()).unwrap_or(FLOOR),
-            min_servers: majority,
+            min_servers: majority(self.founders(home, Role::Server).count()),
             attestation: None,
             archives: Vec::new(),
         }
@@ -160,26 +172,37 @@ impl Cast {
         }
     }
 
-    /// The key of each operator of a deployment, and the server that its first statement names.
-    pub(crate) fn operators(&self, home: usize) -> impl Iterator<Item = (PeerId, PeerId)> {
-        self.founders(home, Role::Server).map(|(first, peer)| (self.operator_key(first).peer(), peer))
+    /// The key of each operator of a deployment, and the servers that its first statement names.
+    pub(crate) fn operators(&self, home: usize) -> impl Iterator<Item = (PeerId, Vec<PeerId>)> {
+        self.first_statements(home).map(|(first, servers)| {
+            (self.operator_key(first).peer(), servers.into_iter().map(|(_, peer)| peer).collect())
+        })
     }
 
     /// Each operator of a deployment by its first server, with the servers in its last statement.
     pub(crate) fn statements(&self, home: usize) -> Vec<(NodeId, Vec<NodeId>)> {
         let named = |first| self.hardening.as_ref().and_then(|it| it.named.get(&first).cloned());
-        self.founders(home, Role::Server)
-            .map(|(first, _)| (first, named(first).unwrap_or_else(|| vec![first])))
+        let nodes = |servers: Vec<(NodeId, PeerId)>| servers.into_iter().map(|(node, _)| node).collect();
+        self.first_statements(home)
+            .map(|(first, servers)| (first, named(first).unwrap_or_else(|| nodes(servers))))
             .collect()
+    }
+
+    /// Each operator of a deployment by its first server, with the servers and identities in its first statement.
+    fn first_statements(&self, home: usize) -> impl Iterator<Item = (NodeId, Vec<(NodeId, PeerId)>)> {
+        self.of_role(home, Role::Server).filter_map(move |first| {
+            let own = self.hardening.as_ref()?.operators.get(&first)?;
+            Some((first, self.founders(home, Role::Server).filter(|(node, _)| own.contains(node)).collect()))
+        })
     }
 
     fn operator_key(&self, operator: NodeId) -> Identity {
         identity_of(&self.secret(&format!("operator of {}", self.name(operator))))
     }
 
-    /// Whether this server has an operator in the descriptor.
+    /// Whether this server is the first one of an operator in the descriptor.
     pub(crate) fn has_operator(&self, server: NodeId) -> bool {
-        self.founders(self.get(server).home, Role::Server).any(|(node, _)| node == server)
+        self.hardening.as_ref().is_some_and(|hardening| hardening.operators.contains_key(&server))
     }
 
     /// The next statement of the operator whose first server is `operator`.

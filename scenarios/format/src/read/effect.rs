@@ -1,0 +1,152 @@
+//! Finds the faults and deviations that take effect in no run. A scenario with one would pass without having tested it.
+//!
+//! An action on several nodes is accepted if it can affect one of them.
+
+use super::deviations;
+use super::timeline::{Phase, candidates, executed, includes, phases};
+use crate::diagnostic::Kind;
+use crate::node::{NodeRef, Nodes, Role, Which};
+use crate::reader::Reader;
+use crate::scenario::{Fault, Scenario};
+use crate::value::{Span, Spread};
+use crate::verbs::{Do, FaultDo};
+use crate::words::Deviation;
+
+const RUNNING: &str = "a node that runs while it lasts";
+
+/// Reports every fault and action that cannot take effect.
+pub(super) fn check(reader: &mut Reader<'_>, scenario: &Scenario) {
+    for fault in &scenario.faults {
+        if let Some(needed) = fault_lacks(scenario, fault) {
+            let found = format!("`{}` on {}, which can have no effect", fault.act.verb(), fault.act.aim().0);
+            reader.error(Kind::Unreachable, reader.word_at(fault.place), needed, found);
+        }
+    }
+    for act in executed(scenario).flat_map(|step| &step.acts) {
+        if let Some((nodes, needed)) = act_lacks(scenario, &act.verb) {
+            let what = match &act.verb {
+                Do::Lie { deviation, .. } => format!("\"{deviation}\""),
+                other => format!("`{}`", other.verb()),
+            };
+            let nodes = Vec::from_iter(nodes.0.iter().map(ToString::to_string)).join(", ");
+            let found = format!("{what} on {nodes}, which can have no effect");
+            reader.error(Kind::Unreachable, reader.word_at(act.place), needed, found);
+        }
+    }
+}
+
+/// Whether a fault can take effect in some run of this scenario.
+#[must_use]
+pub fn can_take_effect(scenario: &Scenario, fault: &Fault) -> bool {
+    fault_lacks(scenario, fault).is_none()
+}
+
+/// What a fault would need in order to take effect, if it cannot.
+fn fault_lacks(scenario: &Scenario, fault: &Fault) -> Option<&'static str> {
+    let (target, _) = fault.act.aim();
+    if target.which == Which::Follower && scenario.deployment(target).servers == 1 {
+        return Some("a second server to be the follower");
+    }
+    let is_during = |id: &str| fault.during.is_empty() || fault.during.iter().any(|step| step.0 == id);
+    if !executed(scenario).any(|step| is_during(&step.id)) {
+        return Some("a step in `during` that is not skipped because of its `hardened`");
+    }
+    // Faults end with the last step, which may be a generated one.
+    let is_generated = fault.during.is_empty() && scenario.generated.is_some();
+    let is_on = |phase: &Phase<'_>| phase.step.map_or(is_generated, |step| is_during(&step.id));
+    let fires = |node| phases(scenario, &node).iter().any(|phase| is_on(phase) && phase.is_active());
+    if !candidates(scenario, target).any(fires) {
+        return Some("a step in which time passes while the target runs");
+    }
+    argument_lacks(&fault.act)
+}
+
+fn argument_lacks(act: &FaultDo) -> Option<&'static str> {
+    let longest = |spread: &Spread<Span>| spread.0.greatest().millis();
+    match act {
+        FaultDo::Crash { .. } | FaultDo::Reset { .. } => None,
+        FaultDo::Clock { jump, .. } => (longest(jump) < 1_000).then_some("a `jump` of at least 1s"),
+        FaultDo::Lossy { loss, .. } if loss.max.get() == 0 => Some("a `loss` above zero"),
+        FaultDo::Drift { permille, .. } if permille.get() == 1_000 => Some("a `permille` other than 1000"),
+        FaultDo::SlowDisk { takes, .. } | FaultDo::SlowCpu { takes, .. } if takes.millis() == 0 => {
+            Some("a `takes` above zero")
+        }
+        FaultDo::Slow { latency, .. } if latency.p99.0.greatest().millis() == 0 => {
+            Some("a `latency` above zero")
+        }
+        FaultDo::Partition { lasts, .. }
+        | FaultDo::Slow { lasts, .. }
+        | FaultDo::Lossy { lasts, .. }
+        | FaultDo::Pause { lasts, .. }
+        | FaultDo::SlowDisk { lasts, .. }
+        | FaultDo::Repeat { lasts, .. }
+        | FaultDo::Forge { lasts, .. }
+        | FaultDo::Omit { lasts, .. }
+        | FaultDo::SlowCpu { lasts, .. }
+        | FaultDo::Narrow { lasts, .. }
+        | FaultDo::Drift { lasts, .. } => (longest(lasts) == 0).then_some("a `lasts` above zero"),
+    }
+}
+
+/// The nodes of an action that injects a fault, and what it would need in order to take effect, if it cannot.
+fn act_lacks<'a>(scenario: &Scenario, act: &'a Do) -> Option<(&'a Nodes, &'static str)> {
+    let (Do::Lie { node: nodes, .. }
+    | Do::Crash { node: nodes, .. }
+    | Do::Pause { node: nodes, .. }
+    | Do::Partition { node: nodes, .. }
+    | Do::Disk { node: nodes, .. }
+    | Do::Damage { node: nodes, .. }
+    | Do::Serve { node: nodes, .. }
+    | Do::Platform { node: nodes, .. }
+    | Do::Revoke { node: nodes }) = act
+    else {
+        return None;
+    };
+    let mut needed = None;
+    for node in nodes.0.iter().flat_map(|reference| candidates(scenario, reference)) {
+        let lacks = node_lacks(scenario, act, &node)?;
+        needed.get_or_insert(lacks);
+    }
+    Some((nodes, needed?))
+}
+
+/// The same for one of its nodes.
+fn node_lacks(scenario: &Scenario, act: &Do, node: &(NodeRef, u32)) -> Option<&'static str> {
+    let (deployment, role, number) = (scenario.deployment(&node.0), node.0.role, node.1);
+    let all = phases(scenario, node);
+    let now = all.iter().position(|phase| phase.act.is_some_and(|other| core::ptr::eq(other, act)))?;
+    let has_run = all[..=now].iter().any(|phase| phase.runs);
+    let (is_effective, needed) = match act {
+        Do::Lie { deviation: Deviation::Honest, .. } => return None,
+        Do::Lie { deviation, .. } => {
+            let is_replaced =
+                |later: &Do| matches!(later, Do::Lie { node: of, .. } if includes(&of.0, &node.0));
+            let mut while_it_lasts =
+                all[now + 1..].iter().take_while(|phase| !phase.act.is_some_and(is_replaced));
+            // A key stays leaked, whatever its node does afterwards.
+            let acts =
+                while_it_lasts.any(Phase::is_active) || has_run && *deviation == Deviation::LeakIdentityKey;
+            deviations::lacks(scenario, *deviation, node).map_or((acts, RUNNING), |needed| (false, needed))
+        }
+        Do::Pause { r#for, .. } if r#for.0.greatest().millis() == 0 => (false, "a `for` above zero"),
+        Do::Pause { .. } => (all[now].runs, RUNNING),
+        Do::Partition { from: Some(from), .. } if !has_other_running(scenario, from, &node.0) => {
+            (false, "another node that runs in `from`")
+        }
+        Do::Damage { .. } if role == Role::Client => {
+            (false, "a server or an aggregator, which has databases")
+        }
+        Do::Crash { .. } | Do::Damage { .. } => (has_run, "a node that has been started"),
+        Do::Serve { .. } => (deployment.is_archive(role, number), "one of the `archives`"),
+        Do::Platform { .. } | Do::Revoke { .. } => {
+            (deployment.image(role, number).is_some(), "one of the `guests`")
+        }
+        _ => (all.iter().any(|phase| phase.runs), "a node that is started"),
+    };
+    (!is_effective).then_some(needed)
+}
+
+fn has_other_running(scenario: &Scenario, nodes: &Nodes, node: &NodeRef) -> bool {
+    let mut all = nodes.0.iter().flat_map(|reference| candidates(scenario, reference));
+    all.any(|other| other.0 != *node && phases(scenario, &other).iter().any(|phase| phase.runs))
+}
