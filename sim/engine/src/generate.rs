@@ -5,6 +5,8 @@
 //! together. Those that change the committee need a healthy one, so whatever is down is started before, and rounds go on. In
 //! the end all nodes are up, every vote counts, and rounds go on.
 //!
+//! `overlap` starts an action before the previous one has settled, and `restarts` follows a change with a restart.
+//!
 //! Steps are generated as scenario text, so that they read like a written procedure and are validated like one.
 
 use core::fmt::Write as _;
@@ -25,7 +27,9 @@ mod hardened;
 mod layout;
 mod maintenance;
 mod mistakes;
+mod overlap;
 mod readers;
+mod restarts;
 
 use features::{Features, PINNED};
 use hardened::Operators;
@@ -61,16 +65,24 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
     let mut whole = scenario.clone();
     let features =
         if generated.features { Features::draw(&mut whole, seed, &random) } else { Features::default() };
-    let mut committee = Committee { features, ..Committee::new(&whole, random) };
+    let is_pinned = scenario.seeds.contains(&seed);
+    let mut committee = Committee { features, is_pinned, ..Committee::new(&whole, random) };
     for left in (0..actions).rev() {
         // The last action is always a mistake, so that every procedure has one.
         if generated.mistakes && (left == 0 || committee.random.permille(400)) {
             committee.mistake();
+        } else if committee.dares(200) {
+            committee.overlap();
+        } else if committee.dares(120) {
+            committee.restart_within_process();
         } else if !(generated.features && committee.random.permille(400) && committee.use_feature()) {
             committee.act();
         }
         committee.maintain();
         committee.disturb_readers(left == 0);
+    }
+    if !is_pinned {
+        committee.pardon();
     }
     committee.settle();
     committee.await_readers();
@@ -181,6 +193,10 @@ struct Committee {
     is_cut: bool,
     /// Nothing has happened since all nodes were up and rounds went on.
     is_settled: bool,
+    /// Actions neither wait for a settled committee, nor for their own effect.
+    is_hurried: bool,
+    /// The file names the seed, which must therefore keep the procedure that it had when it was named.
+    is_pinned: bool,
     /// The steps so far, as TOML.
     text: String,
     steps: usize,
@@ -198,7 +214,6 @@ impl Committee {
         let (members, spare): (Vec<_>, Vec<_>) = all.partition(|(role, number)| main.starts(*role, *number));
         let is_relay = |(role, number): &(Role, u32)| main.is_relay(*role, *number);
         let reads = |(role, number): &(Role, u32)| main.reads(*role, *number);
-        let founders = members.iter().copied().filter(|(role, _)| *role == Role::Server);
         Self {
             random,
             features: Features::default(),
@@ -210,7 +225,7 @@ impl Committee {
                 .copied()
                 .filter(|(role, number)| main.is_archive(*role, *number))
                 .collect(),
-            operators: scenario.hardened.then(|| Operators::new(founders)),
+            operators: scenario.hardened.then(|| Operators::new(scenario)),
             up: members.into_iter().map(|node| (node, true)).collect(),
             spare: spare.into_iter().filter(|node| !is_relay(node) && !reads(node)).collect(),
             added: BTreeSet::new(),
@@ -218,11 +233,18 @@ impl Committee {
             away: None,
             is_cut: false,
             is_settled: false,
+            is_hurried: false,
+            is_pinned: false,
             text: String::new(),
             steps: 0,
             last_step: String::new(),
             taken: scenario.ids().map(str::to_owned).collect(),
         }
+    }
+
+    /// Draws whether to do something that pinned seeds never do.
+    fn dares(&mut self, permille: u32) -> bool {
+        !self.is_pinned && self.random.permille(permille)
     }
 
     /// Appends a random action that is allowed.
@@ -336,11 +358,11 @@ impl Committee {
 
     fn add(&mut self) -> bool {
         let Some(node) = self.a_spare(Role::Server) else { return false };
-        self.settle();
+        self.prepare();
         let servers = self.servers();
         // The others are still a majority, before and after.
-        if let Some(away) =
-            self.random.pick(&servers).filter(|_| servers.len() >= SERVERS_MIN && self.random.permille(300))
+        let has_spare_vote = servers.len() >= SERVERS_MIN && !self.is_hurried;
+        if let Some(away) = self.random.pick(&servers).filter(|_| has_spare_vote && self.random.permille(300))
         {
             self.crash(*away);
         }
@@ -353,16 +375,17 @@ impl Committee {
         } else {
             let until =
                 format!("until.voters = {{ count = {voters}, includes = \"{name}\", within = \"120s\" }}");
-            self.step("add", &say, &format!("do = [{start}]\n{until}"));
+            self.change("add", &say, &format!("do = [{start}]"), &until);
         }
         self.added.insert(node);
         self.name_in_statement(node);
+        self.perhaps_restart(&servers);
         true
     }
 
     fn remove(&mut self) -> bool {
         let Some(node) = self.one_too_many() else { return false };
-        self.settle();
+        self.prepare();
         self.drop_from_statement(node);
         self.leave(node);
         let name = name(node);
@@ -372,22 +395,26 @@ impl Committee {
             &format!("do = [{{ retire = {{ node = \"{name}\" }} }}, {{ wait = {{ for = \"15s\" }} }}]"),
         );
         let voters = self.servers().len();
-        self.step(
+        self.change(
             "remove",
             &format!("Stop {name}: rounds continue without it."),
-            &format!("do.stop = {{ node = \"{name}\" }}\n{ROUNDS_CONTINUE}"),
+            &format!("do.stop = {{ node = \"{name}\" }}"),
+            ROUNDS_CONTINUE,
         );
-        self.step(
-            "removed",
-            &format!("{name} has no vote any more."),
-            &format!("until.voters = {{ count = {voters}, excludes = \"{name}\", within = \"120s\" }}"),
-        );
+        if !self.is_hurried {
+            self.step(
+                "removed",
+                &format!("{name} has no vote any more."),
+                &format!("until.voters = {{ count = {voters}, excludes = \"{name}\", within = \"120s\" }}"),
+            );
+        }
+        self.perhaps_restart(&self.servers());
         true
     }
 
     fn lose(&mut self) -> bool {
         let Some(node) = self.one_too_many() else { return false };
-        self.settle();
+        self.prepare();
         self.leave(node);
         let name = name(node);
         self.step(
@@ -399,15 +426,16 @@ impl Committee {
         );
         self.drop_from_statement(node);
         let voters = self.servers().len();
-        self.step(
+        self.change(
             "bury",
             &format!("Declare {name} dead: it loses its vote, and rounds continue."),
+            &format!("do.retire = {{ node = \"{name}\", dead = true }}"),
             &format!(
-                "do.retire = {{ node = \"{name}\", dead = true }}\n\
-                 until = [\n  {{ voters = {{ count = {voters}, excludes = \"{name}\", within = \"120s\" }} }},\n  \
+                "until = [\n  {{ voters = {{ count = {voters}, excludes = \"{name}\", within = \"120s\" }} }},\n  \
                  {{ rounds-finalized = {{ count = 2, within = \"180s\" }} }},\n]"
             ),
         );
+        self.perhaps_restart(&self.servers());
         true
     }
 
@@ -417,7 +445,7 @@ impl Committee {
         if servers.len() < SERVERS_MIN {
             return false;
         }
-        self.settle();
+        self.prepare();
         self.forgive(node);
         let name = name(node);
         self.step(
@@ -427,53 +455,50 @@ impl Committee {
         );
         let start = self.starts(node, ", state = \"empty\"");
         let voters = servers.len();
-        self.step(
+        self.change(
             "new-disk",
             &format!("Start {name} with an empty disk, and wait until its vote has moved there."),
-            &format!(
-                "do.{start}\nuntil.voters = {{ count = {voters}, includes = \"{name}\", within = \"180s\" }}"
-            ),
+            &format!("do.{start}"),
+            &format!("until.voters = {{ count = {voters}, includes = \"{name}\", within = \"180s\" }}"),
         );
         true
     }
 
     fn refuse(&mut self) -> bool {
-        let (servers, clients) = (self.servers(), self.clients());
-        let (Some(server), Some(client)) =
-            (self.random.pick(&servers).copied(), self.random.pick(&clients).copied())
-        else {
-            return false;
-        };
+        self.random.pick(&self.servers()).copied().is_some_and(|server| self.refuse_on(server))
+    }
+
+    fn refuse_on(&mut self, node: (Role, u32)) -> bool {
+        let clients = self.clients();
+        let Some(&client) = self.random.pick(&clients) else { return false };
         if self.refused.is_some() || clients.len() <= CLIENTS_MIN {
             return false;
         }
-        self.settle();
-        self.refused = Some((client, server));
-        let (client, server, left) = (name(client), name(server), clients.len() - 1);
-        self.step(
+        self.prepare();
+        self.refused = Some((client, node));
+        let (client, server, left) = (name(client), name(node), clients.len() - 1);
+        self.change(
             "refuse",
             &format!("{server} refuses {client}, which is out of the registry."),
-            &format!(
-                "do.refuse = {{ node = \"{server}\", client = \"{client}\" }}\n\
-                 until.registered = {{ clients = {left}, within = \"120s\" }}"
-            ),
+            &format!("do.refuse = {{ node = \"{server}\", client = \"{client}\" }}"),
+            &format!("until.registered = {{ clients = {left}, within = \"120s\" }}"),
         );
+        self.perhaps_restart(&[node]);
         true
     }
 
     fn pardon(&mut self) -> bool {
-        let Some((client, server)) = self.refused else { return false };
-        self.settle();
+        let Some((client, node)) = self.refused else { return false };
+        self.prepare();
         self.refused = None;
-        let (client, server, clients) = (name(client), name(server), self.clients().len());
-        self.step(
+        let (client, server, clients) = (name(client), name(node), self.clients().len());
+        self.change(
             "pardon",
             &format!("{server} stops refusing {client}, so it comes back some rounds later."),
-            &format!(
-                "do.refuse = {{ node = \"{server}\", client = \"{client}\", withdraw = true }}\n\
-                 until.registered = {{ clients = {clients}, within = \"300s\" }}"
-            ),
+            &format!("do.refuse = {{ node = \"{server}\", client = \"{client}\", withdraw = true }}"),
+            &format!("until.registered = {{ clients = {clients}, within = \"300s\" }}"),
         );
+        self.perhaps_restart(&[node]);
         true
     }
 
@@ -496,7 +521,7 @@ impl Committee {
     }
 
     fn rotate(&mut self) -> bool {
-        self.settle();
+        self.prepare();
         let (servers, label) = (names(&self.servers()), self.steps);
         self.up.iter_mut().for_each(|((role, _), is_up)| *is_up &= *role != Role::Server);
         let secret = format!(
@@ -528,7 +553,7 @@ impl Committee {
     }
 
     fn join(&mut self, node: (Role, u32)) -> bool {
-        self.settle();
+        self.prepare();
         let start = self.commission(node);
         self.pausing("join", &format!("{} is new.", name(node)), &start);
         true
@@ -556,12 +581,14 @@ impl Committee {
         let rounds = "until.rounds-finalized = { count = 2, within = \"240s\" }";
         self.step("all-up", "Start every node that is down: rounds continue.", &format!("{acts}{rounds}"));
         let (servers, clients) = (self.servers().len(), self.clients().len());
+        // A client whose refusal was withdrawn without waiting stays barred for some rounds.
+        let within = if self.is_pinned { 120 } else { 300 };
         self.step(
             "whole",
             "Every server has a vote, and every node is registered.",
             &format!(
                 "until = [\n  {{ voters = {{ count = {servers}, within = \"120s\" }} }},\n  \
-                 {{ registered = {{ servers = {servers}, clients = {clients}, within = \"120s\" }} }},\n]\ncheck.same-log = {{}}"
+                 {{ registered = {{ servers = {servers}, clients = {clients}, within = \"{within}s\" }} }},\n]\ncheck.same-log = {{}}"
             ),
         );
         self.is_settled = true;
@@ -570,6 +597,7 @@ impl Committee {
     /// Appends a step, usually followed by a random pause.
     fn pausing(&mut self, id: &str, say: &str, act: &str) {
         let pause = if self.random.permille(300) { 0 } else { self.random.range(0, 30_000) };
+        let pause = if self.is_hurried { pause / 20 } else { pause };
         let acts = if pause == 0 {
             format!("do = [{act}]")
         } else {
@@ -674,7 +702,7 @@ impl Committee {
     fn into_steps(self, scenario: &Scenario, place: Place) -> Vec<Step> {
         let written = scenario.steps.len();
         let text = format!("{}{}", scenario.to_toml(), self.text);
-        let whole = zipnet_scenarios_format::read("generated", &text).unwrap_or_else(|wrong| {
+        let whole = zipnet_scenarios_format::read_recorded("generated", &text).unwrap_or_else(|wrong| {
             panic!("an invalid procedure was generated: {}\n{text}", wrong[0]);
         });
         whole.steps.into_iter().skip(written).map(|step| Step { place, ..step }).collect()
@@ -729,8 +757,28 @@ mod tests {
             .map(|step| step.id.trim_end_matches(|c: char| c.is_ascii_digit() || c == '-').to_owned())
             .collect();
         let kinds = [
-            "wait", "restart", "stop", "crash", "blackout", "start", "cut", "heal", "add", "remove", "bury",
-            "new-disk", "replace", "refuse", "pardon", "sever", "quit", "join", "rotate",
+            "wait",
+            "restart",
+            "stop",
+            "crash",
+            "blackout",
+            "start",
+            "cut",
+            "heal",
+            "add",
+            "remove",
+            "bury",
+            "new-disk",
+            "replace",
+            "refuse",
+            "pardon",
+            "sever",
+            "quit",
+            "join",
+            "rotate",
+            "meanwhile",
+            "after-change",
+            "stray",
         ];
         for kind in kinds {
             assert!(ids.contains(kind), "{kind} is in none: {ids:?}");

@@ -93,17 +93,18 @@ impl Committee {
 
     /// The operators approve one of the listed aggregators.
     pub(super) fn switch(&mut self) {
-        self.settle();
+        self.prepare();
         let name = name(self.an_aggregator().expect("there is a standby"));
         let servers = names(&self.servers());
-        self.step(
+        self.change(
             "switch",
             &format!("Approve {name}: it folds the next rounds."),
+            &format!("do.approve = {{ node = {servers}, aggregator = \"{name}\" }}"),
             &format!(
-                "do.approve = {{ node = {servers}, aggregator = \"{name}\" }}\n\
-                 until.log-event = {{ node = \"{name}\", event = \"aggregate-forwarded\", count = 2, within = \"180s\" }}"
+                "until.log-event = {{ node = \"{name}\", event = \"aggregate-forwarded\", count = 2, within = \"180s\" }}"
             ),
         );
+        self.perhaps_restart(&[self.servers(), self.aggregators()].concat());
     }
 
     /// An aggregator or a client gets another list of relays, which may be empty.

@@ -21,7 +21,7 @@ pub(super) const PINNED: (Role, u32) = (Role::Server, 1);
 const DEADLINE_MAX_MS: u64 = 15_000;
 
 /// What a Byzantine node does for a while. Each of these lets the procedure go on once the node is honest again.
-const DEVIATIONS: [(Role, &str); 8] = [
+const DEVIATIONS: [(Role, &str); 11] = [
     (Role::Aggregator, "exclude-client"),
     (Role::Aggregator, "single-participant"),
     (Role::Aggregator, "forge-participants"),
@@ -30,10 +30,23 @@ const DEVIATIONS: [(Role, &str); 8] = [
     (Role::Client, "sign-anything"),
     (Role::Server, "say-nothing"),
     (Role::Server, "stale-partial"),
+    (Role::Aggregator, "forge-signatures"),
+    (Role::Server, "forge-signatures"),
+    (Role::Server, "forge-group-proof"),
 ];
 
-const RELAY_DEVIATIONS: [&str; 5] =
-    ["exclude-client", "single-participant", "forge-participants", "write-noise", "sign-anything"];
+/// How many of them pinned seeds draw from.
+const PINNED_DEVIATIONS: usize = 8;
+
+/// Pinned seeds do not draw the last one.
+const RELAY_DEVIATIONS: [&str; 6] = [
+    "exclude-client",
+    "single-participant",
+    "forge-participants",
+    "write-noise",
+    "sign-anything",
+    "forge-signatures",
+];
 
 /// The features that are enabled for a procedure.
 #[derive(Clone, Debug, Default)]
@@ -111,6 +124,11 @@ fn add_readers(main: &mut Deployment, random: &mut Random) {
 fn extend_topology(scenario: &mut Scenario, random: &mut Random) {
     let [hardened, standby, relay, second_relay] = [400, 400, 500, 400].map(|it| random.permille(it));
     scenario.hardened |= hardened;
+    // One operator has a majority of the servers, and so can convince a node that counts servers instead of operators.
+    let servers = scenario.main().initial_servers().count() as u64;
+    if scenario.hardened && scenario.operators.is_empty() && servers > 2 && random.permille(500) {
+        scenario.operators = vec![servers / 2 + 1];
+    }
     let main = &mut scenario.deployments[0];
     if standby {
         add_standby(main);
@@ -197,22 +215,29 @@ impl Committee {
     /// One node is Byzantine for a while, and is then replaced by an honest process.
     fn deviate(&mut self) {
         self.settle();
-        let (role, mut deviation) = *self.random.pick(&DEVIATIONS).expect("there are some");
+        let known = if self.is_pinned { &DEVIATIONS[..PINNED_DEVIATIONS] } else { &DEVIATIONS };
+        let (role, mut deviation) = *self.random.pick(known).expect("there are some");
         let mut nodes: Vec<_> =
             self.participants().filter(|node| node.0 == role && !self.relays.contains(node)).collect();
         if !self.relays.is_empty() && self.random.permille(400) {
-            deviation = self.random.pick(&RELAY_DEVIATIONS).expect("there are some");
+            deviation = self
+                .random
+                .pick(&RELAY_DEVIATIONS[..RELAY_DEVIATIONS.len() - usize::from(self.is_pinned)])
+                .expect("there are some");
             nodes.clone_from(&self.relays);
         }
         let (node, seconds) =
             (name(*self.random.pick(&nodes).expect("each role has a node")), self.random.range(3, 40));
         let lie =
             |deviation: &str| format!("{{ lie = {{ node = \"{node}\", deviation = \"{deviation}\" }} }}");
-        let acts = format!(
-            "{}, {{ wait = {{ for = \"{seconds}s\" }} }}, {}, {{ restart = {{ node = \"{node}\", signal = \"KILL\" }} }}",
-            lie(deviation),
-            lie("honest")
-        );
+        let restart = format!("{{ restart = {{ node = \"{node}\", signal = \"KILL\" }} }}");
+        // Only a new link has a handshake.
+        let begin = if deviation == "forge-group-proof" {
+            format!("{}, {restart}", lie(deviation))
+        } else {
+            lie(deviation)
+        };
+        let acts = format!("{begin}, {{ wait = {{ for = \"{seconds}s\" }} }}, {}, {restart}", lie("honest"));
         self.pausing("byzantine", &format!("{node} is Byzantine for {seconds} s: {deviation}."), &acts);
     }
 }
@@ -237,6 +262,7 @@ mod tests {
             "admit = ",
             "lie = ",
             "[hardened]",
+            "operators = [2]",
             "relays = ",
             "aggregator-1,aggregator-3",
             "compact_records = true",
@@ -250,6 +276,18 @@ mod tests {
             pairs.extend(drawn.iter().flat_map(|one| drawn.iter().map(move |other| (*one, *other))));
         }
         assert_eq!(pairs.len(), signs.len() * signs.len());
+    }
+
+    #[test]
+    fn every_generated_fault_can_take_effect() {
+        for text in procedures(60) {
+            zipnet_scenarios_format::read("generated", &text).unwrap_or_else(|wrong| panic!("{}", wrong[0]));
+        }
+    }
+
+    #[test]
+    fn a_migration_meets_the_hardened_configuration() {
+        assert!(procedures(52).skip(12).any(|text| text.contains("[hardened]") && text.contains("format-1")));
     }
 
     #[test]
@@ -270,6 +308,9 @@ mod tests {
             "serve",
             "end-logs",
             "resume",
+            "unlisted",
+            "republish",
+            "reconfigure",
         ] {
             assert!(all.contains(&format!("id = \"{id}-")), "{id}");
         }

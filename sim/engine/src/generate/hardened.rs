@@ -2,17 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::node::Role;
 
 use super::{CLIENTS_MIN, Committee, name, names};
 
-/// The servers that each operator's newest statement names. An operator is known by the server that it started with.
+/// The servers that each operator's newest statement names. An operator is known by the first server that it started with.
 #[derive(Clone, Debug)]
 pub(super) struct Operators(BTreeMap<(Role, u32), BTreeSet<(Role, u32)>>);
 
 impl Operators {
-    pub(super) fn new(founders: impl Iterator<Item = (Role, u32)>) -> Self {
-        Self(founders.map(|server| (server, BTreeSet::from([server]))).collect())
+    pub(super) fn new(scenario: &Scenario) -> Self {
+        let server = |number: &u32| (Role::Server, *number);
+        let all = scenario.servers_by_operator(scenario.main());
+        Self(all.iter().map(|numbers| (server(&numbers[0]), numbers.iter().map(server).collect())).collect())
     }
 
     /// Whether a majority of the operators would still name a server without this one, as the descriptor requires.
@@ -31,11 +34,13 @@ impl Operators {
 }
 
 impl Committee {
-    /// The operator with the fewest servers names one that was added.
+    /// The operator with the fewest servers, or the one with the most, names one that was added.
     pub(super) fn name_in_statement(&mut self, server: (Role, u32)) {
+        let grows_largest = self.operators.is_some() && self.dares(500);
         let Some(operators) = &mut self.operators else { return };
-        let fewest = operators.0.iter_mut().min_by_key(|(_, servers)| servers.len());
-        let (&operator, servers) = fewest.expect("a descriptor has operators");
+        let (all, size) = (operators.0.iter_mut(), |(_, servers): &(_, &mut BTreeSet<_>)| servers.len());
+        let chosen = if grows_largest { all.max_by_key(size) } else { all.min_by_key(size) };
+        let (&operator, servers) = chosen.expect("a descriptor has operators");
         servers.insert(server);
         let act = operators.statement(operator, None);
         self.pausing("pin", &format!("The operator of {} names {}.", name(operator), name(server)), &act);
@@ -54,13 +59,13 @@ impl Committee {
 
     /// An operator names a server that does not run, so that clients decline, and then corrects its statement.
     pub(super) fn misname(&mut self) {
-        self.settle();
+        self.prepare();
         let absent = self.a_spare(Role::Server);
         let operators = self.operators.as_ref().expect("the scenario is hardened");
         let all: Vec<_> = operators.0.keys().copied().collect();
         let operator = *self.random.pick(&all).expect("a descriptor has operators");
         let (wrong, right) = (operators.statement(operator, absent), operators.statement(operator, None));
-        let seconds = self.random.range(1, 40);
+        let seconds = if self.is_hurried { 0 } else { self.random.range(1, 40) };
         self.pausing(
             "statement",
             &format!(
@@ -69,6 +74,25 @@ impl Committee {
             ),
             &format!("{wrong}, {{ wait = {{ for = \"{seconds}s\" }} }}, {right}"),
         );
+        self.perhaps_restart(&Vec::from_iter(self.up.keys().copied()));
+    }
+
+    /// Every operator publishes its servers again.
+    pub(super) fn republish(&mut self) {
+        let Some(operators) = &self.operators else { return };
+        let acts = Vec::from_iter(operators.0.keys().map(|operator| operators.statement(*operator, None)));
+        self.pausing("republish", "Every operator publishes a statement with its servers.", &acts.join(", "));
+    }
+
+    /// The actions that take a client and all other servers off the lists of this server. `None` if there are no allow-lists.
+    pub(super) fn shorten_lists(&mut self, server: (Role, u32)) -> Option<String> {
+        self.operators.as_ref()?;
+        let client = self.random.pick(&self.clients()).copied();
+        Some(format!(
+            "{}, {{ allow-servers = {{ node = \"{1}\", servers = \"{1}\" }} }}",
+            self.allow(&[server], client),
+            name(server)
+        ))
     }
 
     /// Adds a server and takes one away, which changes two statements. Independent draws would rarely do both.
@@ -86,19 +110,19 @@ impl Committee {
         let Some(&client) = self.random.pick(&clients).filter(|_| clients.len() > CLIENTS_MIN) else {
             return false;
         };
-        self.settle();
+        self.prepare();
         let on_servers = self.random.permille(500);
         let nodes = self.list_keepers().into_iter().filter(|node| on_servers || node.0 != Role::Server);
         let (remove, add) =
             (self.allow(&Vec::from_iter(nodes), Some(client)), self.allow(&self.list_keepers(), None));
         let until = |count: usize| format!("until.registered = {{ clients = {count}, within = \"300s\" }}");
         let (name, count) = (name(client), clients.len());
-        self.step(
-            "delist",
-            &format!("Remove {name} from the allow-lists."),
-            &format!("do = [{remove}]\n{}", until(count - 1)),
-        );
-        self.step("relist", &format!("List {name} again."), &format!("do = [{add}]\n{}", until(count)));
+        let say = format!("Remove {name} from the allow-lists.");
+        self.change("delist", &say, &format!("do = [{remove}]"), &until(count - 1));
+        if self.perhaps_restart(&self.list_keepers()) {
+            self.step("unlisted", &format!("{name} is still not registered."), &until(count - 1));
+        }
+        self.change("relist", &format!("List {name} again."), &format!("do = [{add}]"), &until(count));
         true
     }
 
