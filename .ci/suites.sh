@@ -18,6 +18,8 @@ stage_runbooks() {
 stage_faults() {
   sweep faults scenarios/faults --seeds 6 "${baseline[@]}"
   sweep regressions scenarios/regressions --seeds 8 "${baseline[@]}"
+  # The canaries' stage runs seed 0 without the defect.
+  sweep no-defect no-defect:scenarios/canaries --seeds 1..3 --check-determinism 0
   sweep generated scenarios/faults/mixed-features.toml --seeds 12..51
 }
 

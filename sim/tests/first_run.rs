@@ -18,6 +18,7 @@ fn builtin_scenarios_are_selected_by_suite_or_name() {
     for (arguments, expected) in [
         ("list --builtin", count("runbooks")),
         ("check --builtin misuse --builtin canaries", count("misuse") + count("canaries")),
+        ("list --builtin faults", count("faults") + count("canaries")),
         ("check --builtin cold-start --builtin 01-cold-start --builtin runbooks/01-cold-start", 1),
     ] {
         assert_eq!(here.exits(arguments, 0).out.lines().count(), expected, "{arguments}");
@@ -30,6 +31,14 @@ fn builtin_scenarios_are_selected_by_suite_or_name() {
     has(&here.exits("run scenarios/runbooks", 78).err, "use `--builtin runbooks`");
     has(&here.exits("run", 78).err, "--builtin");
     has(&here.exits("check missing.toml", 78).err, "zipnet-sim list --builtin");
+}
+
+#[test]
+fn a_canary_runs_without_its_defect_for_every_seed() {
+    let run = "run no-defect:builtin:canaries/pad-ends.toml --seeds 2 --check-determinism 0 --format json";
+    let runs = json_runs(&Folder::temporary().exits(run, 0).out);
+    assert_eq!(runs.len(), 2);
+    assert!(runs.iter().all(|run| run["defect"].is_null() && run["verdict"] == "held"), "{runs:?}");
 }
 
 #[test]

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgGroup, Args};
 use zipnet_reports::Exit;
-use zipnet_scenarios_format::builtin_path;
 use zipnet_scenarios_format::words::{Layout, Word as _};
+use zipnet_scenarios_format::{builtin_path, folder};
 
 use crate::embedded;
 use crate::sweep::report::annotate;
@@ -24,7 +24,7 @@ pub(super) struct SelectFlags {
     /// Use scenarios that are built into this binary; repeat for several [default NAME: runbooks].
     ///
     /// NAME is a suite (runbooks, misuse, faults, regressions, canaries), a scenario such as runbooks/01-cold-start, or an
-    /// unambiguous suffix of its name such as cold-start.
+    /// unambiguous suffix of its name such as cold-start. The suite faults includes the canaries without their defects.
     #[arg(long, value_name = "NAME", num_args = 0..=1, default_missing_value = "runbooks")]
     builtin: Vec<String>,
     /// Use the hardened configuration: a descriptor, floors, named aggregators and allow-lists.
@@ -114,9 +114,13 @@ pub(super) fn select(flags: &SelectFlags) -> Result<Vec<Selected>, Exit> {
             });
             Exit::Configuration
         })?;
-        paths.extend(found.into_iter().map(builtin_path::of));
+        paths.extend(found.iter().copied().map(builtin_path::of));
+        if found.len() > 1 && found.iter().all(|name| name.starts_with("faults/")) {
+            paths.extend(canaries_without_defects());
+        }
     }
-    let variant = Variant { strict: flags.strict, hardened: flags.hardened, layout: flags.layout };
+    let variant =
+        Variant { strict: flags.strict, hardened: flags.hardened, layout: flags.layout, no_defect: false };
     paths.iter_mut().for_each(|path| *path = variant.path(path));
     let all = selection::read(&paths).map_err(|refusals| {
         let mut exit = Exit::Held;
@@ -146,6 +150,13 @@ pub(super) fn select(flags: &SelectFlags) -> Result<Vec<Selected>, Exit> {
         return Err(Exit::NothingSelected);
     }
     Ok(selected)
+}
+
+/// Some behaviours occur only in the scenarios of canaries, so the built-in fault suite includes those.
+fn canaries_without_defects() -> impl Iterator<Item = PathBuf> {
+    let variant = Variant { no_defect: true, ..Variant::default() };
+    let canaries = embedded::find_scenarios(folder::CANARIES).unwrap_or_default();
+    canaries.into_iter().map(move |name| variant.path(&builtin_path::of(name)))
 }
 
 fn refuse(refusal: &Unreadable, format: Format) {

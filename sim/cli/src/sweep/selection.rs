@@ -195,7 +195,8 @@ pub(crate) fn read_files(files: &[PathBuf]) -> Result<Vec<Selected>, Vec<Unreada
 /// Reads one scenario, and returns it with its text.
 pub(crate) fn load(path: &Path) -> Result<(Scenario, String), Unreadable> {
     let text = read_text(path)?;
-    Ok((parse(path, &text)?, text))
+    let scenario = zipnet_scenarios_format::read(&path.display().to_string(), &text);
+    Ok((scenario.map_err(|diagnostics| Unreadable::Invalid { diagnostics })?, text))
 }
 
 /// Reads the text of a file, or of the built-in scenario with this [path](builtin_path).
@@ -210,9 +211,9 @@ pub(crate) fn read_text(path: &Path) -> Result<String, Unreadable> {
     input::text(path, SCENARIO_BYTES_MAX).map_err(|reason| Unreadable::Path { path: path.to_owned(), reason })
 }
 
-/// Reads a scenario from its text.
+/// Reads the text of a run: one that a trace has recorded, or that was checked when it was selected.
 pub(crate) fn parse(path: &Path, text: &str) -> Result<Scenario, Unreadable> {
-    zipnet_scenarios_format::read(&path.display().to_string(), text)
+    zipnet_scenarios_format::read_recorded(&path.display().to_string(), text)
         .map_err(|diagnostics| Unreadable::Invalid { diagnostics })
 }
 
@@ -224,6 +225,7 @@ impl Selected {
         });
         let mut acts = scenario.steps.iter().flat_map(|step| &step.acts);
         let publishes = acts.any(|act| matches!(act.verb, Do::Publish { .. }));
+        let canary = scenario.canary.as_ref().filter(|_| !Variant::split(path).0.no_defect);
         Self {
             path: path.display().to_string(),
             text,
@@ -234,11 +236,11 @@ impl Selected {
             tags: scenario.tags.clone(),
             seeds: scenario.seeds.clone(),
             has_messages: publishes || !scenario.workloads.is_empty(),
-            canary: scenario.canary.as_ref().map(|canary| Planted {
+            canary: canary.map(|canary| Planted {
                 defect: canary.defect.name().to_owned(),
                 property: Some(canary.property.name().to_owned()),
             }),
-            median_seeds: scenario.canary.as_ref().and_then(|canary| canary.median_seeds),
+            median_seeds: canary.and_then(|canary| canary.median_seeds),
             control: scenario
                 .control
                 .as_ref()

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use zipnet_scenarios_format::words::{Layout, Word as _};
 
 const STRICT: &str = "strict";
+const NO_DEFECT: &str = "no-defect";
 const HARDENED: &str = "hardened";
 const HARDENED_TABLE: &str = "[hardened]";
 
@@ -16,6 +17,8 @@ pub(crate) struct Variant {
     pub(crate) strict: bool,
     pub(crate) hardened: bool,
     pub(crate) layout: Option<Layout>,
+    /// A canary runs like any other scenario, and its defect is never planted.
+    pub(crate) no_defect: bool,
 }
 
 impl Variant {
@@ -27,6 +30,7 @@ impl Variant {
                 Some(layout) => variant.layout = variant.layout.or(Some(layout)),
                 None if prefix == HARDENED => variant.hardened = true,
                 None if prefix == STRICT => variant.strict = true,
+                None if prefix == NO_DEFECT => variant.no_defect = true,
                 None => break,
             }
             path = Path::new(rest);
@@ -41,6 +45,7 @@ impl Variant {
             strict: self.strict || own.strict,
             hardened: self.hardened || own.hardened,
             layout: self.layout.or(own.layout),
+            no_defect: self.no_defect || own.no_defect,
         };
         let mut path =
             std::ffi::OsString::from(if both.strict { format!("{STRICT}:") } else { String::new() });
@@ -52,6 +57,7 @@ impl Variant {
     /// The variant's names, each followed by the separator. `strict` only adds checks, so it is not among them.
     pub(crate) fn prefix(self, separator: char) -> String {
         let names = self.hardened.then_some(HARDENED).into_iter().chain(self.layout.map(Layout::name));
+        let names = names.chain(self.no_defect.then_some(NO_DEFECT));
         names.map(|name| format!("{name}{separator}")).collect()
     }
 
@@ -77,7 +83,8 @@ impl Variant {
 mod tests {
     use super::*;
 
-    const CODED: Variant = Variant { strict: false, hardened: false, layout: Some(Layout::Coded) };
+    const CODED: Variant =
+        Variant { strict: false, hardened: false, layout: Some(Layout::Coded), no_defect: false };
 
     #[test]
     fn prefixes_combine_in_one_order() {
@@ -85,6 +92,7 @@ mod tests {
             ("a.toml", "coded:a.toml"),
             ("slots:hardened:a.toml", "hardened:coded:a.toml"),
             ("hardened:strict:a.toml", "strict:hardened:coded:a.toml"),
+            ("no-defect:hardened:a.toml", "hardened:coded:no-defect:a.toml"),
             ("coded:builtin:a", "coded:builtin:a"),
         ] {
             assert_eq!(CODED.path(Path::new(given)), Path::new(expected));
@@ -94,7 +102,7 @@ mod tests {
 
     #[test]
     fn a_later_layout_replaces_an_earlier_one() {
-        let slots = Variant { strict: false, hardened: true, layout: Some(Layout::Slots) };
+        let slots = Variant { hardened: true, layout: Some(Layout::Slots), ..CODED };
         let text = CODED.text(slots.text("schema = 1".to_owned()));
         let lines: Vec<_> = text.lines().filter(|line| !line.is_empty()).collect();
         assert_eq!(lines, ["schema = 1", "[hardened]", "[override]", "layout = \"coded\""]);
