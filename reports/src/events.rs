@@ -7,11 +7,18 @@ use crate::effect::{self, Effect, Milestone};
 use crate::words::{printable, shortened, with_names};
 use crate::{Failure, Seconds};
 
+mod focus;
+
+pub use focus::Focus;
+
 /// The longest that a node's work, such as a disk write, takes in a simulation. The work ends with a timer event.
 const WORK_NANOS: u64 = 2_000_000;
 
 /// The most characters of an event that are shown, because records and headers are long.
 const LETTERS: usize = 160;
+
+/// More characters than a node's stall report has, with the remedy for each of its causes.
+const REMEDY_LETTERS: usize = 8_000;
 
 /// No node has a longer name. A name is repeated wherever its node is mentioned.
 const NAME_LEN_MAX: usize = 64;
@@ -103,6 +110,17 @@ impl<'a> Event<'a> {
     /// What the event contributes to names and timelines, if anything.
     pub fn milestone(&self) -> Option<Milestone> {
         (self.kind == "effect").then(|| Milestone::of(self.detail))?
+    }
+
+    /// The id of the step that begins with this event, if one does.
+    pub(crate) fn step(&self) -> Option<&'a str> {
+        self.detail.strip_prefix("step ").filter(|_| self.kind == "note")
+    }
+
+    /// How many characters to show of this event, if most events get `usual`. A remedy is never cut off.
+    pub(crate) fn letters(&self, usual: usize) -> usize {
+        let has_remedy = |name: Cow<'_, str>| matches!(&*name, "stalled" | "warning" | "fatal" | "exiting");
+        if self.name().is_some_and(has_remedy) { REMEDY_LETTERS } else { usual }
     }
 
     /// Whether later events cannot be understood without it: it identifies a node, or records an action on one.
@@ -292,12 +310,12 @@ impl<'a> Events<'a> {
     }
 
     /// An event as a shortened, human-readable line with the scenario's names. An effect is shown as the node's log
-    /// line.
+    /// line. Lines that end with a remedy, such as a stall report, stay whole.
     #[must_use]
     pub fn words(&self, event: &Event<'a>) -> String {
         let (number, seconds) = (event.number, Seconds::from_nanos(event.nanos).to_string());
         let line = format!("{number:>7} {seconds:>9} s  {:<13} {}", self.name(event.node), self.said(event));
-        shortened(line.trim_end(), LETTERS)
+        shortened(line.trim_end(), event.letters(LETTERS))
     }
 
     /// Like [`Events::words`], but in full, and without number and time.

@@ -8,14 +8,16 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 use sha2::{Digest as _, Sha256};
 use zipnet_reports_format::sweep::{Line, Measured, ScenarioResult, Seen, SweepResult};
 
-use crate::events::Events;
+use crate::events::{Events, Focus};
 use crate::render::cluster::{Alike, Clusters, Example};
 use crate::words::{amount, markdown, markdown_code, printable};
 pub use crate::words::{counted, time};
 use crate::{Failure, RunResult, Seconds, StepOutcome, Verdict};
 
+mod detail;
 mod diagram;
 mod failures;
+mod navigation;
 mod overview;
 mod spread;
 mod statement;
@@ -188,7 +190,7 @@ impl Report {
             };
             let drawn = lines.and_then(|lines| {
                 let events = Events::read(&lines);
-                let end = noticed(&events, &cluster.smallest.failure)
+                let (end, _) = noticed(&events, alike.verdict, &cluster.smallest.failure)
                     .ok_or("the event of the failure is missing")?;
                 Ok(diagram::draw(&events, end))
             });
@@ -308,7 +310,7 @@ impl Report {
         let runs = self.runs_of(scenario).map(|(_, runs)| runs);
         html! {
             details class={ "scenario " (overview::filter(scenario)) } {
-                summary { span class=(class(&scenario.outcome)) { (scenario.outcome) } " " (scenario.title) }
+                summary { span class=(class(&scenario.outcome)) { (label(&scenario.outcome)) } " " (scenario.title) }
                 // A link to an element inside opens the details.
                 p id=(scenario.name) {
                     (self.passed(scenario)) " · " code { (scenario.scenario) }
@@ -362,7 +364,7 @@ impl Report {
         lines.push("|---|---|---:|---:|---:|".to_owned());
         lines.extend(self.scenarios.iter().map(|scenario| {
             let ScenarioResult { title, outcome, seeds, counts, simulated_s, .. } = scenario;
-            let title = markdown(title);
+            let (title, outcome) = (markdown(title), label(outcome));
             format!(
                 "| {title} | {outcome} | {seeds} | {} | {} |",
                 counts.rounds_finalized,
@@ -398,9 +400,12 @@ fn page(title: &str, body: &Markup, script: Option<&str>) -> String {
     page.into_string().split('\n').map(printable).collect::<Vec<_>>().join("\n")
 }
 
-/// Where a failure was noticed. If time ran out, for example, the last event has nothing to do with it.
-fn noticed(events: &Events<'_>, failure: &Failure) -> Option<End> {
-    events.noticed(failure).map(End::Caused).or_else(|| events.place(failure.event).map(End::Moment))
+/// Where a failure was noticed, and where to start reading. If time ran out, for example, the last event has nothing to
+/// do with it.
+fn noticed(events: &Events<'_>, verdict: Verdict, failure: &Failure) -> Option<(End, Focus)> {
+    let (last, focus) = (events.place(failure.event)?, events.focus(verdict, failure)?);
+    let is_cause = focus.place == last && events.noticed(failure).is_some();
+    Some((if is_cause { End::Caused(last) } else { End::After { last, focus: focus.place } }, focus))
 }
 
 fn verbatim(text: &str) -> Markup {
@@ -511,6 +516,12 @@ fn median(samples: &[u64]) -> Option<u64> {
     let mut sorted = samples.to_vec();
     sorted.sort_unstable();
     sorted.get(sorted.len() / 2).copied()
+}
+
+/// The name of a verdict in words that need no manual.
+fn label(outcome: &str) -> &str {
+    let labels = [(Verdict::Held, "passed"), (Verdict::NotConverged, "timed out")];
+    labels.into_iter().find(|(verdict, _)| verdict.name() == outcome).map_or(outcome, |(_, label)| label)
 }
 
 fn class(outcome: &str) -> &'static str {

@@ -6,7 +6,7 @@ import subprocess
 import unittest
 from pathlib import Path
 
-from playwright.sync_api import expect, sync_playwright
+from playwright.sync_api import Browser, Page, expect, sync_playwright
 
 OUT = Path(os.environ["OUT"]).resolve()
 SIMULATOR = Path(os.environ["BIN"]) / "zipnet-sim"
@@ -37,8 +37,44 @@ do.crash = {{ node = "server-3" }}
 until.rounds-finalized = {{ count = 2, within = "15s" }}
 """
 
+# The client waits long after the last round, and the lists of the servers differ.
+WAITING = """
+schema = 1
+title = "A message does not land"
+prose = "Rounds stall."
+
+[hardened]
+[topology]
+servers = 3
+aggregators = 1
+clients = 3
+
+[[step]]
+id = "healthy"
+say = "Rounds are finalized."
+until.rounds-finalized = { count = 2 }
+
+[[step]]
+id = "mistakes"
+say = "A list is changed on one server, and another server loses power."
+do = [{ allow-clients = { node = "server-1", clients = ["client-1", "client-2"] } }, { crash = { node = "server-3" } }]
+
+[[step]]
+id = "publish"
+say = "A message lands."
+do.publish = { node = "client-2", payload = "hello" }
+until.outcome = { node = "client-2", equals = "landed", within = "2m" }
+"""
+
+
+def seconds(page: Page) -> float:
+    """The position of the slider on the time axis."""
+    return float(page.get_by_role("slider").input_value()) / 1e9
+
 
 class Pages(unittest.TestCase):
+    browser: Browser
+
     @classmethod
     def setUpClass(cls):
         OUT.mkdir(parents=True)
@@ -48,24 +84,29 @@ class Pages(unittest.TestCase):
         command += ["--previous", "none.jsonl", "--report", "report.html", "--traces", "traces"]
         done = subprocess.run(command, cwd=OUT, capture_output=True, text=True)
         assert done.returncode == 6, done.stdout + done.stderr
+        (OUT / "waiting.toml").write_text(WAITING)
+        command = [SIMULATOR.resolve(), "run", "waiting.toml", "--seed", "0"]
+        command += ["--report", "waiting.html", "--traces", "traces"]
+        done = subprocess.run(command, cwd=OUT, capture_output=True, text=True)
+        assert done.returncode == 6, done.stdout + done.stderr
         playwright = sync_playwright().start()
         cls.addClassCleanup(playwright.stop)
         cls.browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), timeout=300_000)
         expect.set_options(timeout=60_000)
 
-    def open(self, width, scripts=True):
+    def open(self, width: int, scripts: bool = True, report: str = "report.html") -> Page:
         """The report, in a window that records errors."""
         page = self.browser.new_page(viewport={"width": width, "height": 900}, java_script_enabled=scripts)
-        errors = []
+        errors: list[object] = []
         page.set_default_timeout(120_000)
         page.on("pageerror", lambda error: errors.append(error))
         page.on("console", lambda message: errors.append(message.text))
         self.addCleanup(lambda: self.assertEqual(errors, []))
-        page.goto((OUT / "report.html").as_uri())
+        page.goto((OUT / report).as_uri())
         return page
 
-    def open_trace(self, width, scripts=True):
-        page = self.open(width, scripts)
+    def open_trace(self, width: int, scripts: bool = True, report: str = "report.html") -> Page:
+        page = self.open(width, scripts, report)
         page.get_by_role("link", name="Open its trace").click()
         expect(page.locator("#events li").first).to_be_attached()
         return page
@@ -77,7 +118,7 @@ class Pages(unittest.TestCase):
     def test_the_report_begins_with_its_failure(self):
         for width in WIDTHS:
             page = self.open(width)
-            heading = page.get_by_role("heading", name="new not-converged: crash in down")
+            heading = page.get_by_role("heading", name="new timed out: crash in down")
             expect(heading).to_be_in_viewport()
             expect(page.get_by_text("agreement", exact=True)).to_be_hidden()
             self.assert_fits(page, "report", width)
@@ -104,6 +145,59 @@ class Pages(unittest.TestCase):
             page.get_by_role("searchbox").fill("no such event")
             expect(events).to_have_count(0)
 
+    def test_a_timeout_opens_at_its_step_and_at_the_stall_of_its_node(self) -> None:
+        for width in WIDTHS:
+            page = self.open_trace(width, report="waiting.html")
+            step, event = page.locator("#steps [aria-current]"), page.locator("#events [aria-current]")
+            expect(step).to_contain_text("publish failed")
+            expect(step).to_be_in_viewport()
+            expect(event).to_contain_text("client-2 stalled: ")
+            expect(event).to_be_in_viewport()
+            self.assertLess(seconds(page), 60)
+            process = page.locator("#state tr").filter(has_text="process")
+            expect(process.locator("td")).to_have_text(["running", "running"])
+            expect(page.locator(".settings .changed")).to_contain_text("client-1..2 (lacks client-3)")
+            expect(page.locator(".close")).to_contain_text("client-2 stalled: ")
+            self.assert_fits(page, "timeout", width)
+
+    def test_the_steps_and_the_time_axis_follow_the_keyboard(self) -> None:
+        page = self.open_trace(1280, report="waiting.html")
+        step, event = page.locator("#steps [aria-current]"), page.locator("#events [aria-current]")
+        page.locator("#failure").focus()
+        page.keyboard.press("Tab")
+        expect(page.get_by_role("slider", name="Time")).to_be_focused()
+        page.keyboard.press("Home")
+        expect(event).to_contain_text("0.000 s")
+        times = []
+        for _ in range(15):
+            page.keyboard.press("ArrowRight")
+            times.append(seconds(page))
+        self.assertEqual(times, sorted(set(times)))
+        expect(event).not_to_contain_text("0.000 s")
+
+        page.keyboard.press("Tab")
+        expect(step).to_be_focused()
+        for key, name in [("Home", "healthy"), ("ArrowDown", "mistakes"), ("End", "publish"), ("ArrowUp", "mistakes")]:
+            page.keyboard.press(key)
+            expect(step.locator("b")).to_have_text(name)
+            expect(step).to_be_focused()
+            expect(event).to_contain_text(f"note step {name}")
+        page.locator("#failure").press("Enter")
+        expect(event).to_contain_text("client-2 stalled: ")
+
+    def test_a_click_reaches_a_step_or_a_time_whatever_is_searched(self) -> None:
+        for width in WIDTHS:
+            page = self.open_trace(width)
+            step, event = page.locator("#steps [aria-current]"), page.locator("#events [aria-current]")
+            page.get_by_role("slider").click(position={"x": 30, "y": 10})
+            expect(step.locator("b")).to_have_text("healthy")
+            page.get_by_role("searchbox").fill("no such event")
+            page.locator("#steps button").last.click()
+            expect(event).to_contain_text("note step crash")
+            page.locator(".whole .step").first.click()
+            expect(event).to_contain_text("note step healthy")
+            expect(event).to_be_in_viewport()
+
     def test_filters_and_numbers_reach_every_event(self):
         page = self.open_trace(1280)
         page.get_by_role("searchbox").fill("#500")
@@ -123,6 +217,7 @@ class Pages(unittest.TestCase):
     def test_the_trace_is_readable_without_scripts(self):
         page = self.open_trace(390, scripts=False)
         expect(page.get_by_role("searchbox")).to_be_hidden()
+        expect(page.locator("#steps [aria-current]")).to_contain_text("crash failed")
         expect(page.locator("#events li").last).to_contain_text("s ")
         expect(page.get_by_text("aggregator-2 (relay)")).to_be_visible()
 

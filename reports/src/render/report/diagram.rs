@@ -30,6 +30,7 @@ const LANE: usize = 20;
 const HEAD: usize = 96;
 const MARGIN: usize = 40;
 const TEXT: usize = 750;
+const LETTER: usize = 8;
 
 /// The last event of a diagram, by its place.
 #[derive(Clone, Copy)]
@@ -38,25 +39,28 @@ pub(super) enum End {
     Caused(usize),
     /// The event merely happens to be the last one, so no causes are shown.
     Moment(usize),
+    /// Like `Moment`, and the diagram also has the last events of the node at the earlier place `focus`.
+    After { last: usize, focus: usize },
 }
 
 impl End {
     pub(super) const fn place(self) -> usize {
-        let (Self::Caused(place) | Self::Moment(place)) = self;
+        let (Self::Caused(place) | Self::Moment(place) | Self::After { last: place, .. }) = self;
         place
     }
 }
 
 /// Draws the overview and the close-up of a run. `end` must be one of its events.
 pub(super) fn draw(events: &Events<'_>, end: End) -> Markup {
-    let (last, causes) = match end {
-        End::Caused(place) => (place, events.causes(place)),
-        End::Moment(place) => (place, Vec::new()),
+    let (last, causes, focused) = match end {
+        End::Caused(place) => (place, events.causes(place), Vec::new()),
+        End::Moment(place) => (place, Vec::new(), Vec::new()),
+        End::After { last, focus } => (last, Vec::new(), events.last_at_node_of(focus, OTHERS_MAX)),
     };
     let mut spans = timeline::spans(events);
     spans.retain(|span| span.from <= last);
     let machines = events.machines();
-    let rows = rows(events, &causes, last);
+    let rows = rows(events, &causes, &focused, last);
     let has_row = |node: &&str| rows.iter().any(|row| events.all()[*row].node == *node);
     let involved = machines.iter().copied().filter(has_row).collect();
     let lanes = machines.iter().copied().take(LANES_MAX).collect();
@@ -95,15 +99,16 @@ pub(super) fn definitions() -> Markup {
     }
 }
 
-/// The indices of the events that get a row, in order: the last one, its causes, and other recent notable events.
-fn rows(events: &Events<'_>, causes: &[usize], last: usize) -> Vec<usize> {
+/// The indices of the events that get a row, in order: the last one, its causes, the `focused` ones, and other recent
+/// notable events.
+fn rows(events: &Events<'_>, causes: &[usize], focused: &[usize], last: usize) -> Vec<usize> {
     let all = events.all();
     let in_one_go = causes.chunk_by(|one, next| all[*one].kind == "effect" && all[*next].kind == "effect");
     let told: Vec<usize> = in_one_go.flat_map(|said| latest(said, SAID_MAX)).copied().collect();
     let mut rows: BTreeSet<usize> = latest(&told, CAUSES_MAX).iter().copied().chain([last]).collect();
     let others =
         (0..last).rev().filter(|place| all[*place].is_notable() && causes.binary_search(place).is_err());
-    rows.extend(others.clone().take(OTHERS_MAX));
+    rows.extend(others.clone().take(OTHERS_MAX).chain(focused.iter().copied()));
     // Faults injected into the node often explain a failure, however long ago they were.
     let befell = |place: &usize| {
         all[*place].node == all[last].node && all[*place].kind != "effect" && all[*place].nanos > 0
@@ -132,10 +137,7 @@ impl Diagram<'_, '_> {
     /// Draws the overview, in which time runs to the right across the width of the page.
     fn whole(&self) -> Markup {
         let end = self.nanos(self.last);
-        let share = |nanos: u64| {
-            let share = u128::from(nanos.min(end)) * 10_000 / u128::from(end.max(1));
-            format!("{}.{:02}%", share / 100, share % 100)
-        };
+        let share = |nanos: u64| percent(nanos, end);
         let top = |lane: usize| (lane + 2) * ROW;
         let bottom = top(self.lanes.len());
         let forwards =
@@ -163,7 +165,9 @@ impl Diagram<'_, '_> {
                     @for (span, (y, height)) in self.spans.iter().filter_map(|span| Some((span, extent(span)?))) {
                         @let lasts = self.nanos(span.to).saturating_sub(self.nanos(span.from));
                         @let (x, width) = (share(self.nanos(span.from)), share(lasts));
-                        rect class=(class(span)) x=(x) y=(y) width=(width) height=(height) { title { (self.about(span)) } }
+                        rect class=(class(span)) x=(x) y=(y) width=(width) height=(height) data-event=(self.events.all()[span.from].number) {
+                            title { (self.about(span)) }
+                        }
                         @if is_labelled(span) && lasts > end / 28 {
                             svg.narrow[lasts < end / 8] x=(x) y=(y) width=(width) height=(ROW) {
                                 text x="3" y="13" { (first_word(span)) }
@@ -194,6 +198,15 @@ impl Diagram<'_, '_> {
     /// Draws the close-up, in which time runs down, with a row for each event.
     fn close_up(&self) -> Markup {
         let (right, bottom) = (MARGIN + self.involved.len() * LANE, HEAD + self.rows.len() * ROW);
+        let said = |place: usize, letters: usize| {
+            let event = &self.events.all()[place];
+            let said = format!("{} s {}", Seconds::from_nanos(event.nanos), self.events.sentence(event));
+            shortened(&said, event.letters(letters))
+        };
+        // A line with a remedy is not shortened, and may make the figure wider.
+        let longest = self.rows.iter().map(|place| said(*place, LETTERS_MAX).chars().count()).max();
+        let text =
+            longest.filter(|longest| *longest > LETTERS_MAX + 1).map_or(TEXT, |longest| longest * LETTER);
         let lights = self.lights();
         let light = |place: usize| lights.get(&place).map_or("", String::as_str);
         let extent = |span: &Span<'_>| match span.track {
@@ -216,7 +229,7 @@ impl Diagram<'_, '_> {
                 summary { @if self.causes.is_empty() { "The last events" } @else { "What led to it" } }
                 figure {
                     div class="wide" {
-                        svg class="close" width=(right + TEXT) height=(bottom) role="list" aria-label="Events, the earliest first" {
+                        svg class="close" width=(right + text) height=(bottom) role="list" aria-label="Events, the earliest first" {
                             g aria-hidden="true" {
                                 @for (span, (x, width)) in spans.filter_map(|span| Some((span, extent(span)?))) {
                                     @let (from, to) = (self.y(span.from), self.y(span.to));
@@ -233,12 +246,11 @@ impl Diagram<'_, '_> {
                             }
                             @for (row, place) in self.rows.iter().copied().enumerate() {
                                 @let (event, y) = (&self.events.all()[place], self.y(place));
-                                @let said = format!("{} s {}", Seconds::from_nanos(event.nanos), self.events.sentence(event));
                                 g class={ "row r" (row) (light(place)) } tabindex="0" role="listitem" {
-                                    title { "event " (event.number) ", " (shortened(&said, 3 * LETTERS_MAX)) }
-                                    rect x=(right) y=(y - ROW / 2) width=(TEXT - 1) height=(ROW - 1) {}
+                                    title { "event " (event.number) ", " (said(place, 3 * LETTERS_MAX)) }
+                                    rect x=(right) y=(y - ROW / 2) width=(text - 1) height=(ROW - 1) {}
                                     @if let Some(x) = self.x(event.node) { circle cx=(x) cy=(y) r="4" {} }
-                                    text x=(right + 8) y=(y + 4) { (shortened(&said, LETTERS_MAX)) }
+                                    text x=(right + 8) y=(y + 4) { (said(place, LETTERS_MAX)) }
                                 }
                             }
                         }
@@ -325,10 +337,18 @@ const fn is_labelled(span: &Span<'_>) -> bool {
     matches!(span.track, Track::Steps | Track::Rounds)
 }
 
-fn class(span: &Span<'_>) -> &'static str {
+/// A part of `whole` as an SVG length.
+pub(super) fn percent(part: u64, whole: u64) -> String {
+    let share = u128::from(part.min(whole)) * 10_000 / u128::from(whole.max(1));
+    format!("{}.{:02}%", share / 100, share % 100)
+}
+
+pub(super) fn class(span: &Span<'_>) -> &'static str {
     match span.track {
         Track::Steps => "step",
         Track::Rounds if span.is_abandoned => "round abandoned",
+        // The label of a round gains a second word when it ends.
+        Track::Rounds if !span.label.contains(' ') => "round open",
         Track::Rounds => "round",
         Track::Leads { .. } => "leads",
         Track::Faults { .. } => "fault",
@@ -370,5 +390,13 @@ mod tests {
             "it led to its delivery and to the seal: {drawn}"
         );
         assert!(!draw(&events, End::Moment(16)).into_string().contains(" cause c"));
+    }
+
+    #[test]
+    fn the_last_events_include_the_node_that_exited() {
+        let later = (19..40).map(|number| format!("{number} 9000002 n0 effect Sealed #00\n"));
+        let lines = format!("{SAMPLE}18 9000001 n1 note exit #00\n{}", String::from_iter(later));
+        let drawn = draw(&Events::read(&lines), End::After { last: 39, focus: 18 }).into_string();
+        assert!(drawn.contains("aggregator-1 note exit") && drawn.contains("event 39,"), "{drawn}");
     }
 }

@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 
 use super::overview::url;
-use super::{Report, verbatim};
+use super::{Report, detail, label, verbatim};
 use crate::Failure;
 use crate::render::cluster::{Alike, Cluster, Clusters, Example};
 use crate::words::{counted, one_line, printable};
@@ -34,7 +34,7 @@ impl Report {
             @if clusters.earlier().next().is_some() {
                 section {
                     h2 { "Earlier failures" }
-                    ul { @for (alike, trend) in clusters.earlier() { li { span class={ "trend " (trend) } { (trend) } " " (alike) } } }
+                    ul { @for (alike, trend) in clusters.earlier() { li { span class={ "trend " (trend) } { (trend) } " " (described(alike)) } } }
                 }
             }
         }
@@ -49,7 +49,7 @@ impl Report {
             article {
                 h3 class="failed" {
                     @if let Some(trend) = clusters.trend(alike) { span class={ "trend " (trend) } { (trend) } " " }
-                    (alike) " in " (name) @if others > 0 { " and " (others) " more" }
+                    (described(alike)) " in " (name) @if others > 0 { " and " (others) " more" }
                 }
                 p {
                     (counted(cluster.runs, "run")) "."
@@ -68,12 +68,17 @@ impl Report {
     }
 }
 
+/// The key of a cluster, which begins with the name of its verdict, with that name in words.
+fn described(alike: &Alike) -> String {
+    alike.to_string().replacen(alike.verdict.name(), label(alike.verdict.name()), 1)
+}
+
 /// `source` is the text of the scenario.
 pub(super) fn found(failure: &Failure, source: &str) -> Markup {
     html! {
         p { "Expected: " (printable(&one_line(&failure.sentence))) }
         p { "Found after " (failure.at_s) " s" @if let Some(node) = &failure.node { ", on " (printable(node)) } ":" }
-        (verbatim(&failure.detail))
+        (detail::render(&failure.detail))
         @if !failure.events.is_empty() {
             p { "Related events:" }
             ol { @for event in &failure.events { li { (event) } } }

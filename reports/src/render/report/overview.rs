@@ -7,7 +7,7 @@ use core::fmt::Write as _;
 
 use maud::{Markup, html};
 
-use super::{Report, class};
+use super::{Report, class, label};
 use crate::words::{counted, time};
 use crate::{ScenarioResult, Verdict, properties};
 
@@ -36,10 +36,10 @@ impl Report {
         let all = self.scenarios.len();
         html! {
             div class="filters" role="radiogroup" aria-label="Which scenarios to show" {
-                @for (id, label, count) in [("all", "All", all), ("passed", "Passed", passed), ("failed", "Failed", all - passed)] {
+                @for (id, name, count) in [("all", "All", all), ("passed", "Passed", passed), ("failed", "Failed", all - passed)] {
                     label class=[(count > 0 && id != "all").then_some(if id == "passed" { "held" } else { "failed" })] {
                         input type="radio" name="filter" id={ "show-" (id) } checked[id == "all"];
-                        (label) " " b { (count) }
+                        (name) " " b { (count) }
                     }
                 }
             }
@@ -67,7 +67,7 @@ impl Report {
                             @for scenario in self.failed_first() {
                                 tr class=(filter(scenario)) {
                                     td { a href={ "#" (scenario.name) } { (scenario.title) } (self.failed_seeds(scenario)) }
-                                    td class=(class(&scenario.outcome)) { (scenario.outcome) }
+                                    td class=(class(&scenario.outcome)) { (label(&scenario.outcome)) }
                                     td class="number" { (self.passed(scenario)) }
                                     td class="number narrow" { (scenario.counts.rounds_finalized) }
                                     td class="number narrow" { (time(scenario.simulated_s)) }
@@ -96,7 +96,7 @@ impl Report {
                     h2 { "Properties" }
                     @if !violated.is_empty() { div class="is-failed" { (property_table(&violated)) } }
                     details class="is-passed" {
-                        summary { (held) " held" @if others.len() > held { ", " (others.len() - held) " had no cases" } }
+                        summary { (held) " never violated" @if others.len() > held { ", " (others.len() - held) " had no cases" } }
                         (property_table(&others))
                         p class="note" { "A case is one round, partial, vote or step that a property has checked." }
                     }
@@ -155,7 +155,7 @@ fn property_table(rows: &[(u64, &str, &Checked)]) -> Markup {
                             @if *violations > 0 {
                                 td class="failed" { "violated in " (counted(*violations, "run")) }
                             } @else if checked.cases > 0 {
-                                td class="held" { "held" }
+                                td class="held" { "never violated" }
                             } @else {
                                 td { "no cases" }
                             }
