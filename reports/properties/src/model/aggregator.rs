@@ -194,7 +194,7 @@ impl Aggregator {
 
     fn tells_all(&self, turn: &Turn<'_>, what: &str, is_it: impl Fn(&Message) -> bool) -> Verdict {
         exactly(
-            true,
+            &[],
             self.clients.keys().chain(&self.relays.linked).all(|client| turn.tells(client, &is_it)),
             what,
         )

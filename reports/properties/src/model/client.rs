@@ -447,10 +447,17 @@ impl Client {
             }
             _ => return Err("does not draw a slot or a lot as the layout requires".into()),
         };
-        let may_write = header.round.0.is_multiple_of(self.config.cadence.max(1).into())
-            && header.min_participants >= self.told.participant_floor;
-        let letter = self.letters.iter().find(|letter| may_write && letter.is_waiting());
-        exactly(letter.is_some(), !cover, "write in this round")?;
+        let letter = self.letters.iter().find(|letter| letter.is_waiting());
+        let conditions = [
+            (letter.is_some(), "no message waits that cannot have been read yet"),
+            (
+                header.round.0.is_multiple_of(self.config.cadence.max(1).into()),
+                "its cadence excludes this round",
+            ),
+            (header.min_participants >= self.told.participant_floor, "the round's floor is below its own"),
+        ];
+        exactly(&conditions, !cover, "write in this round")?;
+        let letter = letter.filter(|_| !cover);
         let text = letter.map(|letter| &*letter.text).unwrap_or_default();
         need(sealed == text, "seals something other than the oldest message that cannot have been read yet")?;
         Ok(letter.map(|letter| letter.request))
@@ -576,13 +583,18 @@ impl Client {
     }
 
     fn judge_envelopes(&mut self, turn: &Turn<'_>) -> Verdict {
-        let is_due = core::mem::take(&mut self.own.is_asked_for) && self.own.is_needed;
+        let is_asked_for = core::mem::take(&mut self.own.is_asked_for);
+        let is_due = is_asked_for && self.own.is_needed;
         let due =
             self.own.current.iter().filter(|_| is_due).map(|current| (self.own.recipient, current.digest));
         let sent = turn.sent.iter().filter_map(|(to, sent)| {
             if let Message::Envelope(one) = &**sent { Some((*to, one.header)) } else { None }
         });
-        exactly(is_due, sent.clone().next().is_some(), "send its envelope")?;
+        let conditions = [
+            (self.own.is_needed, "no open round needs it"),
+            (is_asked_for, "it is not new, and its recipient has not asked for it"),
+        ];
+        exactly(&conditions, sent.clone().next().is_some(), "send its envelope")?;
         need(sent.eq(due), "sends its aggregator an envelope other than that of the open round")
     }
 
@@ -617,13 +629,19 @@ impl Client {
         for report in turn.reports() {
             let Report::Published { request, outcome, .. } = *report else { continue };
             let letter = self.letters.extract_if(.., |letter| letter.request == request).next();
-            let has_grounds = match letter.and_then(|letter| letter.envelope) {
-                Some(envelope) => outcome == Outcome::Unknown && envelope.may_end <= turn.now,
-                None => self.outcomes.extract_if(.., |due| *due == (request, outcome)).count() == 1,
+            let (has_grounds, otherwise) = match letter.and_then(|letter| letter.envelope) {
+                Some(envelope) => (
+                    outcome == Outcome::Unknown && envelope.may_end <= turn.now,
+                    "the result of its round is still awaited",
+                ),
+                None => (
+                    self.outcomes.extract_if(.., |due| *due == (request, outcome)).count() == 1,
+                    "no record or disclaimer gives it that outcome",
+                ),
             };
             if !has_grounds {
                 return Err(Broken::from(format!(
-                    "reports message {} as {} without a reason",
+                    "reports message {} as {} without a reason: {otherwise}",
                     request.0,
                     outcome.name()
                 )));

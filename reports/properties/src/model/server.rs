@@ -18,7 +18,7 @@ use zipnet_core::wire::message::{
 use zipnet_core::wire::registry::ClientRegistry;
 
 use super::log::{Change, Log};
-use super::turn::{Broken, Turn, Verdict, exactly, need};
+use super::turn::{Broken, Turn, Verdict, exactly, need, obstacle};
 use super::words::{are_most, refused_max, roster, signatures};
 use crate::hash;
 
@@ -308,7 +308,10 @@ impl Server {
                     let is_answered =
                         turn.tells(from, |told| matches!(told, Message::AggregateApplied { .. }));
                     return exactly(
-                        (aggregate.round, aggregate.header) == (log.opened, open.digest),
+                        &[(
+                            (aggregate.round, aggregate.header) == (log.opened, open.digest),
+                            "it is of another round",
+                        )],
                         is_answered,
                         "acknowledge an aggregate",
                     );
@@ -391,8 +394,15 @@ impl Server {
             self.log.open.as_ref().is_some_and(|it| it.unsigned.is_empty() && it.aggregate.is_none());
         let (in_use, was_repeat) = (self.log.aggregator, self.log.series().is_some());
         let Some(changes) = self.log.enter(&self.config.committee, command, turn)? else { return Ok(()) };
-        let must = changes.contains(&Change::Abandoned) && self.own.promise == Some(Promise::Signed);
-        exactly(must, turn.jobs().any(|job| matches!(job, Job::Disclaim { .. })), "disclaim a round")?;
+        let conditions = [
+            (changes.contains(&Change::Abandoned), "this entry abandons none"),
+            (
+                self.own.promise == Some(Promise::Signed),
+                "it has not signed the header, or has begun its partial",
+            ),
+        ];
+        let must = obstacle(&conditions).is_none();
+        exactly(&conditions, turn.jobs().any(|job| matches!(job, Job::Disclaim { .. })), "disclaim a round")?;
         self.own.disclaiming.extend(before.filter(|_| must));
         for change in changes {
             match change {
@@ -524,13 +534,13 @@ impl Server {
                     .config
                     .aggregator
                     .map_or(self.told.first_come.contains(&bundle.peer), |chosen| chosen == bundle.peer);
-                need(
-                    may && self.told.links.contains_key(&bundle.peer),
-                    "approves an aggregator without a reason",
-                )
+                need(may, "approves an aggregator that is neither its operator's choice nor the first")?;
+                need(self.told.links.contains_key(&bundle.peer), "approves an aggregator that is not linked")
             }
             (Job::Refuse { client, refuse, .. }, _) => {
-                exactly(self.told.unwanted.contains(client), *refuse, "refuse a client")
+                let conditions =
+                    [(self.told.unwanted.contains(client), "its operator does not refuse that one")];
+                exactly(&conditions, *refuse, "refuse a client")
             }
             _ => Ok(()),
         }
@@ -544,7 +554,10 @@ impl Server {
             let is_unwanted = told.unwanted.contains(&client.peer);
             let is_unlisted = self.is_unlisted(&client.peer);
             if refused.get(place) {
-                return need(is_unwanted || is_unlisted || gates, "excludes a client without a reason");
+                return need(
+                    is_unwanted || is_unlisted || gates,
+                    "excludes a client that is neither refused nor unlisted",
+                );
             }
             need(!is_unlisted, "admits a client that is not on its allow-list")?;
             need(!(is_unwanted && has_room), "admits a client that its operator refuses")?;
@@ -560,7 +573,12 @@ impl Server {
         let Some(since) = self.told.stop else { return need(!self.own.stopped, "stops by itself") };
         let (has_left, is_needed) = (!self.takes_part(), self.told.leads && self.log.voters.len() > 1);
         let hands_over = turn.effects.iter().any(|effect| matches!(effect, Effect::HandOver));
-        exactly(has_left && is_needed && !self.own.handed_over, hands_over, "transfer leadership")?;
+        let conditions = [
+            (has_left, "it still takes part in rounds"),
+            (is_needed, "it does not lead other voters"),
+            (!self.own.handed_over, "it has already done so"),
+        ];
+        exactly(&conditions, hands_over, "transfer leadership")?;
         self.own.handed_over |= hands_over;
         let is_free = has_left && !is_needed && self.own.disclaiming.is_empty();
         turn.at(if is_free { since } else { since.after(self.config.stop_budget) }, self.own.stopped, "end")

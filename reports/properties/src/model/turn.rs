@@ -67,14 +67,27 @@ pub(super) fn need(holds: bool, otherwise: &str) -> Verdict {
     if holds { Ok(()) } else { Err(Broken::from(otherwise)) }
 }
 
-/// Checks that an action is taken if and only if it is due.
+/// A condition for an action: whether it holds, and a clause for the case that it does not.
+pub(super) type Condition = (bool, &'static str);
+
+/// The clause of the first condition that does not hold.
+pub(super) fn obstacle(conditions: &[Condition]) -> Option<&'static str> {
+    conditions.iter().find(|(holds, _)| !holds).map(|(_, otherwise)| *otherwise)
+}
+
+/// Checks that an action is taken if and only if all its conditions hold.
 #[track_caller]
-pub(super) fn exactly(is_due: bool, is_done: bool, what: &str) -> Verdict {
-    match (is_due, is_done) {
-        (true, false) => Err(Broken::from(format!("fails to {what}"))),
-        (false, true) => Err(Broken::from(format!("tries to {what} without a reason"))),
+pub(super) fn exactly(conditions: &[Condition], is_done: bool, what: &str) -> Verdict {
+    match (obstacle(conditions), is_done) {
+        (None, false) => Err(Broken::from(format!("fails to {what}"))),
+        (Some(why), true) => Err(unjustified(what, why)),
         _ => Ok(()),
     }
+}
+
+#[track_caller]
+pub(super) fn unjustified(what: &str, why: &str) -> Broken {
+    Broken::from(format!("tries to {what} without a reason: {why}"))
 }
 
 /// An input and the effects that it caused.
@@ -120,14 +133,19 @@ impl<'a> Turn<'a> {
     /// Checks an action that is still pending: it must not be due yet, and the machine must wake up in time for it.
     #[track_caller]
     pub(super) fn by(&self, due: Time, what: &str) -> Verdict {
-        exactly(due <= self.now, false, what)?;
+        exactly(&[(due <= self.now, "it is not due")], false, what)?;
         if self.wakes <= due { Ok(()) } else { Err(Broken::from(format!("sets no timer to {what}"))) }
     }
 
     /// Checks that an action is taken as soon as it is due, and no sooner.
     #[track_caller]
     pub(super) fn at(&self, due: Time, is_done: bool, what: &str) -> Verdict {
-        if is_done { exactly(due <= self.now, true, what) } else { self.by(due, what) }
+        match (is_done, due) {
+            (false, _) => self.by(due, what),
+            (true, due) if due <= self.now => Ok(()),
+            (true, Time::NEVER) => Err(unjustified(what, "it is not due at any time")),
+            (true, due) => Err(unjustified(what, &format!("it is due only in {:?}", due.since(self.now)))),
+        }
     }
 
     /// The relay message that was received, with its sender.
@@ -184,7 +202,18 @@ mod tests {
             |due, is_done| turn.at(Time(due), is_done, "act").err().map(|broken| broken.to_string());
         assert_eq!([verdict(10, true), verdict(20, false)], [None, None]);
         assert_eq!(verdict(10, false).unwrap(), "fails to act");
-        assert_eq!(verdict(11, true).unwrap(), "tries to act without a reason");
+        assert_eq!(verdict(11, true).unwrap(), "tries to act without a reason: it is due only in 1ns");
         assert_eq!(verdict(19, false).unwrap(), "sets no timer to act");
+    }
+
+    #[test]
+    fn an_unjustified_action_is_reported_with_the_condition_that_fails() {
+        let conditions = [(true, "it has no key"), (false, "no message waits")];
+        let broken = exactly(&conditions, true, "write").unwrap_err();
+        assert_eq!(broken.to_string(), "tries to write without a reason: no message waits");
+        assert!(
+            exactly(&conditions, false, "write").is_ok()
+                && exactly(&conditions[..1], false, "write").is_err()
+        );
     }
 }

@@ -64,7 +64,11 @@ impl Client {
         else {
             return Err("seals a repeat as if it had slots".into());
         };
-        exactly(series.first.message.is_some() && series.covers(header), !cover, "write in this repeat")?;
+        let conditions = [
+            (series.first.message.is_some(), "it did not write in the first round"),
+            (series.covers(header), "its lot is outside the range"),
+        ];
+        exactly(&conditions, !cover, "write in this repeat")?;
         need(*lot == Some(series.entry.lot()), "changes its lot within a series")?;
         need(payload.as_bytes()[..payload.text_len()] == series.text, "changes its message within a series")
     }

@@ -8,7 +8,7 @@ use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::{AnnouncedState, Command, Header};
 
 use super::{PROBES, Promise, Server};
-use crate::model::turn::{PAUSE_MAX, Turn, Verdict, exactly, need};
+use crate::model::turn::{Condition, PAUSE_MAX, Turn, Verdict, exactly, need, obstacle, unjustified};
 use crate::model::words::roster;
 
 /// How long a server must stay unreachable if only other servers report it as dead.
@@ -72,17 +72,43 @@ impl Deed {
     }
 }
 
+/// What a server owes and from when, and why it does not owe the rest.
+#[derive(Debug, Default)]
+struct Duties {
+    owed: Vec<(Deed, Time)>,
+    barred: Vec<(Deed, &'static str)>,
+}
+
+impl Duties {
+    fn add(&mut self, conditions: &[Condition], deed: Deed, from: Time) {
+        match obstacle(conditions) {
+            Some(why) => self.barred.push((deed, why)),
+            None => self.owed.push((deed, from)),
+        }
+    }
+
+    #[track_caller]
+    fn allow(&self, deed: Deed, turn: &Turn<'_>) -> Verdict {
+        if let Some(from) = self.owed.iter().filter(|(it, _)| *it == deed).map(|(_, from)| *from).min() {
+            return turn.at(from, true, deed.words());
+        }
+        let why = self.barred.iter().find(|(it, _)| *it == deed).map(|(_, why)| *why);
+        Err(unjustified(deed.words(), why.unwrap_or("the log does not await that from it")))
+    }
+}
+
 impl Server {
     pub(super) fn judge_deeds(&mut self, turn: &Turn<'_>) -> Verdict {
-        let mut duties = Vec::new();
+        let mut duties = Duties::default();
         if self.log.id.is_some() && !self.log.retired.contains(&self.config.me) {
             self.in_rounds(&mut duties, turn.now);
             self.as_a_member(&mut duties);
         }
         for effect in turn.effects.iter() {
             let Some((deed, decides)) = Deed::of(effect, self.config.me) else { continue };
-            let is_due = duties.iter().any(|(duty, from)| *duty == deed && *from <= turn.now);
-            exactly(is_due || !decides, true, deed.words())?;
+            if decides {
+                duties.allow(deed, turn)?;
+            }
             self.own.tried.insert(deed, turn.now.after(self.config.resend * PAUSE_MAX));
             if let Effect::Propose(Command::OpenRound(header)) = effect {
                 self.judge_opening(header, turn.now)?;
@@ -99,33 +125,39 @@ impl Server {
                 .insert(Deed::SignHeader(open.digest), turn.now.after(self.config.resend * PAUSE_MAX));
         }
         self.own.tried.retain(|_, again| *again > turn.now);
-        duties.into_iter().filter(|(deed, _)| self.can(*deed, turn.now)).try_for_each(|(deed, from)| {
+        duties.owed.into_iter().filter(|(deed, _)| self.can(*deed, turn.now)).try_for_each(|(deed, from)| {
             turn.by(self.own.tried.get(&deed).map_or(from, |again| from.max(*again)), deed.words())
         })
     }
 
-    fn in_rounds(&self, duties: &mut Vec<(Deed, Time)>, now: Time) {
+    fn in_rounds(&self, duties: &mut Duties, now: Time) {
         let Self { config, log, told, own, .. } = self;
-        let mut owes = |is_so: bool, deed, from| duties.extend(is_so.then_some((deed, from)));
         let mut next = own.opened_at.map_or(AT_ONCE, |last| last.after(config.round_period));
         if let Some(open) = &log.open {
-            let (promised, is_folded) = (own.promise.is_some(), open.aggregate.is_some());
+            let promised = (own.promise.is_some(), "it has not accepted the header");
+            let is_folded = open.aggregate.is_some();
             let is_repeat = open.header.repeat.is_some();
-            owes(
-                promised
-                    && open.unsigned.contains(&config.me)
-                    && (told.stop.is_none() || is_repeat || self.has_signed()),
+            duties.add(
+                &[
+                    promised,
+                    (open.unsigned.contains(&config.me), "the log does not lack its signature"),
+                    (told.stop.is_none() || is_repeat || self.has_signed(), "it is stopping"),
+                ],
                 Deed::SignHeader(open.digest),
                 AT_ONCE,
             );
-            owes(
-                promised && is_folded && open.blinding.contains(&config.me),
+            duties.add(
+                &[
+                    promised,
+                    (is_folded, "the log has no aggregate"),
+                    (open.blinding.contains(&config.me), "the log does not lack its partial"),
+                ],
                 Deed::Partial(open.digest),
                 AT_ONCE,
             );
             if let Some(since) = told.aggregate {
-                owes(
-                    !is_folded,
+                duties.add(
+                    &[(!is_folded, "the log has one")],
                     Deed::Aggregate(open.digest),
                     if told.leads { since } else { since.after(config.resend) },
                 );
@@ -154,45 +186,65 @@ impl Server {
                 }
             }
         }
-        owes(told.leads && told.stop.is_none(), Deed::Open(log.opened.next()), next);
-        owes(told.leads && self.is_repeat_due(now), Deed::Open(log.opened.next()), AT_ONCE);
+        let (leads, opening) = ((told.leads, "it does not lead"), Deed::Open(log.opened.next()));
+        duties.add(&[leads, (told.stop.is_none(), "it is stopping")], opening, next);
+        duties.add(&[leads, (self.is_repeat_due(now), "no repeat is due")], opening, AT_ONCE);
         for kept in log.records.iter().filter(|kept| kept.unsigned.contains(&config.me)) {
             let has_seen_it = own.followed.is_some_and(|followed| kept.record.round > followed);
-            owes(has_seen_it && self.takes_part(), Deed::SignRecord(kept.digest), AT_ONCE);
+            let conditions =
+                [(has_seen_it, "it has not followed that round"), (self.takes_part(), "it has departed")];
+            duties.add(&conditions, Deed::SignRecord(kept.digest), AT_ONCE);
         }
     }
 
-    fn as_a_member(&self, duties: &mut Vec<(Deed, Time)>) {
+    fn as_a_member(&self, duties: &mut Duties) {
         let Self { config, log, told, .. } = self;
-        let mut owes = |is_so: bool, deed, from| duties.extend(is_so.then_some((deed, from)));
         let (votes, leaves) =
             (log.voters.contains(&config.me), self.standing() == Some(AnnouncedState::Leaving));
-        let lacks_key = told.caught_up && !self.is_registered();
-        owes(
-            votes && lacks_key && !leaves && told.stop.is_none(),
+        let (caught_up, lacks_key) =
+            ((told.caught_up, "it has not caught up"), (!self.is_registered(), "its key is registered"));
+        duties.add(
+            &[
+                (votes, "it has no vote"),
+                caught_up,
+                lacks_key,
+                (!leaves, "it has announced its retirement"),
+                (told.stop.is_none(), "it is stopping"),
+            ],
             Deed::Announce(AnnouncedState::Registered),
             AT_ONCE,
         );
-        owes(lacks_key && leaves, Deed::Announce(AnnouncedState::Departed), AT_ONCE);
-        let retires = told.retire && self.standing() == Some(AnnouncedState::Registered);
-        owes(retires, Deed::Announce(AnnouncedState::Leaving), AT_ONCE);
+        let departure = Deed::Announce(AnnouncedState::Departed);
+        let retires = [
+            (told.retire, "its operator has not asked for that"),
+            (self.standing() == Some(AnnouncedState::Registered), "it is not registered"),
+        ];
+        duties.add(&retires, Deed::Announce(AnnouncedState::Leaving), AT_ONCE);
         if let Some(since) = told.stop {
-            let from = self.needed_until().min(since.after(config.partial_budget));
-            owes(self.takes_part() && !retires, Deed::Announce(AnnouncedState::Departed), from);
+            let conditions = [
+                (self.takes_part(), "it takes no part in rounds"),
+                (obstacle(&retires).is_some(), "it must announce its retirement first"),
+            ];
+            duties.add(&conditions, departure, self.needed_until().min(since.after(config.partial_budget)));
         }
+        duties.add(&[(leaves, "it neither stops nor retires"), caught_up, lacks_key], departure, AT_ONCE);
         for (peer, member) in log.servers.iter().filter(|(peer, _)| **peer != config.me) {
             let (is_away, standing) = (!told.links.contains_key(peer), member.said.standing);
-            owes(is_away && told.entrusted.contains_key(peer), Deed::Carry(*peer), AT_ONCE);
-            if !votes || member.witnesses.contains(&config.me) {
-                continue;
-            }
+            let is_entrusted = (told.entrusted.contains_key(peer), "that server has left none with it");
+            duties.add(&[(is_away, "that server is linked"), is_entrusted], Deed::Carry(*peer), AT_ONCE);
+            let (votes, is_new) =
+                ((votes, "it has no vote"), (!member.witnesses.contains(&config.me), "it has already voted"));
             let is_silent =
                 told.failures.get(peer) >= Some(&PROBES) || is_away && standing == AnnouncedState::Departed;
             let has_left =
                 standing == AnnouncedState::Leaving && (is_away && is_silent || !log.voters.contains(peer));
-            owes(has_left || is_silent && told.dead.contains(peer), Deed::Testify(*peer), AT_ONCE);
+            let is_gone = (has_left || is_silent, "that server may still answer");
+            let is_dead =
+                (has_left || told.dead.contains(peer), "its operator has not declared that server dead");
+            duties.add(&[votes, is_new, is_gone, is_dead], Deed::Testify(*peer), AT_ONCE);
             if let Some(since) = told.reported.get(peer) {
-                owes(is_silent, Deed::Testify(*peer), since.after(HEARSAY));
+                let conditions = [votes, is_new, (is_silent, "that server may still answer")];
+                duties.add(&conditions, Deed::Testify(*peer), since.after(HEARSAY));
             }
         }
     }
@@ -249,7 +301,11 @@ impl Server {
             (header.previous.round, header.previous.record) == self.log.previous(),
             "proposes a header with a stale previous round or record",
         )?;
-        exactly(self.is_repeat_due(now), header.repeat.is_some(), "open a repeat")?;
+        exactly(
+            &[(self.is_repeat_due(now), "no series continues")],
+            header.repeat.is_some(),
+            "open a repeat",
+        )?;
         if header.repeat.is_some() {
             return Ok(());
         }
