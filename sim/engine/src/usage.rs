@@ -1,4 +1,5 @@
-//! The table in a failure report that shows each running node's aggregator, pins, lists, manifest and image.
+//! The table in a failure report that shows where the running nodes' aggregators, pins, lists, manifests and images
+//! differ.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,15 +8,16 @@ use zipnet_facts::variable::{AGGREGATOR, ALLOWED_SERVERS, RELAY_OF, RELAYS, SERV
 use zipnet_reports_format::words::counted;
 use zipnet_scenarios_format::node::Role;
 
+use self::table::Row;
+pub(super) use self::table::Table;
 use super::Run;
 use crate::site::Site;
 use crate::site::cast::NodeId;
 
+mod table;
+
 /// The variables that the table shows, and that need no note if they differ.
 pub(super) const SHOWN: [&str; 5] = [AGGREGATOR, ALLOWED_SERVERS, RELAY_OF, RELAYS, SERVERS];
-
-/// The most rows of the table. Marked ones are the last to be left out.
-const ROWS_MAX: usize = 14;
 
 /// What a node uses, and what is wrong with that.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -27,45 +29,11 @@ struct Use {
 /// What a node uses of one kind, if it uses any.
 type Lookup<'a> = &'a dyn Fn(NodeId) -> Option<Use>;
 
-struct Row {
-    is_marked: bool,
-    what: &'static str,
-    nodes: String,
-    value: String,
-}
-
-/// A row for each group of nodes that use the same thing.
-pub(super) struct Table(Vec<Row>);
-
-impl Table {
-    pub(super) fn has_marks(&self) -> bool {
-        self.0.iter().any(|row| row.is_marked)
-    }
-
-    /// Its lines, each with a line end before it.
-    pub(super) fn lines(&self) -> String {
-        let mut rows: Vec<_> = self.0.iter().collect();
-        rows.sort_by_key(|row| {
-            let mut of_kind = self.0.iter().filter(|other| other.what == row.what);
-            !of_kind.any(|other| other.is_marked)
-        });
-        rows.truncate(ROWS_MAX);
-        let width = |of: fn(&Row) -> usize| rows.iter().map(|row| of(row)).max().unwrap_or(0);
-        let (first, second) = (width(|row| row.what.len()), width(|row| row.nodes.len()));
-        let legend = if self.has_marks() { " (* marks a difference)" } else { "" };
-        let heading = (!rows.is_empty()).then(|| format!("\nwhat the running nodes use{legend}:"));
-        let lines = rows.iter().map(|Row { is_marked, what, nodes, value }| {
-            format!("\n{} {what:first$}  {nodes:second$}  {value}", if *is_marked { '*' } else { ' ' })
-        });
-        heading.into_iter().chain(lines).collect()
-    }
-}
-
 impl<S: Site> Run<'_, S> {
     /// `aggregators` has the peer id of the aggregator that each node reports.
     pub(super) fn usage(&self, aggregators: &BTreeMap<NodeId, String>) -> Table {
         let kinds: [(&str, Lookup<'_>); 11] = [
-            ("aggregator", &|node| Some(self.aggregator_use(aggregators.get(&node)?))),
+            ("aggregator", &|node| self.aggregator_use(node, aggregators.get(&node)?)),
             ("aggregator list", &|node| self.aggregator_list(node, AGGREGATOR)),
             ("relay list", &|node| self.relay_list(node, Role::Aggregator)),
             ("relay of", &|node| self.aggregator_list(node, RELAY_OF)),
@@ -79,7 +47,7 @@ impl<S: Site> Run<'_, S> {
                 Some(Use { value: self.site.cast().images.running(node)?.0.clone(), flaw: None })
             }),
         ];
-        let mut rows = Vec::new();
+        let (mut flawed, mut others) = (Vec::new(), Vec::new());
         for home in 0..self.site.cast().deployments().len() {
             let running: Vec<_> = Role::ALL.into_iter().flat_map(|role| self.up(home, role)).collect();
             for (what, of) in kinds {
@@ -87,10 +55,15 @@ impl<S: Site> Run<'_, S> {
                 for node in &running {
                     of(*node).into_iter().for_each(|used| groups.entry(used).or_default().push(*node));
                 }
-                rows.extend(self.rows(what, groups));
+                if groups.keys().any(|used| used.flaw.is_some()) {
+                    flawed.extend(self.rows(what, groups));
+                } else if groups.len() > 1 {
+                    others.extend(self.rows(what, groups));
+                }
             }
         }
-        Table(rows)
+        flawed.append(&mut others);
+        Table(flawed)
     }
 
     /// The groups with a flaw are marked, or else all but the largest.
@@ -106,17 +79,22 @@ impl<S: Site> Run<'_, S> {
             } else {
                 self.ranges(nodes)
             };
-            Row { is_marked, what, nodes, value }
+            // The names must be in place before the columns are measured.
+            Row { is_marked, what, value: self.named(&value), nodes }
         };
         let mut rows: Vec<_> = groups.into_iter().map(row).collect();
         rows.sort_by_key(|row| !row.is_marked);
         rows
     }
 
-    fn aggregator_use(&self, peer: &str) -> Use {
-        let member = self.site.cast().all().find(|(_, member)| member.peer.to_string().starts_with(peer));
-        let is_running = member.is_some_and(|(node, _)| self.site.is_up(node));
-        Use { value: peer.to_owned(), flaw: (!is_running).then(|| "not running".to_owned()) }
+    /// A reader or a relay may be linked with a standby, and a client with a relay. That is no difference.
+    fn aggregator_use(&self, node: NodeId, peer: &str) -> Option<Use> {
+        let cast = self.site.cast();
+        let member = cast.all().find(|(_, member)| member.peer.to_string().starts_with(peer));
+        let running = member.map(|(used, _)| used).filter(|used| self.site.is_up(*used));
+        let is_free = |used| cast.reads(node) || cast.runs_as_relay(node) || cast.runs_as_relay(used);
+        let flaw = running.is_none().then(|| "not running".to_owned());
+        (!running.is_some_and(is_free)).then(|| Use { value: peer.to_owned(), flaw })
     }
 
     /// A server names its aggregators in `AGGREGATOR`, and a relay in `RELAY_OF`.

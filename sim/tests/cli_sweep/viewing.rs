@@ -134,8 +134,9 @@ fn the_explorer_shows_the_state_that_a_replay_does_and_gives_the_terminal_back()
     let screens = on_terminal(&folder().0, "stty rows 200 cols 300", &explore, ":2000\nsq").exits(0).out;
     assert!(screens.ends_with("\x1b[?1049l"), "the last line is {:?}", screens.rsplit("\x1b[2K").next());
     let replayed = folder().exits(&format!("replay {FAILING} --until 2000"), 0).all();
+    assert!(replayed.split_once("after event").unwrap().1.lines().all(|line| line.len() <= 80), "{replayed}");
     let (_, status) = replayed.split_once("\nserver-1\n").expect(&replayed);
-    has_all(&screens, &status.lines().take(5).collect::<Vec<_>>());
+    has_all(&screens, &status.lines().take(5).map(str::trim).collect::<Vec<_>>());
 }
 
 #[test]

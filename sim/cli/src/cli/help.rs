@@ -37,7 +37,7 @@ const NUMERIC: [&str; 4] = ["TIME", "EVENT|TIME", "N|A..B", "I/N"];
 pub(super) fn complete(command: Command, arguments: &[OsString]) -> Command {
     let mut command = command
         .color(color(arguments))
-        .max_term_width(terminal::WIDTH_MAX)
+        .max_term_width(terminal::TABLE_WIDTH_MAX)
         .mut_subcommands(|subcommand| subcommand.mut_args(take_negative_values));
     // Adds the `help` command.
     command.build();
@@ -45,7 +45,7 @@ pub(super) fn complete(command: Command, arguments: &[OsString]) -> Command {
     let heading = |title: &str| format!("{style}{title}:{style:#}\n");
     let literal = *command.get_styles().get_literal();
     let row = |name: &str, width: usize, text: &str| {
-        terminal::wrap(&format!("  {literal}{name:width$}{literal:#}  "), text) + "\n"
+        terminal::wrap_row(&format!("  {literal}{name:width$}{literal:#}  "), text) + "\n"
     };
 
     let mut template = String::from("{about-with-newline}\n{usage-heading} {usage}\n\n");

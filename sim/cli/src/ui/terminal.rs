@@ -6,7 +6,10 @@ use textwrap::{Options, WordSplitter};
 use zipnet_reports::words::printable;
 
 /// The widest that output gets, and its width without a terminal.
-pub(crate) const WIDTH_MAX: usize = 100;
+const WIDTH_MAX: usize = 100;
+
+/// The widest that a table gets, also without a terminal.
+pub(crate) const TABLE_WIDTH_MAX: usize = 80;
 
 /// Text is not wrapped to less than this, however narrow the terminal is.
 const WIDTH_MIN: usize = 40;
@@ -32,9 +35,17 @@ pub(crate) fn wrap_item(lead: &str, text: &str) -> String {
     fill(width(), lead, 2, text)
 }
 
+/// [`wrap`] for a row of a table, whose last cell is `text`.
+pub(crate) fn wrap_row(lead: &str, text: &str) -> String {
+    fill(width().min(TABLE_WIDTH_MAX), lead, 0, text)
+}
+
 fn fill(width: usize, lead: &str, hanging: usize, text: &str) -> String {
     let words = text.trim_start_matches(' ');
-    let lead = format!("{lead}{}", " ".repeat((text.len() - words.len()).min(width / 4)));
+    // A line that fits keeps all its spaces, since it may continue the last column of a table.
+    let fits = console::measure_text_width(lead) + console::measure_text_width(text) <= width;
+    let spaces = (text.len() - words.len()).min(if fits { width } else { width / 4 });
+    let lead = format!("{lead}{}", " ".repeat(spaces));
     let indent = " ".repeat(console::measure_text_width(&lead) + hanging);
     // Names such as `server-1` stay in one piece.
     let options = Options::new(width).word_splitter(WordSplitter::NoHyphenation);
@@ -66,6 +77,7 @@ mod tests {
     fn text_is_wrapped_behind_its_lead() {
         assert_eq!(wrap_to(16, "ok  ", "stop then server-1 \x1b"), "ok  stop then\n    server-1 \u{fffd}");
         assert_eq!(wrap_to(16, "> ", "  both   one two"), ">   both   one\n    two");
+        assert_eq!(wrap_to(16, "> ", "           one"), ">            one");
         assert_eq!(fill(12, "> ", 2, "one two three"), "> one two\n    three");
         assert_eq!(wrap_to(6, "> ", "abcdefg"), "> abcd\n  efg");
     }

@@ -168,9 +168,20 @@ fn at_event(job: &Job, event: u64, only: Option<&String>) -> Result<Exit, Exit> 
     }
     to_stdout(&format!("\nthe same run up to this event\nafter event {event}:"));
     for (node, status) in statuses.iter().filter(|(node, _)| only.is_none_or(|only| only == *node)) {
-        to_stdout(&format!("\n{node}\n{}", status.trim_end()));
+        to_stdout(&format!("\n{node}"));
+        status.trim_end().lines().for_each(|line| to_stdout(&status_row(line)));
     }
     Ok(Exit::Held)
+}
+
+/// Wraps a line of a status behind its first column, or else behind its first word.
+fn status_row(line: &str) -> String {
+    /// A peer id has 64 digits, and must fit behind the lead.
+    const LEAD_MAX: usize = terminal::TABLE_WIDTH_MAX - 64;
+    let gap = line.find("  ").or_else(|| line.find(' ')).unwrap_or(0);
+    let start = line.len() - line[gap..].trim_start().len();
+    let (lead, text) = line.split_at(if start <= LEAD_MAX { start } else { 0 });
+    terminal::wrap_row(lead, text)
 }
 
 /// Prints where a replay diverged from its trace.

@@ -50,14 +50,16 @@ impl Layout {
     /// A layout whose name column fits these names, as far as the width allows.
     pub(super) fn new<'a>(width: usize, has_color: bool, names: impl Iterator<Item = &'a str>) -> Self {
         let longest = names.map(measure_text_width).max().unwrap_or(0);
-        Self { width, name_width: longest.min(width.saturating_sub(BEFORE_NAME + AFTER_NAME)), has_color }
+        let room = width.min(terminal::TABLE_WIDTH_MAX).saturating_sub(BEFORE_NAME + AFTER_NAME);
+        Self { width, name_width: longest.min(room), has_color }
     }
 
     /// The line of a scenario.
     pub(super) fn scenario(self, exit: Exit, time: Seconds, name: &str, count: &str) -> String {
         let padding = " ".repeat(self.name_width.saturating_sub(measure_text_width(name)));
         let text = format!("{name}{padding}  {count}");
-        self.labelled(Label::Scenario(exit), Some(time), &text)
+        let row = Self { width: self.width.min(terminal::TABLE_WIDTH_MAX), ..self };
+        row.labelled(Label::Scenario(exit), Some(time), &text)
     }
 
     /// A label, perhaps a time, and text that is wrapped behind them.
@@ -135,7 +137,7 @@ mod tests {
         let name = "\x1b[2J".to_owned() + &"long/".repeat(50);
         let layout = Layout::new(100, true, [name.as_str()].into_iter());
         let text = layout.scenario(Exit::Held, Seconds::ZERO, &name, "1 passed");
-        assert!(text.lines().all(|line| measure_text_width(line) <= 100), "{text}");
+        assert!(text.lines().all(|line| measure_text_width(line) <= 80), "{text}");
         assert!(text.ends_with("1 passed") && !text.contains("\x1b[2J"), "{text}");
     }
 }
