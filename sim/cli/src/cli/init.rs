@@ -10,7 +10,7 @@ use zipnet_reports::Exit;
 use crate::embedded;
 use crate::sweep::one::quoted_path;
 use crate::ui::output;
-use crate::ui::streams::{to_stderr, to_stdout};
+use crate::ui::streams::{shown, to_stderr, to_stdout};
 
 /// Each file's path below the folder, and its template.
 const FILES: [(&str, &str); 2] = [
@@ -53,7 +53,7 @@ pub(crate) fn run(flags: &Flags) -> Exit {
     if let Err(exit) = write_all(&files) {
         return exit;
     }
-    files.iter().for_each(|(path, _)| to_stdout(&format!("created {}", path.display())));
+    files.iter().for_each(|(path, _)| to_stdout(&format!("created {}", shown(path))));
     to_stdout("\nNext, check the scenario and run it:\n");
     if flags.folder != Path::new(".") {
         to_stdout(&format!("    cd {}", quoted_path(&flags.folder)));
@@ -68,7 +68,7 @@ pub(crate) fn run(flags: &Flags) -> Exit {
 
 fn write_all(files: &[(PathBuf, String)]) -> Result<(), Exit> {
     if let Some((path, _)) = files.iter().find(|(path, _)| path.symlink_metadata().is_ok()) {
-        to_stderr(&format!("error: {} already exists; nothing was written", path.display()));
+        to_stderr(&format!("error: {} already exists; nothing was written", shown(path)));
         return Err(Exit::Configuration);
     }
     files.iter().try_for_each(|(path, _)| output::prepare_file(path))?;

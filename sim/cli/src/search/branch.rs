@@ -19,7 +19,7 @@ use crate::sweep::process::{self, Fence, Job, Outcome};
 use crate::sweep::report::describe;
 use crate::sweep::{one, selection};
 use crate::ui::input::Input;
-use crate::ui::streams::{to_stderr, to_stdout};
+use crate::ui::streams::{shown, to_stderr, to_stdout};
 use crate::ui::{output, values};
 
 /// An event that has not occurred after this many seeds counts as unreachable.
@@ -112,7 +112,7 @@ impl Flags {
         if let Some(out) = &self.out {
             let kept = process::run(&Job { out: Some(out.clone()), ..job.clone() }, &Fence::default());
             if !matches!(kept, Outcome::Finished(_)) || !out.join("result.json").is_file() {
-                to_stderr(&format!("error: failed to write the run into {}", out.display()));
+                to_stderr(&format!("error: failed to write the run into {}", shown(out)));
             }
         }
         Err(result.exit())

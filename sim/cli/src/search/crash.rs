@@ -25,7 +25,7 @@ use crate::sweep::process::{self, Fence, Job};
 use crate::sweep::report::describe;
 use crate::sweep::selection;
 use crate::ui::input::Input;
-use crate::ui::streams::{to_stderr, to_stdout};
+use crate::ui::streams::{shown, to_stderr, to_stdout};
 use crate::ui::{output, values};
 
 /// Models a power failure before, during and after the sync.
@@ -185,7 +185,7 @@ impl<'a> Visit<'a> {
             });
             to_stdout(&said);
             if let Err(reason) = std::fs::write(&self.out, text) {
-                to_stderr(&format!("error: failed to write {}: {reason}", self.out.display()));
+                to_stderr(&format!("error: failed to write {}: {reason}", shown(&self.out)));
             }
         }
         Err(exit)

@@ -14,7 +14,7 @@ use crate::sweep::process::{self, Fence, Job, Outcome};
 use crate::sweep::selection;
 use crate::sweep::variant::Variant;
 use crate::ui::input::Input;
-use crate::ui::streams::to_stderr;
+use crate::ui::streams::{shown, to_stderr};
 use crate::ui::{output, values};
 
 /// Which run is meant.
@@ -119,7 +119,7 @@ pub(crate) fn made(job: &Job) -> Option<(Failure, Option<RunResult>)> {
 
 /// Reports that there is no failure to investigate.
 pub(crate) fn holds(job: &Job) -> Exit {
-    let (scenario, seed) = (job.scenario.display(), job.seed);
+    let (scenario, seed) = (shown(&job.scenario), job.seed);
     to_stderr(&format!("error: {scenario} passes with seed {seed}, so there is no failure to investigate"));
     Exit::NothingSelected
 }

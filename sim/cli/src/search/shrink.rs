@@ -32,7 +32,7 @@ use crate::sweep::one;
 use crate::sweep::process::{self, Fence, Job, Outcome};
 use crate::sweep::report::describe;
 use crate::sweep::selection;
-use crate::ui::streams::{to_stderr, to_stdout};
+use crate::ui::streams::{shown, to_stderr, to_stdout};
 use crate::ui::{terminal, values};
 
 mod choices;
@@ -255,7 +255,7 @@ impl Shrinker {
                 to_stderr(said.trim_end());
                 return Err(Exit::Configuration);
             }
-            to_stdout(&format!("written: {} and {}", out.display(), trace.display()));
+            to_stdout(&format!("written: {} and {}", shown(out), shown(&trace)));
         }
         to_stdout(&one::reproduce(out, self.case.seed, one::Extra::default(), self.first.defect.as_deref()));
         Ok(())
@@ -267,7 +267,7 @@ impl Shrinker {
         let seeds = vec![self.case.seed];
         let text = Scenario { title, runbook: None, seeds, ..self.case.scenario.clone() }.to_toml();
         std::fs::write(out, &text).map(|()| text).map_err(|reason| {
-            to_stderr(&format!("error: failed to write {}: {reason}", out.display()));
+            to_stderr(&format!("error: failed to write {}: {reason}", shown(out)));
             Exit::Configuration
         })
     }

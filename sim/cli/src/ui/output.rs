@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use zipnet_reports::Exit;
 
-use crate::ui::streams::fail;
+use crate::ui::streams::{fail, shown};
 
 /// Creates the folder of a file and checks that the file can be written, without creating or changing it.
 /// Prints the error if there is one.
@@ -24,7 +24,7 @@ pub(crate) fn prepare_other_than(input: &Path, path: &Path) -> Result<(), Exit> 
 /// Fails if the output is the file that the command reads.
 pub(crate) fn refuse_overwrite(input: &Path, out: &Path) -> Result<(), Exit> {
     if out.canonicalize().is_ok_and(|out| input.canonicalize().is_ok_and(|input| input == out)) {
-        let reason = format!("{} would be overwritten; choose another name with --out", input.display());
+        let reason = format!("{} would be overwritten; choose another name with --out", shown(input));
         return Err(fail(Exit::Configuration, reason));
     }
     Ok(())
@@ -40,8 +40,7 @@ pub(crate) fn refuse_overlap(outputs: &[&PathBuf], inputs: &[&Path]) -> Result<(
     // A device such as /dev/null can take several outputs.
     for output in outputs.iter().filter(|output| output.is_file() || !output.exists()) {
         if output.canonicalize().ok().or_else(|| planned(output)).is_some_and(|real| !taken.insert(real)) {
-            let reason =
-                format!("{} would be overwritten: it is an input or another output", output.display());
+            let reason = format!("{} would be overwritten: it is an input or another output", shown(output));
             return Err(fail(Exit::Configuration, reason));
         }
     }
@@ -83,12 +82,12 @@ pub(crate) fn replace(path: &Path, text: &str) -> io::Result<()> {
 
 /// Prints a write error, and returns the exit code of a path that is wrong.
 pub(crate) fn refuse(path: &Path, reason: &io::Error) -> Exit {
-    fail(Exit::Configuration, format!("failed to write {}: {reason}", path.display()))
+    fail(Exit::Configuration, format!("failed to write {}: {reason}", shown(path)))
 }
 
 fn create_folder(path: &Path) -> io::Result<()> {
     fs::create_dir_all(path).map_err(|reason| match path.ancestors().find(|above| above.is_file()) {
-        Some(file) => io::Error::other(format!("{} is a file, not a folder", file.display())),
+        Some(file) => io::Error::other(format!("{} is a file, not a folder", shown(file))),
         None => reason,
     })
 }

@@ -4,6 +4,7 @@
 use core::fmt::Display;
 use std::borrow::Cow;
 use std::io::{self, Write};
+use std::path::Path;
 use std::sync::Mutex;
 
 use clap::ValueEnum;
@@ -97,6 +98,11 @@ pub(crate) fn fail(exit: Exit, reason: impl Display) -> Exit {
 /// Prints a diagnostic line that may contain terminal escape sequences.
 pub(crate) fn colored_to_stderr(line: &str) {
     drop(print(io::stderr().lock(), &for_log(line)));
+}
+
+/// A path for a message. It stays on one line, whatever characters it has.
+pub(crate) fn shown(path: &Path) -> String {
+    untrusted::replace(&path.to_string_lossy())
 }
 
 /// Sanitizes output, much of which comes from untrusted traces and scenarios. Newlines and tabs are kept.
