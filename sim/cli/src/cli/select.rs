@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgGroup, Args};
 use zipnet_reports::Exit;
+use zipnet_reports::words::{one_line, printable};
 use zipnet_scenarios_format::words::{Layout, Word as _};
 use zipnet_scenarios_format::{builtin_path, folder};
 
@@ -72,15 +73,17 @@ pub(super) fn check(flags: &SelectFlags) -> Result<Exit, Exit> {
 pub(super) fn list(flags: &SelectFlags) -> Result<Exit, Exit> {
     let scenarios = select(flags)?;
     let width = scenarios.iter().map(|scenario| shown(scenario).chars().count()).max().unwrap_or(0);
+    let title = |scenario: &Selected| printable(&one_line(&scenario.title));
+    let room = terminal::width().min(terminal::TABLE_WIDTH_MAX);
     // Scripts get one line for each scenario, however long.
     let is_too_wide = console::user_attended()
-        && scenarios.iter().any(|scenario| width + 2 + scenario.title.chars().count() > terminal::width());
+        && scenarios.iter().any(|scenario| width + 2 + console::measure_text_width(&title(scenario)) > room);
     for scenario in &scenarios {
         match flags.format {
             Format::Human if is_too_wide => {
-                to_stdout(&format!("{}\n{}", shown(scenario), terminal::wrap("    ", &scenario.title)))
+                to_stdout(&format!("{}\n{}", shown(scenario), terminal::wrap_row("    ", &title(scenario))))
             }
-            Format::Human => to_stdout(&format!("{:width$}  {}", shown(scenario), scenario.title)),
+            Format::Human => to_stdout(&format!("{:width$}  {}", shown(scenario), title(scenario))),
             Format::Json => to_stdout(
                 &serde_json::json!({
                     "scenario": scenario.path,
@@ -97,8 +100,8 @@ pub(super) fn list(flags: &SelectFlags) -> Result<Exit, Exit> {
 }
 
 /// What selects this scenario again: its file, or its name for `--builtin`.
-fn shown(scenario: &Selected) -> &str {
-    builtin_path::name_in(scenario.path.as_ref()).unwrap_or(&scenario.path)
+fn shown(scenario: &Selected) -> String {
+    printable(builtin_path::name_in(scenario.path.as_ref()).unwrap_or(&scenario.path))
 }
 
 /// Reads the selected scenarios. On failure, prints the errors and returns the exit code.

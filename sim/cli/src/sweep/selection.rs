@@ -16,7 +16,7 @@ use zipnet_scenarios_format::{Diagnostic, Scenario, folder};
 use super::names;
 use super::variant::Variant;
 use crate::embedded;
-use crate::ui::streams::to_stderr;
+use crate::ui::streams::{shown, to_stderr};
 use crate::ui::terminal;
 
 /// The largest scenario file. One that lists the choices of a long run has a few megabytes.
@@ -109,7 +109,7 @@ impl fmt::Display for Unreadable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Path { path, reason } => {
-                write!(f, "error: failed to read {}: {reason}", path.display())?;
+                write!(f, "error: failed to read {}: {reason}", shown(path))?;
                 if reason.kind() == io::ErrorKind::NotFound {
                     write!(f, "\nhint: {}", builtin_hint(path))?;
                 }
@@ -118,7 +118,8 @@ impl fmt::Display for Unreadable {
             Self::Invalid { diagnostics } => {
                 for (index, diagnostic) in diagnostics.iter().enumerate() {
                     let gap = if index == 0 { "" } else { "\n\n" };
-                    write!(f, "{gap}{diagnostic}")?;
+                    let file = shown(diagnostic.file.as_ref());
+                    write!(f, "{gap}{}", Diagnostic { file, ..diagnostic.clone() })?;
                 }
                 Ok(())
             }
