@@ -2,7 +2,8 @@
 //!
 //! Ever smaller subsets of the earlier events are replayed to a fresh instance of the property, as long as it reports
 //! the same violation. A property that needs more than facts, such as pads or the steps of a state machine, cannot be
-//! replayed. For those, the node's last lines about the rounds or peers that the violation names are listed instead.
+//! replayed. For those, the last lines of the nodes that the violation names are listed instead, preferably about its
+//! rounds and peers.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -111,15 +112,7 @@ impl History {
         let (mut about, most) = if violates(&all) {
             (needed(all, violates), LISTED_MAX)
         } else {
-            let subjects = subjects_of(detail);
-            let is_about = |it: &Observation| match &*it.what {
-                What::Fact(fact) if fact.level() < Level::Trace => {
-                    self.kept.back().is_some_and(|last| last.event == it.event)
-                        || words(&fact.text()).any(|word| subjects.contains(&word))
-                }
-                _ => false,
-            };
-            (all.into_iter().filter(|it| is_at(it, node) && is_about(it)).collect(), LAST_LINES)
+            (self.context(node, detail), LAST_LINES)
         };
         // A property may need to know how a node started, but that proves nothing.
         let last = about.pop();
@@ -138,16 +131,28 @@ impl History {
         about.into_iter().map(|it| self.related(it)).collect()
     }
 
-    /// The last lines of a node, oldest first.
-    #[must_use]
-    pub fn last_of(&self, node: usize) -> Vec<Related> {
-        let is_line = |it: &&Observation| {
-            self.subjects[it.subject].node == node
-                && !matches!(&*it.what, What::Fact(fact) if fact.level() == Level::Trace)
+    /// The last lines of `node` and of the nodes that `detail` names. Those about the rounds and peers in it come first,
+    /// and others fill up the list.
+    fn context(&self, node: usize, detail: &str) -> Vec<&Observation> {
+        let is_named = |name: &str| detail.split([' ', ',', ';', ':']).any(|word| word == name);
+        let named: Vec<_> = self.subjects.iter().filter(|subject| is_named(&subject.name)).collect();
+        let mut topics: Vec<_> = subjects_of(detail).into_iter().map(str::to_owned).collect();
+        topics.extend(named.iter().map(|subject| subject.peer.short()));
+        let is_concerned = |it: &&Observation| {
+            let own = self.subjects[it.subject].node;
+            if named.is_empty() { own == node } else { named.iter().any(|subject| subject.node == own) }
         };
-        let mut last: Vec<_> = self.kept.iter().rev().filter(is_line).take(LAST_LINES).collect();
-        last.reverse();
-        last.into_iter().map(|it| self.related(it)).collect()
+        let is_line =
+            |it: &&Observation| matches!(&*it.what, What::Fact(fact) if fact.level() < Level::Trace);
+        let is_about = |it: &&Observation| {
+            self.kept.back().is_some_and(|last| last.event == it.event)
+                || matches!(&*it.what, What::Fact(fact) if words(&fact.text()).any(|word| topics.iter().any(|it| it == word)))
+        };
+        let lines = self.kept.iter().rev().filter(is_concerned).filter(is_line);
+        let others = lines.clone().filter(|it| !is_about(it));
+        let mut chosen: Vec<_> = lines.filter(is_about).chain(others).take(LAST_LINES).collect();
+        chosen.sort_by_key(|it| it.event);
+        chosen
     }
 
     fn related(&self, observation: &Observation) -> Related {
@@ -219,14 +224,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn without_a_proof_only_lines_about_the_same_round_are_listed() {
+    fn without_a_proof_lines_about_the_same_round_are_listed_before_others() {
         let (mut history, server) = (History::default(), subject("server-3"));
         let signed = |round| Fact::HeaderSigned { round: Round(round), header: Digest::default() };
-        for (event, fact) in (0..).zip([signed(7), signed(70), Fact::GoesOn, Fact::Departing]) {
+        for (event, fact) in (0..).zip([7, 70, 71, 72, 73, 74].map(signed)) {
             history.add(event, Time(event), &server, Seen::Fact(&fact));
         }
         let related = history.behind(|| None, server.node, "server-3 signed twice (during r7)");
-        assert_eq!(related.iter().map(|it| it.event).collect::<Vec<_>>(), [0, 3]);
+        assert_eq!(related.iter().map(|it| it.event).collect::<Vec<_>>(), [0, 3, 4, 5]);
+    }
+
+    #[test]
+    fn without_a_proof_the_lines_are_those_of_the_named_nodes() {
+        let mut history = History::default();
+        for (event, name) in (0..).zip(["server-1", "server-2", "client-1"]) {
+            history.add(event, Time(event), &subject(name), Seen::Fact(&Fact::GoesOn));
+        }
+        let related =
+            history.behind(|| None, subject("client-1").node, "server-1 has no link with server-2, at all");
+        assert_eq!(related.iter().map(|it| &it.node).collect::<Vec<_>>(), ["server-1", "server-2"]);
     }
 
     #[test]
@@ -264,6 +280,6 @@ mod tests {
             related.iter().map(|it| it.event).collect()
         };
         assert_eq!(events(&violation.detail), [0, 2, 503, 1_004]);
-        assert_eq!(events("what facts do not show"), [0; 0]);
+        assert_eq!(events("what facts do not show"), [1_000, 1_001, 1_002, 1_003]);
     }
 }

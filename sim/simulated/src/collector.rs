@@ -360,7 +360,7 @@ impl State {
         let node = usize::try_from(index.0).expect("a node index fits usize");
         let name = self.nodes[node].subject.name.clone();
         let (detail, place) = (format!("{name} {how}"), Some((self.recorder.events(), now())));
-        let (rule, events) = (rule.to_owned(), self.history.last_of(node));
+        let (rule, events) = (rule.to_owned(), self.history.behind(|| None, node, &detail));
         (index, Breach { property, sentence, node: name, detail, place, rule, events })
     }
 
