@@ -1,8 +1,9 @@
-//! The `blame` property: a stall report names another node only if that node had a fault.
+//! The `blame` property: a stall report names another node only if that node had a fault and has not recovered.
 //!
 //! A violation reveals a wrong diagnosis, which would send an operator to a healthy machine.
 
 mod divergence;
+mod health;
 mod votes;
 
 use std::collections::BTreeSet;
@@ -10,11 +11,11 @@ use std::time::Duration;
 
 use litemap::LiteMap;
 use zipnet_core::types::id::{PeerId, Role, Round};
-use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
 use zipnet_facts::{Fact, Refusal};
 
 use self::divergence::Divergence;
+use self::health::Health;
 use self::votes::Votes;
 use super::faults::Faults;
 use super::{Property, Seen, Subject};
@@ -34,9 +35,6 @@ const BLAMES: [&str; 10] = [
     "unsigned",
 ];
 
-/// How long after its start a node may be blamed without a fault.
-const SETTLED: Duration = Duration::from_secs(60);
-
 /// How long a node needs after a freeze to process its queued input.
 const DAZED: Duration = Duration::from_secs(1);
 
@@ -47,8 +45,11 @@ const DAZED: Duration = Duration::from_secs(1);
 /// Only a simulation can check this, because a real machine may be slow for unknown reasons.
 #[derive(Debug, Default)]
 pub struct Blame {
-    /// When each node first started, or `None` once it has had a fault.
-    well: LiteMap<PeerId, Option<Time>>,
+    health: Health,
+    /// The clients, and the ids that each one's settings pin.
+    clients: LiteMap<PeerId, BTreeSet<PeerId>>,
+    /// The ids that operators' statements pin.
+    stated: BTreeSet<PeerId>,
     /// Pairs of nodes whose settings have kept them from linking, as the first has reported.
     mismatched: BTreeSet<(PeerId, PeerId)>,
     /// The last round that each server has finalized.
@@ -60,9 +61,29 @@ pub struct Blame {
 }
 
 impl Blame {
+    /// Checks that a node has a reason to name a peer for a cause.
+    fn check(&self, now: Time, subject: &Subject, cause: &str, peer: &PeerId) -> Result<(), String> {
+        // No roster can have a client whose id was mistaken for a server's.
+        let pins = self.clients.get(&subject.peer);
+        let is_wrong_pin = cause == "declines"
+            && self.clients.contains_key(peer)
+            && pins.is_some_and(|pins| pins.contains(peer) || self.stated.contains(peer));
+        let is_explained =
+            is_wrong_pin || self.faults.affect(peer) || self.mismatched.contains(&(subject.peer, *peer));
+        match self.health.well_for(peer, now).filter(|_| !is_explained) {
+            Some(time) => Err(format!(
+                "{} blames {} for {cause}, but that node has had no fault for {} s",
+                subject.name,
+                peer.short(),
+                time.as_secs()
+            )),
+            None => Ok(()),
+        }
+    }
+
     /// Whether a fault has left a server behind the others, so that it describes a round that is over.
     fn has_missed_rounds(&self, server: &PeerId) -> bool {
-        self.well.get(server) == Some(&None)
+        self.health.has_had_fault(server)
             && self.finalized.get(server).is_some_and(|own| self.finalized.values().any(|other| other > own))
     }
 }
@@ -78,6 +99,10 @@ impl Property for Blame {
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         self.faults.see(now, subject, seen);
+        // An audit would fill its memory with the rounds.
+        if self.faults.simulated || seen.fact().is_none() {
+            self.health.see(now, subject, seen);
+        }
         let is_hindered = self.faults.affected_within(subject.node, DAZED, now);
         if let Some(cause) = self.divergence.see(now, subject, seen)
             && self.faults.simulated
@@ -102,18 +127,14 @@ impl Property for Blame {
             ));
         }
         match seen {
-            // No cause concerns a client. It is named only if its id was mistaken for a server's, as in a pin.
-            Seen::Started(_) if subject.role == Role::Client => {}
-            Seen::Started(_) => {
-                self.well.entry(subject.peer).or_insert(Some(now));
+            Seen::Started(_) if subject.role == Role::Client => {
+                self.clients.insert(subject.peer, BTreeSet::new());
             }
-            Seen::Exited { .. } | Seen::Killed | Seen::DiskLost | Seen::Hindered { .. } => {
-                self.well.insert(subject.peer, None);
+            Seen::Insists { pins, .. } => _ = self.clients.insert(subject.peer, pins.clone()),
+            Seen::Described { operators, .. } => {
+                self.stated.extend(operators.statements().flat_map(|it| &it.declares.servers));
             }
-            // The node waits for a decision of its operator, so others may name it.
-            Seen::Fact(Fact::HeaderDeclined { reason: Refused::AggregatorNotConfigured, .. }) => {
-                self.well.insert(subject.peer, None);
-            }
+            Seen::Declared(statement) => self.stated.extend(&statement.declares.servers),
             Seen::Fact(
                 Fact::PeerRefused {
                     peer,
@@ -131,23 +152,8 @@ impl Property for Blame {
             // A node that has a fault itself may misjudge others.
             Seen::Fact(Fact::Stalled { causes }) if self.faults.are_benign() && !is_hindered => {
                 self.cases += 1;
-                let blamed = causes.iter().filter(|stall| BLAMES.contains(&&*stall.cause));
-                for (cause, peer) in
-                    blamed.flat_map(|stall| stall.peers.iter().map(move |peer| (&stall.cause, peer)))
-                {
-                    let since = self
-                        .well
-                        .get(peer)
-                        .copied()
-                        .flatten()
-                        .filter(|_| !self.mismatched.contains(&(subject.peer, *peer)));
-                    if since.is_some_and(|since| now >= since.after(SETTLED)) {
-                        return Err(format!(
-                            "{} blames {} for {cause}, but that node never had a fault",
-                            subject.name,
-                            peer.short()
-                        ));
-                    }
+                for stall in causes.iter().filter(|stall| BLAMES.contains(&&*stall.cause)) {
+                    stall.peers.iter().try_for_each(|peer| self.check(now, subject, &stall.cause, peer))?;
                 }
             }
             _ => {}
@@ -170,7 +176,10 @@ mod tests {
     use zipnet_core::types::id::{Digest, LogId};
     use zipnet_facts::Stall;
 
-    use super::super::sample::{Judge, peer, started};
+    use zipnet_core::types::refused::Refused;
+
+    use super::super::sample::{Judge, opened, peer, record, started};
+    use super::health::SETTLED;
     use super::*;
 
     fn stalled(cause: &'static str, by: &str) -> Fact {
@@ -210,8 +219,12 @@ mod tests {
     fn a_pin_that_is_the_id_of_a_client_may_be_named() {
         let mut judge = judge(Duration::ZERO);
         judge.see("client-1", started()).expect("it starts");
+        let pins = &[peer("client-1"), peer("server-2")].into();
+        judge.see("client-2", Seen::Insists { pins, cadence: 1 }).expect("a mistake");
         judge.pass(SETTLED);
         judge.fact("client-2", stalled("declines", "client-1")).expect("no roster has it");
+        judge.fact("client-2", stalled("unsigned", "client-1")).expect_err("a client signs nothing");
+        judge.fact("client-3", stalled("declines", "client-1")).expect_err("this one does not pin it");
         judge.fact("client-2", stalled("declines", "server-2")).expect_err("it is well");
     }
 
@@ -250,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_something_happened_to_may_be_named() {
+    fn a_node_may_be_named_until_it_has_recovered_from_a_fault() {
         for happened in
             [Seen::Killed, Seen::Exited { code: 0 }, Seen::DiskLost, Seen::Hindered { over: true }]
         {
@@ -258,7 +271,13 @@ mod tests {
             judge.see("server-2", happened).expect("it happens");
             judge.see("server-2", started()).expect("it is back");
             judge.pass(SETTLED);
-            judge.fact("server-1", stalled("missing-partial", "server-2")).expect("it may still be slow");
+            judge
+                .fact("server-1", stalled("missing-partial", "server-2"))
+                .expect("it may not be back in rounds");
+            judge.pass(DAZED);
+            judge.fact("server-1", opened(1, 1)).expect("a round");
+            judge.fact("server-1", record(1, Digest::default()).finalized()).expect("it takes part");
+            judge.fact("server-1", stalled("missing-partial", "server-2")).expect_err("it has recovered");
         }
     }
 }

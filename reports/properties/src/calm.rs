@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use litemap::LiteMap;
 use zipnet_core::machine::{Abandonment, Outcome, RequestId};
 use zipnet_core::types::id::{Role, Round};
 use zipnet_core::types::time::Time;
@@ -17,7 +18,7 @@ use super::{Property, Seen, Subject};
 /// How long the effects of a fault or a change may last.
 const SETTLED: Duration = Duration::from_secs(45);
 
-/// A round that is abandoned sooner than this is tolerated: a node has joined or replaced its key.
+/// A round that is abandoned sooner than this is tolerated if a node has replaced its key or declined a header.
 const AT_ONCE: Duration = Duration::from_secs(3);
 
 /// Checks liveness in the periods without faults or membership changes.
@@ -27,9 +28,13 @@ const AT_ONCE: Duration = Duration::from_secs(3);
 pub struct Calm {
     /// The time of the last fault, recovery or change.
     since: Time,
+    /// The same without those at clients, which explain no change of the leader and no lost link between other nodes.
+    committee_since: Time,
+    /// When a node last drew a round key or declined a header.
+    interrupted: Time,
     faults: Faults,
-    /// The nodes that report a stall.
-    stalled: BTreeSet<usize>,
+    /// The nodes that report a stall, and their roles.
+    stalled: LiteMap<usize, Role>,
     /// The newest round that any server has reported as opened, and when.
     opened: Option<(Round, Time)>,
     /// The newest round that was open outside a calm period. Clients may report its outcomes much later.
@@ -37,6 +42,22 @@ pub struct Calm {
     /// The messages whose deadlines have passed, by node.
     expired: BTreeSet<(usize, RequestId)>,
     cases: u64,
+}
+
+impl Calm {
+    fn disturb(&mut self, now: Time, subject: &Subject) {
+        self.since = now;
+        if subject.role != Role::Client {
+            self.committee_since = now;
+        }
+    }
+
+    /// Whether nothing has recently happened to a server or an aggregator.
+    fn is_committee_calm(&self, now: Time) -> bool {
+        !self.faults.affect_more_than_clients()
+            && self.stalled.values().all(|role| *role == Role::Client)
+            && now >= self.committee_since.after(SETTLED)
+    }
 }
 
 impl Property for Calm {
@@ -50,6 +71,7 @@ impl Property for Calm {
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         let is_calm = !self.faults.any() && self.stalled.is_empty() && now >= self.since.after(SETTLED);
+        let is_committee_calm = self.is_committee_calm(now);
         self.faults.see(now, subject, seen);
         if let Some((round, _)) = self.opened.filter(|_| !is_calm) {
             self.troubled = round;
@@ -57,15 +79,14 @@ impl Property for Calm {
         match seen {
             Seen::Started(_) | Seen::Exited { .. } | Seen::Killed => {
                 self.stalled.remove(&subject.node);
-                self.since = now;
+                self.disturb(now, subject);
             }
             Seen::Hindered { .. }
             | Seen::DiskLost
             | Seen::Deviates
             | Seen::Admits { .. }
-            | Seen::HandsOver => {
-                self.since = now;
-            }
+            | Seen::HandsOver => self.disturb(now, subject),
+            Seen::Drawn(_) | Seen::Fact(Fact::HeaderDeclined { .. }) => self.interrupted = now,
             Seen::Expires(request) => _ = self.expired.insert((subject.node, request)),
             Seen::Fact(fact) => match fact {
                 Fact::ServerDeparted { .. }
@@ -81,29 +102,18 @@ impl Property for Calm {
                 | Fact::PeerRefused { .. }
                 // A server that installs a snapshot wipes its round key, which ends the open round.
                 | Fact::SnapshotInstalled { .. }
-                | Fact::Departing => self.since = now,
+                | Fact::Departing => self.disturb(now, subject),
                 Fact::Stalled { .. } => {
-                    self.stalled.insert(subject.node);
+                    self.stalled.insert(subject.node, subject.role);
                 }
                 Fact::GoesOn => {
                     self.stalled.remove(&subject.node);
-                    self.since = now;
+                    self.disturb(now, subject);
                 }
                 Fact::RoundOpened { round, .. } if self.opened.is_none_or(|(newest, _)| newest < *round) => {
                     self.opened = Some((*round, now));
                 }
-                _ if !is_calm || !self.faults.are_benign() => {}
-                Fact::RoundFinalized { .. } => self.cases += 1,
-                Fact::RoundAbandoned { round, reason, .. }
-                    if *reason != Abandonment::TooFewEnvelopes
-                        && self
-                            .opened
-                            .is_some_and(|(last, at)| last == *round && now >= at.after(AT_ONCE)) =>
-                {
-                    return Err(format!(
-                        "{round} was abandoned ({}) without any fault", reason.name()
-                    ));
-                }
+                _ if !is_committee_calm || !self.faults.are_benign() => {}
                 Fact::Unlinked { peer, role: Role::Server | Role::Aggregator, .. } if subject.role == Role::Server => {
                     return Err(format!("{} lost its link to {} without any fault", subject.name, peer.short()));
                 }
@@ -111,6 +121,18 @@ impl Property for Calm {
                     return Err(format!(
                         "{} leads in term {term}, although the previous leader had no fault",
                         subject.name
+                    ));
+                }
+                _ if !is_calm => {}
+                Fact::RoundFinalized { .. } => self.cases += 1,
+                Fact::RoundAbandoned { round, reason, .. }
+                    if *reason != Abandonment::TooFewEnvelopes
+                        && self.opened.is_some_and(|(last, at)| {
+                            last == *round && (now >= at.after(AT_ONCE) || now >= self.interrupted.after(SETTLED))
+                        }) =>
+                {
+                    return Err(format!(
+                        "{round} was abandoned ({}) without any fault", reason.name()
                     ));
                 }
                 Fact::Published { outcome: Outcome::Unknown | Outcome::Dropped, round, request }
@@ -231,5 +253,31 @@ mod tests {
             judge(SETTLED).fact("client-1", unlinked(role)).expect("the links of clients are not judged");
         }
         judge(SETTLED).fact("server-1", unlinked(Role::Client)).expect("nor are links to clients");
+    }
+
+    #[test]
+    fn trouble_at_a_client_explains_no_election() {
+        let stalled = Fact::Stalled { causes: Vec::new() };
+        for trouble in [Seen::Killed, Seen::Hindered { over: false }, Seen::Fact(&stalled)] {
+            let mut judge = judge(SETTLED);
+            judge.see("client-1", trouble).expect("it happens");
+            judge.fact("server-1", abandoned(Abandonment::NoAggregate)).expect("it may lack that client");
+            judge.fact("server-1", leads()).expect_err("the servers had no fault");
+        }
+    }
+
+    #[test]
+    fn only_a_new_key_explains_a_round_that_is_abandoned_at_once() {
+        for has_new_key in [false, true] {
+            let mut judge = judge(SETTLED);
+            judge.fact("server-1", opened(3, 1)).expect("a round");
+            if has_new_key {
+                judge.see("server-1", Seen::Drawn(&PublicKey([2; 32]))).expect("a key");
+            }
+            let (header, reason) = (header_digest(3, 1), Abandonment::Unsigned);
+            let fact =
+                Fact::RoundAbandoned { round: Round(3), index: 9, header, reason, missing: Vec::new() };
+            assert_eq!(judge.fact("server-1", fact).is_ok(), has_new_key);
+        }
     }
 }

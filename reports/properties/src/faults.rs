@@ -15,6 +15,8 @@ pub(super) struct Faults {
     pub(super) simulated: bool,
     /// Some node is or was Byzantine.
     pub(super) byzantine: bool,
+    /// Some server is or was Byzantine.
+    pub(super) byzantine_server: bool,
     /// The nodes that a fault affects now.
     active: LiteMap<usize, (PeerId, Role)>,
     /// When a fault last began or ended at each node.
@@ -26,6 +28,7 @@ impl Faults {
     pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> bool {
         self.simulated |= matches!(seen, Seen::Drawn(_) | Seen::Paces { .. });
         self.byzantine |= subject.liar;
+        self.byzantine_server |= subject.liar && subject.role == Role::Server;
         let who = (subject.peer, subject.role);
         match seen {
             Seen::Hindered { over } => {
@@ -61,6 +64,11 @@ impl Faults {
 
     pub(super) fn affect_a_server(&self) -> bool {
         self.active.values().any(|(_, role)| *role == Role::Server)
+    }
+
+    /// Whether a fault affects a server or an aggregator.
+    pub(super) fn affect_more_than_clients(&self) -> bool {
+        self.active.values().any(|(_, role)| *role != Role::Client)
     }
 
     pub(super) fn affect(&self, peer: &PeerId) -> bool {

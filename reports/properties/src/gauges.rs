@@ -14,8 +14,8 @@ const LAG_S: u64 = 8;
 /// Checks that no gauge differs from the server's state for long, and that no query gets an impossible answer.
 #[derive(Debug, Default)]
 pub struct Gauges {
-    /// By node and gauge: the last shown and true values, and since when both are unchanged.
-    read: LiteMap<(usize, &'static str), ([u64; 2], Time)>,
+    /// By node and gauge: since when every reading has been wrong.
+    wrong: LiteMap<(usize, &'static str), Time>,
     cases: u64,
 }
 
@@ -30,22 +30,22 @@ impl Property for Gauges {
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         // A frozen process is not read, so two readings around a freeze say nothing about the time between them.
-        if seen.begins() || matches!(seen, Seen::Hindered { over: true }) {
-            self.read.retain(|(node, _), _| *node != subject.node);
+        if seen.begins() || matches!(seen, Seen::Paused { over: true }) {
+            self.wrong.retain(|(node, _), _| *node != subject.node);
         }
         if let (Seen::Misreports(what), false) = (seen, subject.liar) {
             return Err(format!("{} answers a query with {what}", subject.name));
         }
         let Seen::Gauge { name, shown, held } = seen else { return Ok(()) };
         self.cases += 1;
-        let (last, since) = self.read.entry((subject.node, name)).or_insert(([shown, held], now));
-        if core::mem::replace(last, [shown, held]) != [shown, held] {
-            *since = now;
+        if shown == held {
+            self.wrong.remove(&(subject.node, name));
+            return Ok(());
         }
-        let seconds = now.since(*since).as_secs();
-        if shown != held && seconds >= LAG_S {
+        let seconds = now.since(*self.wrong.entry((subject.node, name)).or_insert(now)).as_secs();
+        if seconds >= LAG_S {
             return Err(format!(
-                "{} has shown {name} {shown} for {seconds} s, but the true value is {held}",
+                "{} shows {name} {shown}, but the true value is {held}; it has been wrong for {seconds} s",
                 subject.name
             ));
         }
@@ -79,7 +79,7 @@ mod tests {
         for (shown, held) in [(1, 2), (2, 2), (2, 2), (2, 3)] {
             read(shown, held).expect("it follows");
         }
-        read(2, 3).expect_err("it is stuck");
+        read(3, 4).expect_err("it moves, but stays wrong");
     }
 
     #[test]
@@ -88,9 +88,10 @@ mod tests {
             (Judge::new(Gauges::default()), Seen::Gauge { name: "leader", shown: 0, held: 1 });
         judge.see("server-1", wrong).expect("it lags");
         judge.pass(Duration::from_secs(LAG_S));
-        judge.see("server-1", Seen::Hindered { over: true }).expect("it resumes");
+        judge.see("server-1", Seen::Paused { over: true }).expect("it resumes");
         judge.see("server-1", wrong).expect("it may have been right in between");
         judge.pass(Duration::from_secs(LAG_S));
+        judge.see("server-1", Seen::Hindered { over: true }).expect("another fault ends");
         judge.see("server-1", wrong).expect_err("it is stuck");
     }
 }

@@ -30,7 +30,7 @@
 //! | `fresh-keys` | [`fresh_keys`] | the keys that are drawn |
 //! | `slots` | [`slots`] | mixed vectors, the lots that are drawn, and whole records |
 //! | `votes` | [`votes`] | facts |
-//! | `manners` | [`manners`] | facts |
+//! | `manners` | [`manners`] | facts; also faults and steps if available |
 //! | `admitted-images` | [`admitted_images`] | facts, and which images nodes run and admit |
 //! | `blame` | [`blame`] | facts, and every fault |
 //! | `participation` | [`participation`] | facts, and every fault |
@@ -222,6 +222,23 @@ pub enum Seen<'a> {
     },
     /// The [`Seen::Hindered`] that follows concerns a fault which only delays the server's signatures of records.
     SignsLate,
+    /// The process is frozen, or runs again.
+    Paused {
+        /// Whether it runs again.
+        over: bool,
+    },
+    /// A fault that drops, changes or adds messages at the node begins or ends. Several may overlap.
+    Tampers {
+        /// Whether this one ends.
+        over: bool,
+    },
+    /// How long the network takes without a fault.
+    Network {
+        /// The 99th percentile of the latency.
+        latency: Duration,
+        /// The longest latency, plus the retransmissions that one message in 10^8 exceeds.
+        delay_max: Duration,
+    },
     /// The round that a server is about to report as opened is a repeat.
     OpensRepeat(Round),
     /// The full contents of a record that the node holds.
@@ -297,6 +314,9 @@ impl<'a> Seen<'a> {
             | Self::Misreports(_)
             | Self::Drifts { .. }
             | Self::SignsLate
+            | Self::Paused { .. }
+            | Self::Tampers { .. }
+            | Self::Network { .. }
             | Self::Paces { .. }
             | Self::AllowsServers(_)
             | Self::Cramped

@@ -3,15 +3,21 @@
 //!
 //! A violation reveals a sender and a receiver that disagree about the protocol, or a missing check in the handshake.
 
+mod conflicts;
+mod handshakes;
+
 use core::time::Duration;
 use std::collections::BTreeSet;
 
 use litemap::LiteMap;
-use zipnet_core::types::id::{GroupId, LogId, PeerId, Round};
+use zipnet_core::types::id::{LogId, PeerId, Round};
 use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
-use zipnet_facts::Fact;
+use zipnet_facts::fact::Name;
+use zipnet_facts::{Fact, Refusal};
 
+use self::conflicts::Conflicts;
+use self::handshakes::Handshakes;
 use super::faults::Faults;
 use super::{Property, Seen, Subject};
 
@@ -35,8 +41,8 @@ const CONTRADICTIONS_MAX: u32 = 5;
 /// How long a node that was paused takes to work through the connections that have queued up.
 const BACKLOG: Duration = Duration::from_secs(5);
 
-/// How long a rate limit may still be exceeded after a clock has stopped drifting.
-const RATE_RECOVERY: Duration = Duration::from_secs(30);
+/// How long after a fault a rate limit may still be exceeded, or a handshake may fail.
+const RECOVERY: Duration = Duration::from_secs(30);
 
 /// Checks each rejection and each link. A wrong rejection is otherwise rarely noticed, because the sender retries or
 /// asks another peer.
@@ -47,10 +53,10 @@ pub struct Manners {
     /// The logs that were started. In a simulation these are all.
     logs: BTreeSet<LogId>,
     faults: Faults,
-    /// Every instance that each peer has run in, and every committee of a server. A link may be reported after a
-    /// restart.
-    instances: LiteMap<PeerId, BTreeSet<(String, String)>>,
-    groups: LiteMap<PeerId, BTreeSet<GroupId>>,
+    /// The last fault, start or exit of any node.
+    disturbed_at: Time,
+    handshakes: Handshakes,
+    conflicts: Conflicts,
     /// The nodes whose current process has too low a limit for unregistered peers.
     cramped: BTreeSet<PeerId>,
     /// Nodes whose clock has run at another speed, and when that ended. They and their peers disagree about rates.
@@ -64,27 +70,40 @@ pub struct Manners {
 
 impl Manners {
     fn drifts(&self, peer: &PeerId, now: Time) -> bool {
-        self.drifted.get(peer).is_some_and(|ended| ended.is_none_or(|at| now < at.after(RATE_RECOVERY)))
+        self.drifted.get(peer).is_some_and(|ended| ended.is_none_or(|at| now < at.after(RECOVERY)))
     }
 
     /// Checks that a completed handshake has joined nodes of the same instance and committee.
     fn linked(&mut self, subject: &Subject, peer: &PeerId) -> Result<(), String> {
-        fn differ<T: Ord>(known: &LiteMap<PeerId, BTreeSet<T>>, pair: [&PeerId; 2]) -> bool {
-            let [one, other] = pair.map(|peer| known.get(peer).filter(|all| !all.is_empty()));
-            one.zip(other).is_some_and(|(one, other)| one.is_disjoint(other))
-        }
         self.cases += 1;
-        let pair = [&subject.peer, peer];
-        let what = if subject.liar || self.peers.get(peer).is_some_and(|(_, is_byzantine)| *is_byzantine) {
-            return Ok(());
-        } else if differ(&self.instances, pair) {
-            "instance"
-        } else if differ(&self.groups, pair) {
-            "committee"
-        } else {
-            return Ok(());
+        let is_honest = !subject.liar && self.peers.get(peer).is_none_or(|(_, is_byzantine)| !is_byzantine);
+        match self.handshakes.difference([&subject.peer, peer]).filter(|_| is_honest) {
+            Some(what) => Err(format!(
+                "{} has linked with {}, which belongs to another {what}",
+                subject.name,
+                peer.short()
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// Whether a fault, a start or an exit may still have effects on connections.
+    fn is_disturbed(&self, now: Time) -> bool {
+        !self.faults.are_benign() || self.faults.any() || now < self.disturbed_at.after(RECOVERY)
+    }
+
+    /// Whether a rejection is one of those [explained](EXPLAINED), and what explains it has happened.
+    fn is_explained(&self, now: Time, subject: &Subject, kind: &str, reason: &str) -> bool {
+        let has_happened = match (kind, reason) {
+            _ if !self.faults.are_benign() => true,
+            ("hello", "overdue") | ("peers-wanted", "too-often") => {
+                self.is_disturbed(now) || !self.cramped.is_empty()
+            }
+            ("consensus", "retired") => self.handshakes.is_any_retired(),
+            ("voter", "not-listed") => self.handshakes.has_list(&subject.peer),
+            _ => true,
         };
-        Err(format!("{} has linked with {}, which belongs to another {what}", subject.name, peer.short()))
+        has_happened && EXPLAINED.iter().any(|(of, why, _)| (*of, *why) == (kind, reason))
     }
 }
 
@@ -98,18 +117,25 @@ impl Property for Manners {
     }
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+        // An audit sees no steps, and would fill its memory with the rounds.
+        if self.faults.simulated {
+            self.conflicts.see(subject.node, seen);
+        }
+        if let Seen::Step(_) = seen {
+            return Ok(());
+        }
         let known = self.peers.entry(subject.peer).or_insert_with(|| (subject.name.clone(), false));
         // The mark is permanent, because messages may still be in flight after the node turns honest again.
         known.1 |= subject.liar || matches!(seen, Seen::Repeats);
         self.faults.see(now, subject, seen);
+        self.handshakes.see(subject, seen);
+        if matches!(seen, Seen::Hindered { .. } | Seen::Started(_) | Seen::Exited { .. } | Seen::Killed) {
+            self.disturbed_at = now;
+        }
         if let Some(Fact::LogStarted { log }) = seen.fact() {
             self.logs.insert(*log);
         }
         match seen {
-            Seen::Started(start) => self.groups.entry(subject.peer).or_default().extend(start.group),
-            Seen::Fact(Fact::Up { network, instance, .. }) => {
-                self.instances.entry(subject.peer).or_default().insert((network.clone(), instance.clone()));
-            }
             Seen::Fact(Fact::Linked { peer, .. }) => return self.linked(subject, peer),
             Seen::Drifts { over } => _ = self.drifted.insert(subject.peer, over.then_some(now)),
             Seen::Cramped => _ = self.cramped.insert(subject.peer),
@@ -132,7 +158,7 @@ impl Property for Manners {
             }
             // Either the server is wrong, or two honest servers have computed different states.
             Seen::Fact(Fact::Stalled { causes })
-                if !self.faults.byzantine && causes.iter().any(|stall| stall.cause == "diverged") =>
+                if !self.faults.byzantine_server && causes.iter().any(|stall| stall.cause == "diverged") =>
             {
                 return Err(format!(
                     "{} reports that its state has diverged from the leader's",
@@ -160,7 +186,13 @@ impl Property for Manners {
                 (kind, &**reason, from, true)
             }
             Seen::Fact(Fact::Rejected { kind, reason, from }) => {
-                (kind, &**reason, from, EXPLAINED.iter().any(|(of, why, _)| of == kind && why == reason))
+                (kind, &**reason, from, self.is_explained(now, subject, kind, reason))
+            }
+            Seen::Fact(Fact::PeerRefused { peer, reason }) if self.faults.are_benign() => {
+                // The connection of a dead process may be read after that of its successor.
+                let is_stale = *reason == Refusal::DuplicateIdentity && self.is_disturbed(now);
+                let is_explained = is_stale || self.handshakes.explain([&subject.peer, peer], *reason);
+                (&Name::Borrowed("hello"), reason.name(), peer, is_explained)
             }
             Seen::Fact(Fact::Refused {
                 kind,
@@ -172,10 +204,17 @@ impl Property for Manners {
         self.cases += 1;
         match self.peers.get(from) {
             Some((sender, false)) if !subject.liar && !explained => {
-                Err(format!("{} has refused a message of {sender}: {kind}, {reason}", subject.name))
+                let conflict =
+                    self.conflicts.describe(subject.node).filter(|_| reason == Refused::Equivocation.name());
+                let conflict = conflict.map(|text| format!("; {text}")).unwrap_or_default();
+                Err(format!("{} has refused a message of {sender}: {kind}, {reason}{conflict}", subject.name))
             }
             Some(_) | None => Ok(()),
         }
+    }
+
+    fn follows_steps(&self) -> bool {
+        true
     }
 
     fn cases(&self) -> u64 {
@@ -189,9 +228,11 @@ impl Property for Manners {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::types::id::Role;
+    use zipnet_core::machine::{Effect, Input, Outbox, Report};
+    use zipnet_core::types::id::{Digest, Role};
+    use zipnet_core::wire::{self, message::Message};
 
-    use super::super::sample::{Judge, log_started, peer, started_in};
+    use super::super::sample::{Judge, log_started, peer, record, started_in};
     use super::*;
 
     fn refused(reason: &'static str, from: &str) -> Fact {
@@ -210,11 +251,13 @@ mod tests {
     }
 
     #[test]
-    fn only_a_byzantine_node_explains_a_report_of_divergence() {
+    fn only_a_byzantine_server_explains_a_report_of_divergence() {
         let stall = zipnet_facts::Stall { cause: "diverged".into(), peers: Vec::new(), text: String::new() };
         let diverged = || Fact::Stalled { causes: vec![stall.clone()] };
         let mut judge = Judge::new(Manners::default());
         judge.fact("server-1", diverged()).expect_err("all nodes are honest");
+        judge.lie("aggregator-1", Fact::GoesOn).expect("a Byzantine aggregator");
+        judge.fact("server-1", diverged()).expect_err("it has no say in the log");
         judge.lie("server-2", log_started(1)).expect("a Byzantine server");
         judge.fact("server-1", diverged()).expect("it may have accepted what the rules forbid");
     }
@@ -313,8 +356,64 @@ mod tests {
             };
             assert_eq!(judge.fact("server-1", rejected.clone()).is_ok(), is_explained, "{drifting}");
             judge.see(drifting, Seen::Drifts { over: true }).expect("its end");
-            judge.pass(RATE_RECOVERY);
+            judge.pass(RECOVERY);
             judge.fact("server-1", rejected).expect_err("the clocks agree again");
         }
+    }
+
+    /// A simulation in which two servers of one committee have run for a while.
+    fn settled() -> Judge<Manners> {
+        let mut judge = Judge::new(Manners::default());
+        for server in ["server-1", "server-2"] {
+            judge.see(server, started_in(1)).expect("it starts");
+            judge.see(server, Seen::Paces { period: BACKLOG, deadline: BACKLOG }).expect("a simulation");
+        }
+        judge.pass(RECOVERY);
+        judge
+    }
+
+    #[test]
+    fn a_refusal_or_rejection_needs_what_explains_it() {
+        let (from, listed) = (peer("server-2"), BTreeSet::new());
+        let refuses = |reason| Fact::PeerRefused { peer: from, reason };
+        let rejects = |kind: &'static str, reason: &'static str| Fact::Rejected {
+            kind: kind.into(),
+            reason: reason.into(),
+            from,
+        };
+        let retired = Fact::ServerRetired { server: from, forced: false };
+        for (fact, explanation) in [
+            (refuses(Refusal::GroupProof), started_in(2)),
+            (refuses(Refusal::DuplicateIdentity), Seen::Hindered { over: true }),
+            (refuses(Refusal::Retired), Seen::Fact(&retired)),
+            (refuses(Refusal::NotListed), Seen::AllowsServers(&listed)),
+            (rejects("hello", "overdue"), Seen::Hindered { over: true }),
+            (rejects("peers-wanted", "too-often"), Seen::Hindered { over: false }),
+            (rejects("consensus", "retired"), Seen::Fact(&retired)),
+            (rejects("voter", "not-listed"), Seen::AllowsServers(&listed)),
+        ] {
+            let mut judge = settled();
+            assert!(judge.fact("server-1", fact.clone()).is_err(), "{fact:?}");
+            judge.see("server-1", explanation).expect("it happens");
+            judge.fact("server-1", fact).expect("it is explained");
+        }
+    }
+
+    #[test]
+    fn equivocation_is_reported_with_both_records_and_their_logs() {
+        let (held, mut received) = (record(5, Digest::default()), record(5, Digest::default()).0);
+        received.log = LogId([2; 32]);
+        let expected =
+            [&held.0, &received].map(|it| format!("{} of log {}", it.digest().short(), it.log.short()));
+        let (from, reason, mut effects) = (peer("server-2"), Refused::Equivocation, Outbox::new());
+        effects.push(Effect::Report(Report::Refused { kind: "record", reason, from: Some(from) }));
+        let bytes = wire::encode(&Message::Record { record: received, signatures: Vec::new() });
+        let mut judge = settled();
+        judge.fact("server-1", held.finalized()).expect("a record");
+        let input = Input::Received { from, bytes: bytes.to_vec().into() };
+        judge.step("client-1", input.into(), &effects).expect("a step");
+        let refused = Fact::Refused { kind: "record".into(), reason, from: Some(from) };
+        let error = judge.fact("client-1", refused).expect_err("the server is honest");
+        assert!(expected.iter().all(|text| error.contains(text)), "{error}");
     }
 }

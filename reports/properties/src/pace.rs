@@ -131,7 +131,7 @@ impl Property for Pace {
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         self.faults.see(now, subject, seen);
-        if self.faults.byzantine || subject.role != Role::Server {
+        if self.faults.byzantine_server || subject.role != Role::Server {
             return Ok(());
         }
         match seen {
@@ -240,6 +240,17 @@ mod tests {
             judge.fact("server-1", given_up).unwrap();
             judge.fact("server-1", opened(3, 1)).unwrap();
             assert_eq!(judge.fact("server-1", applied(3)).is_ok(), holds, "{seconds}");
+        }
+    }
+
+    #[test]
+    fn only_a_byzantine_server_excuses_the_leader() {
+        for (byzantine, holds) in [("server-2", true), ("aggregator-1", false), ("client-1", false)] {
+            let mut judge = leader();
+            judge.lie(byzantine, Fact::GoesOn).unwrap();
+            judge.fact("server-1", opened(2, 1)).unwrap();
+            let applied = Fact::EntryApplied { index: 2, term: 2, digest: Digest::default() };
+            assert_eq!(judge.fact("server-1", applied).is_ok(), holds, "{byzantine}");
         }
     }
 }

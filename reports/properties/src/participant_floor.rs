@@ -50,10 +50,8 @@ impl Property for ParticipantFloor {
                 self.floors.entry(*header).or_insert(*min_participants);
             }
             // Records are checked too, because a server's own journal may omit its partial.
-            Some(Fact::RoundFinalized { end } | Fact::RoundApplied { end })
-                if self.floors.contains(&end.header) =>
-            {
-                let floor = *self.floors.entry(end.header).or_default();
+            Some(Fact::RoundFinalized { end } | Fact::RoundApplied { end }) => {
+                let floor = self.floors.get(&end.header).copied().unwrap_or_default();
                 if end.participants < floor {
                     let (name, round, participants) = (&subject.name, end.round, end.participants);
                     return Err(format!(
@@ -63,8 +61,12 @@ impl Property for ParticipantFloor {
             }
             _ => {}
         }
-        let Some(Fact::PartialMade { round, participants, floor, .. }) = seen.fact() else { return Ok(()) };
+        let Some(Fact::PartialMade { round, header, participants, floor, .. }) = seen.fact() else {
+            return Ok(());
+        };
         self.cases += 1;
+        // Clients rely on the header's floor, whatever the server reports as its own.
+        let floor = self.floors.get(header).map_or(floor, |signed| signed.max(floor));
         if participants >= floor || subject.liar {
             return Ok(());
         }
@@ -140,5 +142,12 @@ mod tests {
         let mut end = sample.end();
         end.participants = 1;
         judge.fact("server-1", Fact::RoundFinalized { end }).expect("one is enough");
+    }
+
+    #[test]
+    fn a_partial_meets_the_floor_of_its_header_too() {
+        let mut judge = Judge::new(ParticipantFloor::default());
+        judge.fact("server-1", opened(1, 1)).expect("its floor is one");
+        judge.fact("server-1", made(1, 7, 0, 0)).expect_err("the server has signed that floor");
     }
 }

@@ -25,7 +25,11 @@ impl<K: Ord, V> Recent<K, V> {
     }
 
     pub(super) fn contains(&self, key: &K) -> bool {
-        self.new.contains_key(key) || self.old.contains_key(key)
+        self.get(key).is_some()
+    }
+
+    pub(super) fn get(&self, key: &K) -> Option<&V> {
+        self.new.get(key).or_else(|| self.old.get(key))
     }
 
     pub(super) fn forget(&mut self) {

@@ -1,16 +1,19 @@
 //! Sample facts and a small harness for the tests of the properties.
 
 use core::time::Duration;
+use std::collections::BTreeMap;
 
-use zipnet_core::checks::{Mixed, Mixture};
-use zipnet_core::crypto::key::{PublicKey, Signature};
+use zipnet_core::checks::{Mixed, Mixture, Strict};
+use zipnet_core::crypto::key::{Identity, NodeSecret, PublicKey, Signature};
 use zipnet_core::crypto::tree::Tree;
 use zipnet_core::layout::coded::{Code, Decoded, Entry, LotRange};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{self, Done, Outbox, RequestId};
+use zipnet_core::signatures::descriptor::{Declaration, Operators, Statement};
 use zipnet_core::step::{self, Step};
 use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::types::id::{Digest, Epoch, GroupId, LogId, PeerId, RegistryVersion, Role, Round};
+use zipnet_core::types::instance::Instance;
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::{ClientSet, Envelope, Header, Previous, Record, RosterServer};
 use zipnet_core::wire::series::Repeat;
@@ -148,7 +151,11 @@ impl<P: Property> Judge<P> {
 
 /// An honest node of this name.
 pub(super) fn subject(name: &str) -> Subject {
-    let role = if name.starts_with("client") { Role::Client } else { Role::Server };
+    let role = match name.split('-').next() {
+        Some("client") => Role::Client,
+        Some("aggregator") => Role::Aggregator,
+        _ => Role::Server,
+    };
     let node = name.bytes().map(usize::from).sum();
     Subject { node, name: name.to_owned(), peer: peer(name), role, liar: false }
 }
@@ -166,6 +173,24 @@ pub(super) fn started() -> Seen<'static> {
 /// The start of a process in this group.
 pub(super) fn started_in(group: u8) -> Seen<'static> {
     Seen::Started(Start { group: Some(GroupId([group; 32])), ..Start::default() })
+}
+
+/// An operator's statement that names one server.
+pub(super) fn statement(sequence: u64, server: u8) -> Statement {
+    let declaration = Declaration {
+        instance: "acme.mainnet".to_owned(),
+        sequence,
+        servers: [PeerId([server; 32])].into(),
+        addresses: BTreeMap::new(),
+        ended_logs: BTreeMap::new(),
+    };
+    declaration.sign(&Identity::from_secret(&NodeSecret::from_bytes([7; 32])))
+}
+
+/// A descriptor with this one statement.
+pub(super) fn descriptor(statement: Statement) -> Operators {
+    let instance = Instance::new("acme.mainnet").expect("the name is valid");
+    Operators::new(instance, vec![statement], None, &Strict).expect("the statement is valid")
 }
 
 fn roster_server(name: &str) -> RosterServer {

@@ -40,16 +40,21 @@ pub struct Validity {
 }
 
 impl Validity {
-    fn judge(&self, record: &Record, params: &RoundParams) -> Result<(), String> {
+    fn judge(&self, record: &Record, params: &RoundParams, pads: &Pads) -> Result<(), String> {
         let nobody = BTreeMap::new();
-        let sealed = self.sealed.get(&record.header).unwrap_or(&nobody);
+        let sealed = self.sealed.get(&record.header).unwrap_or(&nobody).iter();
+        // Without a partial that shows who took part, any of the envelopes may be one that came too late.
+        let sealed: Vec<_> = sealed
+            .filter(|(client, _)| pads.includes(&record.aggregate, client) != Some(false))
+            .map(|(_, payload)| payload)
+            .collect();
         let participants = usize::try_from(record.participants.count_ones()).unwrap_or(usize::MAX);
         let round = record.round;
         if participants > sealed.len() {
             return Err(format!("{round} has {participants} participants, {} clients sealed", sealed.len()));
         }
         let mut submitted: BTreeMap<&[u8], usize> = BTreeMap::new();
-        for payload in sealed.values().flatten() {
+        for payload in sealed.iter().copied().flatten() {
             *submitted.entry(payload).or_default() += 1;
         }
         let contents =
@@ -57,7 +62,9 @@ impl Validity {
         for message in &contents.messages {
             match submitted.get_mut(message.payload) {
                 Some(left) if *left > 0 => *left -= 1,
-                Some(_) | None => return Err(format!("{round} contains a message that no client submitted")),
+                Some(_) | None => {
+                    return Err(format!("{round} contains a message that no participant submitted"));
+                }
             }
         }
         let (garbled, late) = (contents.garbled as usize, sealed.len() - participants);
@@ -134,7 +141,7 @@ impl Property for Validity {
                     && self.judged.insert(record.header)
                 {
                     let pads = self.pads.remove(&record.header).unwrap_or_default();
-                    self.judge(record, params).map_err(|wrong| {
+                    self.judge(record, params, &pads).map_err(|wrong| {
                         [vec![wrong], pads.uncancelled(&record.aggregate)].concat().join("; ")
                     })?;
                     self.sealed.remove(&record.header);
@@ -279,6 +286,17 @@ mod tests {
         ];
         for decoded in wrong {
             assert!(!holds(b"a\0", decoded.clone()), "{decoded:?}");
+        }
+    }
+
+    #[test]
+    fn a_late_envelope_explains_only_the_loss_of_its_own_message() {
+        for (participant, holds) in [("client-1", false), ("client-2", true)] {
+            let (mut judge, mut sample) = (judge(), broadcast(|_| {}));
+            (sample.0.participants, sample.0.aggregate) =
+                (Bitmap::from_ones(2, [1]).expect("in range"), Digest::default());
+            judge.partial("server-1", 1, &[participant]).expect("a partial");
+            assert_eq!(judge.see("server-1", sample.whole()).is_ok(), holds, "{participant}");
         }
     }
 }

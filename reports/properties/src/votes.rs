@@ -16,7 +16,7 @@ use super::faults::Faults;
 use super::recent::Recent;
 use super::{Fingerprint, Property, Seen, Subject, fingerprint, hash};
 
-/// Checks the membership changes that each server applies, in its own order. Checking stops once a node is Byzantine,
+/// Checks the membership changes that each server applies, in its own order. Checking stops once a server is Byzantine,
 /// because Raft trusts its leader.
 #[derive(Debug, Default)]
 pub struct Votes {
@@ -30,14 +30,15 @@ pub struct Votes {
     members_of: LiteMap<usize, u64>,
     /// Every server that has had a vote.
     ever: BTreeSet<PeerId>,
-    /// For each process with a server allow-list: until when it may admit each server.
+    /// For each process with a server allow-list: until when each server was on it.
     allowed: LiteMap<usize, LiteMap<PeerId, Time>>,
     faults: Faults,
     cases: u64,
 }
 
-/// How long a server may take to notice a new allow-list. This outlasts every injected freeze.
+/// How long a server may take to notice a new allow-list, and the same in a simulation if it had no fault meanwhile.
 const RELOAD_MAX: Duration = Duration::from_secs(60);
+const RELOAD: Duration = Duration::from_secs(1);
 
 /// How many entries may lie between the last one that a leader has applied and the change that it then decides on.
 const ON_THE_WAY: u64 = 16;
@@ -121,7 +122,7 @@ impl Property for Votes {
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         self.faults.see(now, subject, seen);
-        if self.faults.byzantine || subject.role != Role::Server {
+        if self.faults.byzantine_server || subject.role != Role::Server {
             return Ok(());
         }
         if seen.begins() || seen.is_gap() {
@@ -132,7 +133,7 @@ impl Property for Votes {
             self.allowed.remove(&subject.node);
         } else if let Seen::AllowsServers(servers) = seen {
             let allowed = self.allowed.entry(subject.node).or_default();
-            allowed.iter_mut().for_each(|(_, until)| *until = now.after(RELOAD_MAX).min(*until));
+            allowed.iter_mut().for_each(|(_, until)| *until = now.min(*until));
             allowed.extend(servers.iter().map(|server| (*server, Time::NEVER)));
         }
         let Some(fact) = seen.fact() else { return Ok(()) };
@@ -169,7 +170,10 @@ impl Property for Votes {
             // A voter with a new disk needs no entry.
             Fact::MembershipChange { change: Change::AddLearner(new) } if !self.ever.contains(&new.peer) => {
                 let list = self.allowed.get(&subject.node);
-                if list.is_some_and(|list| list.get(&new.peer).is_none_or(|until| *until < now)) {
+                let may_lag =
+                    !self.faults.simulated || self.faults.affected_within(subject.node, RELOAD_MAX, now);
+                let is_noticed = |until: &Time| now.since(*until) > if may_lag { RELOAD_MAX } else { RELOAD };
+                if list.is_some_and(|list| list.get(&new.peer).is_none_or(is_noticed)) {
                     return Err(format!(
                         "{} admits {}, which is not on its list",
                         subject.name,
@@ -343,6 +347,14 @@ mod tests {
         judge.fact("server-1", admits("c")).expect("c is listed");
         judge.fact("server-1", admits("b")).expect("b has a vote");
         judge.fact("server-1", admits("d")).expect_err("d is not listed");
+        judge.see("server-1", Seen::Paces { period: RELOAD, deadline: RELOAD }).expect("a simulation");
+        judge.see("server-1", Seen::AllowsServers(&BTreeSet::new())).expect("another list");
+        judge.fact("server-1", admits("c")).expect("it has not read the list yet");
+        judge.pass(2 * RELOAD);
+        judge.lie("client-1", Fact::GoesOn).expect("a Byzantine client has no say");
+        judge.fact("server-1", admits("c")).expect_err("it had the time");
+        judge.see("server-1", Seen::Hindered { over: true }).expect("a freeze");
+        judge.fact("server-1", admits("c")).expect("it may not have had the time");
     }
 
     #[test]

@@ -1,4 +1,7 @@
-//! The delivery rule of the `links` property: while both ends know of a link, every message arrives unchanged.
+//! The delivery rule of the `links` property: until the sender loses a link, its messages arrive unchanged and in order.
+//!
+//! A fault of the network delays messages or ends the link, but drops none in between. A message that another one has
+//! overtaken is therefore lost, whatever the faults are.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -7,7 +10,8 @@ use zipnet_core::step::Step;
 use zipnet_core::types::id::{Digest, PeerId};
 use zipnet_core::types::time::Time;
 
-use super::{Processes, WITHIN};
+use super::WITHIN;
+use super::nodes::{Nodes, Process};
 use crate::model::common_input;
 use crate::{Seen, Subject, hash};
 
@@ -21,73 +25,102 @@ pub(super) struct Delivery {
 #[derive(Debug)]
 struct End {
     node: usize,
+    linked_at: Time,
     /// What it has sent and the other end has not received, oldest first.
     pending: VecDeque<Sent>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 struct Sent {
     at: Time,
     digest: Digest,
     len: usize,
-    /// The receiving node.
-    to: usize,
 }
 
 impl Delivery {
-    pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) {
+    pub(super) fn see(
+        &mut self,
+        now: Time,
+        subject: &Subject,
+        seen: Seen<'_>,
+        nodes: &Nodes,
+    ) -> Result<(), String> {
         if seen.begins() {
             self.ends.retain(|_, end| end.node != subject.node);
         }
-        let Seen::Step(Step::Took { input, effects, .. }) = seen else { return };
-        let (own, input) = (subject.peer, common_input(input));
-        if let Some(Input::Linked { peer, .. } | Input::Unlinked { peer }) = input {
-            self.ends.remove(&(own, *peer));
-            self.ends.entry((*peer, own)).and_modify(|end| end.pending.clear());
-        }
-        match input {
+        let Seen::Step(Step::Took { input, effects, .. }) = seen else { return Ok(()) };
+        let own = subject.peer;
+        match common_input(input) {
             Some(Input::Linked { peer, .. }) => {
-                self.ends.insert((own, *peer), End { node: subject.node, pending: VecDeque::new() });
+                let end = End { node: subject.node, linked_at: now, pending: VecDeque::new() };
+                self.ends.insert((own, *peer), end);
             }
-            Some(Input::Received { from, bytes }) => self.receive(*from, own, bytes),
+            Some(Input::Unlinked { peer }) => _ = self.ends.remove(&(own, *peer)),
+            Some(Input::Received { from, bytes }) => self.receive((*from, own), bytes, nodes)?,
             _ => {}
         }
         // A broadcast shares its bytes, so they are hashed once.
         let mut last: Option<(&[u8], Digest)> = None;
         for effect in effects.iter() {
             let Effect::Send { to, bytes } = effect else { continue };
-            let Some(receiver) = self.ends.get(&(*to, own)).map(|end| end.node) else { continue };
             let Some(end) = self.ends.get_mut(&(own, *to)) else { continue };
             last.take_if(|(hashed, _)| !core::ptr::eq(*hashed, &**bytes));
             let (_, digest) = *last.get_or_insert_with(|| (bytes, hash(bytes)));
-            end.pending.push_back(Sent { at: now, digest, len: bytes.len(), to: receiver });
+            end.pending.push_back(Sent { at: now, digest, len: bytes.len() });
         }
+        Ok(())
     }
 
-    fn receive(&mut self, from: PeerId, to: PeerId, bytes: &[u8]) {
-        let Some(End { pending, .. }) = self.ends.get_mut(&(from, to)) else { return };
+    fn receive(&mut self, pair: (PeerId, PeerId), bytes: &[u8], nodes: &Nodes) -> Result<(), String> {
+        let Some(End { linked_at, pending, .. }) = self.ends.get_mut(&pair) else { return Ok(()) };
         let digest = hash(bytes);
-        if let Some(place) = pending.iter().position(|sent| sent.digest == digest) {
-            pending.remove(place);
-            self.delivered += 1;
+        let Some(place) = pending.iter().position(|sent| sent.digest == digest) else { return Ok(()) };
+        self.delivered += 1;
+        let matched = pending[place];
+        let overtaken = pending.drain(..=place).take(place).next_back();
+        // If the match could be discarded, the receiver may have got a later copy instead.
+        for copy in pending.iter_mut().filter(|sent| sent.digest == digest) {
+            if responsible(nodes, pair, *linked_at, matched).is_none() {
+                copy.at = matched.at;
+            }
         }
+        let Some(lost) = overtaken else { return Ok(()) };
+        let Some([sender, receiver]) = responsible(nodes, pair, *linked_at, lost) else { return Ok(()) };
+        Err(format!(
+            "{} has received a message from {}, but not the {} bytes that came before it on the same link",
+            receiver.name, sender.name, lost.len
+        ))
     }
 
-    pub(super) fn check(&mut self, now: Time, processes: &Processes) -> Result<(), String> {
-        for End { node, pending } in self.ends.values_mut() {
-            while let Some(sent) = pending.pop_front_if(|sent| now.since(sent.at) >= WITHIN) {
-                let healthy = |node| processes.get(node).filter(|process| process.healthy_since <= sent.at);
-                if let (Some(sender), Some(receiver)) = (healthy(node), healthy(&sent.to)) {
-                    return Err(format!(
-                        "{} has not received the {} bytes that {} sent {} s ago, although their link has had no fault",
-                        receiver.name,
-                        sent.len,
-                        sender.name,
-                        WITHIN.as_secs()
-                    ));
-                }
+    pub(super) fn check(&self, now: Time, nodes: &Nodes) -> Result<(), String> {
+        for (pair, End { linked_at, pending, .. }) in &self.ends {
+            // The newest overdue message is the least likely to be excused.
+            let overdue = pending.iter().take_while(|sent| now.since(sent.at) >= WITHIN).last();
+            if let Some(sent) = overdue
+                && let Some([sender, receiver]) = responsible(nodes, *pair, *linked_at, *sent)
+                && sender.healthy_since.max(receiver.healthy_since) <= sent.at
+            {
+                return Err(format!(
+                    "{} has not received the {} bytes that {} sent {} s ago, although their link has had no fault",
+                    receiver.name,
+                    sent.len,
+                    sender.name,
+                    WITHIN.as_secs()
+                ));
             }
         }
         Ok(())
     }
+}
+
+/// The sender and the receiver of a message, unless one of them had a reason to lose it.
+fn responsible(
+    nodes: &Nodes,
+    (from, to): (PeerId, PeerId),
+    linked_at: Time,
+    sent: Sent,
+) -> Option<[&Process; 2]> {
+    let ends @ [_, receiver] = [nodes.of(&from)?, nodes.of(&to)?];
+    let is_intact = ends.iter().all(|end| nodes.is_untampered_since(end, linked_at));
+    (is_intact && !nodes.may_have_discarded(receiver, sent.at)).then_some(ends)
 }

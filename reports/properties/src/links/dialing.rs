@@ -1,28 +1,67 @@
-//! The dialing rule of the `links` property: a server links with every reachable voter, unless one refuses the other.
+//! The dialing rule of the `links` property: a node gets the links that it needs, unless one end refuses the other.
+//!
+//! A server needs every voter. An aggregator needs its servers back, a relay its aggregators, and a reader or a client
+//! without relays needs one aggregator.
+//!
+//! The waits between dials double from half a second, so none is longer than the outage so far plus that half second.
+//! A link must therefore return as much sooner as its outage was shorter.
 
+use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::types::id::PeerId;
+use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
-use super::{Processes, WITHIN};
+use super::WITHIN;
+use super::nodes::{Nodes, Process};
 use crate::{Seen, Subject};
+
+/// The first and the longest wait between two dials.
+const BACKOFF_MIN: Duration = Duration::from_millis(500);
+const BACKOFF_MAX: Duration = Duration::from_secs(5);
+
+/// What may come on top of a wait: 100 ms of jitter, and the interval at which a node looks for dials that are due.
+const LATE_MAX: Duration = Duration::from_millis(600);
+
+/// The messages that follow each other until both ends have a link: three to learn the address, and five to connect.
+const TRIPS: u32 = 8;
+
+/// How long after losing a link a node still has the peer's address. An entry lasts 60 s. A client renews it within
+/// 38 s, and may take 10 s to notice the loss.
+const ADDRESS_KEPT: Duration = Duration::from_secs(12);
 
 #[derive(Debug, Default)]
 pub(super) struct Dialing {
     /// By node.
-    servers: BTreeMap<usize, Server>,
+    dialers: BTreeMap<usize, Dialer>,
     /// When each pair last lost or refused a link.
     parted: BTreeMap<[PeerId; 2], Time>,
+    /// The pairs that have not linked since a refusal, after which a node waits longer.
+    refused: BTreeSet<[PeerId; 2]>,
+    /// The aggregator of the newest round. Servers pass on its address.
+    aggregator: Option<PeerId>,
+    /// The time that the network may take for [`TRIPS`] messages.
+    handshake: Duration,
 }
 
+/// The links of one process.
 #[derive(Debug, Default)]
-struct Server {
+struct Dialer {
+    /// The role of each linked peer, and since when it is linked.
+    linked: BTreeMap<PeerId, (Role, Time)>,
+    lacking: BTreeMap<PeerId, Outage>,
     /// Since when it has known each voter.
     voters: BTreeMap<PeerId, Time>,
-    linked: BTreeSet<PeerId>,
     retired: BTreeSet<PeerId>,
+    uses_relays: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Outage {
+    since: Time,
+    /// Until when the node has the peer's address without asking others.
+    address_until: Time,
 }
 
 fn pair(one: PeerId, other: PeerId) -> [PeerId; 2] {
@@ -30,41 +69,75 @@ fn pair(one: PeerId, other: PeerId) -> [PeerId; 2] {
 }
 
 impl Dialing {
-    pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) {
+    pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, nodes: &Nodes) {
         if seen.begins() {
-            self.servers.remove(&subject.node);
+            self.dialers.remove(&subject.node);
+        }
+        if let Seen::Network { latency, delay_max } = seen {
+            self.handshake = latency * TRIPS + delay_max;
         }
         let Some(fact) = seen.fact() else { return };
-        let server = self.servers.entry(subject.node).or_default();
+        let is_new = matches!(seen, Seen::Fact(Fact::RoundOpened { .. }));
+        let dialer = self.dialers.entry(subject.node).or_default();
+        let mut refuses = |peer: &PeerId| {
+            self.parted.insert(pair(subject.peer, *peer), now);
+            self.refused.insert(pair(subject.peer, *peer));
+        };
         match fact {
             Fact::MembersChanged { voters, .. } => {
-                let since = |voter| server.voters.get(voter).copied().unwrap_or(now);
-                server.voters = voters.iter().map(|voter| (*voter, since(voter))).collect();
+                let since = |voter| dialer.voters.get(voter).copied().unwrap_or(now);
+                dialer.voters = voters.iter().map(|voter| (*voter, since(voter))).collect();
+                dialer.lacking.retain(|peer, _| voters.contains(peer));
+                // Its dials may have failed since its start.
+                let outage = Outage { since: Time::default(), address_until: Time::default() };
+                for voter in
+                    voters.iter().filter(|it| **it != subject.peer && !dialer.linked.contains_key(*it))
+                {
+                    dialer.lacking.entry(*voter).or_insert(outage);
+                }
             }
-            Fact::ServerRetired { server: retired, .. } => _ = server.retired.insert(*retired),
-            Fact::Linked { peer, .. } => _ = server.linked.insert(*peer),
-            Fact::Unlinked { peer, .. } => {
-                server.linked.remove(peer);
+            Fact::ServerRetired { server, .. } => _ = dialer.retired.insert(*server),
+            Fact::RoundOpened { aggregator, .. } if is_new => self.aggregator = Some(*aggregator),
+            Fact::Linked { peer, role } => {
+                dialer.linked.insert(*peer, (*role, now));
+                dialer.uses_relays |= subject.role == Role::Client && nodes.relays.contains(peer);
+                let is_enough = (subject.role, *role) == (Role::Client, Role::Aggregator);
+                dialer.lacking.retain(|other, _| other != peer && !is_enough);
+                self.refused.remove(&pair(subject.peer, *peer));
+            }
+            Fact::Unlinked { peer, role, reason } => {
+                dialer.linked.remove(peer);
                 self.parted.insert(pair(subject.peer, *peer), now);
+                let is_relay = nodes.relays.contains(&subject.peer);
+                // A node that says goodbye may have withdrawn its address. A relay has it in its settings.
+                let address_until = match reason {
+                    _ if is_relay => Time::NEVER,
+                    Some(_) => Time::default(),
+                    None => now.after(ADDRESS_KEPT),
+                };
+                if dialer.needs((subject.role, is_relay), peer, *role) {
+                    dialer.lacking.insert(*peer, Outage { since: now, address_until });
+                }
             }
             Fact::PeerRefused { peer, .. }
             | Fact::RefusedByPeer { peer, .. }
-            | Fact::EvidenceRejected { peer, .. } => _ = self.parted.insert(pair(subject.peer, *peer), now),
+            | Fact::EvidenceRejected { peer, .. } => refuses(peer),
+            Fact::Rejected { kind, reason, from } if kind == "link" && reason.ends_with("-full") => {
+                refuses(from)
+            }
             _ => {}
         }
     }
 
-    pub(super) fn check(&self, now: Time, processes: &Processes) -> Result<(), String> {
-        for (node, own) in processes {
-            let Some(server) = self.servers.get(node) else { continue };
-            for other in processes.values().filter(|other| other.peer != own.peer) {
-                let Some(known) = server.voters.get(&other.peer) else { continue };
-                let parted = self.parted.get(&pair(own.peer, other.peer)).copied().unwrap_or_default();
-                let since = parted.max(*known).max(own.healthy_since).max(other.healthy_since);
-                if now.since(since) >= WITHIN
-                    && !server.linked.contains(&other.peer)
-                    && !server.retired.contains(&other.peer)
-                {
+    pub(super) fn check(&self, now: Time, nodes: &Nodes) -> Result<(), String> {
+        for (node, dialer) in &self.dialers {
+            let Some(own) = nodes.processes.get(node) else { continue };
+            for (peer, outage) in dialer.lacking.iter().filter(|(peer, _)| !dialer.retired.contains(peer)) {
+                let Some(other) = nodes.of(peer) else { continue };
+                let parted = self.parted.get(&pair(own.peer, *peer)).copied().unwrap_or_default();
+                let known = dialer.voters.get(peer).copied();
+                let since = parted.max(own.healthy_since).max(other.healthy_since);
+                if known.is_some_and(|known| now.since(since.max(known)) >= WITHIN) {
                     return Err(format!(
                         "{} has had no link with the voter {} for {} s, without a fault or a refusal",
                         own.name,
@@ -72,8 +145,64 @@ impl Dialing {
                         WITHIN.as_secs()
                     ));
                 }
+                let Some(possible) = self.possible_since(now, nodes, [own, other], *outage) else { continue };
+                let possible = possible.max(parted).max(known.unwrap_or_default());
+                let backoff = (possible.since(outage.since) + BACKOFF_MIN).min(BACKOFF_MAX);
+                let allowed = backoff + LATE_MAX + self.handshake;
+                if now.since(possible) > allowed {
+                    return Err(format!(
+                        "{} has no link with {}, although one has been possible for {} ms; after this outage it may \
+                         take {} ms",
+                        own.name,
+                        other.name,
+                        now.since(possible).as_millis(),
+                        allowed.as_millis()
+                    ));
+                }
             }
         }
         Ok(())
+    }
+
+    /// Since when the first process can link with the second: both are ready, the second has no earlier link left, and
+    /// the first has the address or is linked with a server that has it.
+    fn possible_since(&self, now: Time, nodes: &Nodes, ends: [&Process; 2], outage: Outage) -> Option<Time> {
+        let [own, other] = ends;
+        let linked_at =
+            |one: &Process, with: &Process| Some(self.dialers.get(&one.node)?.linked.get(&with.peer)?.1);
+        if self.refused.contains(&pair(own.peer, other.peer))
+            || linked_at(other, own).is_some()
+            || nodes.of(&own.peer).is_none()
+        {
+            return None;
+        }
+        let ready = nodes.ready_since(own).max(nodes.ready_since(other));
+        if now < outage.address_until {
+            return Some(ready);
+        }
+        let is_passed_on = other.role == Role::Server || self.aggregator == Some(other.peer);
+        let servers = nodes.processes.values().filter(|it| is_passed_on && it.role == Role::Server);
+        let introduced = servers.filter_map(|server| {
+            let links = [(own, server), (server, own), (other, server), (server, other)];
+            links.iter().try_fold(nodes.ready_since(server), |since, (one, with)| {
+                Some(since.max(linked_at(one, with)?))
+            })
+        });
+        Some(introduced.min()?.max(ready))
+    }
+}
+
+impl Dialer {
+    /// Whether a node must dial a peer again with which it has lost its link.
+    fn needs(&self, (own, is_relay): (Role, bool), peer: &PeerId, role: Role) -> bool {
+        match (own, role) {
+            (Role::Server, Role::Server) => self.voters.contains_key(peer),
+            (Role::Aggregator, Role::Server) => !is_relay,
+            (Role::Aggregator, Role::Aggregator) => is_relay,
+            (Role::Client, Role::Aggregator) => {
+                !self.uses_relays && self.linked.values().all(|(role, _)| *role != Role::Aggregator)
+            }
+            (Role::Server, Role::Aggregator) | (Role::Client, Role::Server) | (_, Role::Client) => false,
+        }
     }
 }

@@ -112,28 +112,9 @@ impl Process {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::checks::Strict;
-    use zipnet_core::crypto::key::{Identity, NodeSecret};
-    use zipnet_core::signatures::descriptor::{Declaration, Operators};
-    use zipnet_core::types::instance::Instance;
-
     use super::*;
     use crate::Start;
-
-    fn statement(sequence: u64, server: u8) -> Statement {
-        let declaration = Declaration {
-            instance: "acme.mainnet".to_owned(),
-            sequence,
-            servers: [PeerId([server; 32])].into(),
-            addresses: BTreeMap::new(),
-            ended_logs: BTreeMap::new(),
-        };
-        declaration.sign(&Identity::from_secret(&NodeSecret::from_bytes([7; 32])))
-    }
-
-    fn descriptor(statement: Statement) -> Operators {
-        Operators::new(Instance::new("acme.mainnet").unwrap(), vec![statement], None, &Strict).unwrap()
-    }
+    use crate::sample::{descriptor, statement};
 
     fn start(model: &mut Statements) {
         model.see(0, Seen::Started(Start::default())).unwrap();

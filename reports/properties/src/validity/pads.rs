@@ -41,6 +41,11 @@ impl Pads {
         self.aggregates.insert(aggregate.digest(), head(&aggregate.body));
     }
 
+    /// Whether the partials for an aggregate remove this client's pads. `None` if no partial was observed.
+    pub(super) fn includes(&self, aggregate: &Digest, client: &PeerId) -> Option<bool> {
+        self.partials.get(aggregate).map(|clients| clients.contains_key(client))
+    }
+
     /// A sentence for each envelope whose pads did not cancel in the record of this aggregate.
     pub(super) fn uncancelled(&self, aggregate: &Digest) -> Vec<String> {
         let Some(removed) = self.partials.get(aggregate) else { return Vec::new() };

@@ -1,0 +1,179 @@
+//! Tests of the `links` property.
+
+use std::collections::BTreeSet;
+
+use zipnet_core::machine::{Effect, Input, Outbox};
+use zipnet_core::step::{self, Step};
+use zipnet_core::types::id::Role;
+use zipnet_facts::{Fact, Farewell, Refusal};
+
+use super::*;
+use crate::Start;
+use crate::sample::{Judge, descriptor, peer, started, statement, subject};
+
+const PACES: Seen<'_> = Seen::Paces { period: WITHIN, deadline: WITHIN };
+
+fn start(judge: &mut Judge<Links>, name: &str) {
+    let reads = name == "client-reader";
+    judge
+        .see(name, if reads { Seen::Started(Start { reads, ..Start::default() }) } else { started() })
+        .unwrap();
+    let (network, instance, role) = (String::new(), String::new(), subject(name).role);
+    judge.fact(name, Fact::Up { network, instance, peer: peer(name), address: None, role }).unwrap();
+}
+
+/// A simulation of these nodes, on a network without delays.
+fn running(names: &[&str]) -> Judge<Links> {
+    let mut judge = Judge::new(Links::default());
+    judge.see("server-1", PACES).unwrap();
+    names.iter().for_each(|name| start(&mut judge, name));
+    judge
+}
+
+fn holds_after(judge: &mut Judge<Links>, time: Duration) -> bool {
+    judge.pass(time);
+    judge.see("server-1", PACES).is_ok()
+}
+
+fn link(judge: &mut Judge<Links>, one: &str, other: &str) {
+    for (one, other) in [(one, other), (other, one)] {
+        judge.fact(one, Fact::Linked { peer: peer(other), role: subject(other).role }).unwrap();
+    }
+}
+
+/// The target exits, and starts again after `outage`.
+fn restart(
+    judge: &mut Judge<Links>,
+    [dialer, target]: [&str; 2],
+    reason: Option<Farewell>,
+    outage: Duration,
+) {
+    link(judge, dialer, target);
+    judge.see(target, Seen::Exited { code: 0 }).unwrap();
+    judge.fact(dialer, Fact::Unlinked { peer: peer(target), role: subject(target).role, reason }).unwrap();
+    judge.pass(outage);
+    start(judge, target);
+}
+
+fn step(judge: &mut Judge<Links>, node: &str, input: Input, sent: &[(&str, &[u8])]) -> Result<(), String> {
+    let mut effects = Outbox::default();
+    for (to, bytes) in sent {
+        effects.push(Effect::Send { to: peer(to), bytes: (*bytes).into() });
+    }
+    let input = &step::Input::Common(input);
+    judge.see(
+        node,
+        Seen::Step(Step::Took { now: Time::default(), input, effects: &effects, wakes: Time::NEVER }),
+    )
+}
+
+/// `server-1` links with the receiver, which does not know of the link yet, and sends two messages.
+fn send(judge: &mut Judge<Links>, to: &str) {
+    let linked = Input::Linked { peer: peer(to), role: subject(to).role };
+    step(judge, "server-1", linked, &[(to, b"first"), (to, b"second")]).unwrap();
+}
+
+fn receive(judge: &mut Judge<Links>, node: &str, bytes: &'static [u8]) -> Result<(), String> {
+    step(judge, node, Input::Received { from: peer("server-1"), bytes: bytes.into() }, &[])
+}
+
+#[test]
+fn a_server_links_with_a_voter_unless_there_is_a_reason() {
+    let holds = |node: &str, seen: Seen<'_>| {
+        let mut judge = running(&["server-1", "server-2"]);
+        let (voters, stores, learners) = (vec![peer("server-1"), peer("server-2")], Vec::new(), Vec::new());
+        judge
+            .fact("server-1", Fact::MembersChanged { index: 1, voters, stores, learners, joint: false })
+            .unwrap();
+        judge.pass(CHECKED_EVERY);
+        judge.see(node, seen).unwrap();
+        holds_after(&mut judge, WITHIN.saturating_sub(CHECKED_EVERY))
+    };
+    assert!(!holds("server-1", PACES));
+    assert!(holds("server-1", Seen::Fact(&Fact::Linked { peer: peer("server-2"), role: Role::Server })));
+    let refused = Fact::PeerRefused { peer: peer("server-1"), reason: Refusal::GroupProof };
+    assert!(holds("server-2", Seen::Fact(&refused)));
+    assert!(holds("server-2", Seen::Hindered { over: false }) && holds("server-2", Seen::Killed));
+}
+
+#[test]
+fn a_link_returns_the_sooner_the_shorter_its_outage_was() {
+    for pair in
+        [["aggregator-1", "server-1"], ["client-1", "aggregator-1"], ["client-reader", "aggregator-1"]]
+    {
+        for (outage_ms, allowed_ms) in [(0, 1_100), (2_000, 3_100), (6_000, 5_600)] {
+            let mut judge = running(&pair);
+            restart(&mut judge, pair, None, Duration::from_millis(outage_ms));
+            assert!(holds_after(&mut judge, Duration::from_millis(allowed_ms)), "{pair:?} {outage_ms}");
+            assert!(!holds_after(&mut judge, CHECKED_EVERY), "{pair:?} {outage_ms}");
+        }
+    }
+}
+
+#[test]
+fn a_slow_network_or_a_recent_fault_extends_the_time_for_a_link() {
+    let network = Seen::Network { latency: Duration::from_secs(1), delay_max: Duration::from_secs(2) };
+    let fault = [Seen::Hindered { over: false }, Seen::Hindered { over: true }];
+    for (reason, pair) in [&[network][..], &fault].map(|it| (it, ["client-1", "aggregator-1"])) {
+        let mut judge = running(&pair);
+        restart(&mut judge, pair, None, Duration::ZERO);
+        reason.iter().for_each(|seen| judge.see("aggregator-1", *seen).unwrap());
+        assert!(holds_after(&mut judge, Duration::from_secs(11)), "{reason:?}");
+    }
+}
+
+#[test]
+fn a_withdrawn_address_must_be_learned_from_a_server_that_is_linked_with_both() {
+    let mut judge = running(&["aggregator-1", "server-1", "server-2"]);
+    link(&mut judge, "aggregator-1", "server-2");
+    restart(&mut judge, ["aggregator-1", "server-1"], Some(Farewell::Departing), Duration::ZERO);
+    assert!(holds_after(&mut judge, WITHIN));
+    link(&mut judge, "server-1", "server-2");
+    assert!(holds_after(&mut judge, Duration::from_secs(5)));
+    assert!(!holds_after(&mut judge, Duration::from_secs(1)));
+}
+
+#[test]
+fn a_message_arrives_unchanged_unless_its_sender_loses_the_link() {
+    for to in ["server-2", "client-reader"] {
+        let holds = |received: &[&'static [u8]], input: Input| {
+            let mut judge = running(&["server-1", to]);
+            send(&mut judge, to);
+            received.iter().for_each(|bytes| receive(&mut judge, to, bytes).unwrap());
+            step(&mut judge, "server-1", input, &[]).unwrap();
+            holds_after(&mut judge, WITHIN)
+        };
+        assert!(holds(&[b"first", b"second"], Input::Tick) && holds(&[], Input::Unlinked { peer: peer(to) }));
+        assert!(!holds(&[b"first", b"other"], Input::Tick) && !holds(&[], Input::Tick));
+    }
+}
+
+#[test]
+fn only_tampering_explains_an_overtaken_message() {
+    for (fault, holds) in [(Seen::Hindered { over: false }, false), (Seen::Tampers { over: false }, true)] {
+        let mut judge = running(&["server-1", "server-2"]);
+        send(&mut judge, "server-2");
+        judge.see("server-2", fault).unwrap();
+        assert_eq!(receive(&mut judge, "server-2", b"second").is_ok(), holds, "{fault:?}");
+    }
+}
+
+#[test]
+fn a_reader_may_discard_messages_only_until_it_has_the_newest_statements() {
+    let holds = |is_updated: bool| {
+        let mut judge = running(&["server-1", "client-reader"]);
+        let (operators, newer) = (descriptor(statement(1, 1)), statement(2, 2));
+        let pins = &BTreeSet::new();
+        judge.see("client-reader", Seen::Described { operators: &operators, pins }).unwrap();
+        judge.see("server-1", Seen::Declared(&newer)).unwrap();
+        if is_updated {
+            let (operator, sequence) = (newer.operator, newer.declares.sequence);
+            let accepted = Fact::StatementAccepted { operator, sequence, servers: Vec::new() };
+            judge.fact("client-reader", accepted).unwrap();
+        }
+        judge.pass(CHECKED_EVERY);
+        send(&mut judge, "client-reader");
+        receive(&mut judge, "client-reader", b"second").is_ok()
+    };
+    assert!(holds(false) && !holds(true));
+}
