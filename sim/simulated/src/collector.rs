@@ -170,6 +170,12 @@ impl Collector {
         state.judge(node, now, Seen::Hindered { over });
     }
 
+    /// Records that a process is frozen, or runs again.
+    pub(super) fn paused(&self, node: NodeId, now: Time, over: bool) {
+        self.hindered(node, now, "a pause", over);
+        self.look(node, now, Seen::Paused { over });
+    }
+
     /// Stops checking this property.
     pub(super) fn waive(&self, property: &str) {
         let mut state = self.state();
@@ -207,14 +213,23 @@ impl Collector {
     /// Compares a server's gauges with the state that it reports.
     pub(super) fn holds(&self, node: NodeId, now: Time, view: &status::View) {
         let serves = |state: &&ServerState| matches!(state, ServerState::Registered | ServerState::Leaving);
-        let held = [
+        let is_live = |server: &&PeerId| **server == view.me || view.linked.contains(server);
+        let mut held = vec![
             ("zipnet_client_registry_size", view.clients.into()),
             ("mosaik_groups_leader_is_local", (view.leader == Some(view.me)).into()),
+            ("mosaik_groups_bonds", count(view.linked.len())),
         ];
         // A server leaves an earlier process of its own out of its status.
-        let is_whole = view.servers.contains_key(&view.me);
-        let servers = ("zipnet_server_registry_size", count(view.servers.values().filter(serves).count()));
-        for (name, held) in held.into_iter().chain(is_whole.then_some(servers)) {
+        if view.servers.contains_key(&view.me) {
+            held.push(("zipnet_server_registry_size", count(view.servers.values().filter(serves).count())));
+        }
+        // Between rounds, the status has the roster of the last record, and not that of the last opening.
+        if view.open.is_some() {
+            held.push(("zipnet_roster_servers", count(view.roster.len())));
+            held.push(("zipnet_roster_servers_live", count(view.roster.iter().filter(is_live).count())));
+        }
+        held.extend(view.finalized.map(|last| ("zipnet_round_participants", u64::from(last.participants))));
+        for (name, held) in held {
             let Some(shown) = self.metrics(node, |metrics| metrics.total(name)) else { return };
             self.look(node, now, Seen::Gauge { name, shown, held });
         }

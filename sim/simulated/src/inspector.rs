@@ -8,6 +8,7 @@ use zipnet_core::types::id::PeerId;
 use zipnet_core::wire;
 use zipnet_core::wire::message::{Command, Message};
 use zipnet_node::consensus::codec::{Frame, Reply, Request, decode_frame};
+use zipnet_node::consensus::types::Payload;
 use zipnet_node::world::Channel;
 use zipnet_properties::Seen;
 use zipnet_sim_engine::site::cast::NodeId;
@@ -21,35 +22,57 @@ use super::collector::Collector;
 pub(super) struct Inspector {
     collector: Collector,
     node: NodeId,
+    peer: PeerId,
     behind: Arc<dyn Tap>,
     /// What it would mean to agree to each unanswered request.
     asked: Mutex<BTreeMap<(PeerId, u64), Seen<'static>>>,
 }
 
 impl Inspector {
-    pub(super) fn new(collector: Collector, node: NodeId, behind: Arc<dyn Tap>) -> Self {
-        Self { collector, node, behind, asked: Mutex::default() }
+    pub(super) fn new(collector: Collector, node: NodeId, peer: PeerId, behind: Arc<dyn Tap>) -> Self {
+        Self { collector, node, peer, behind, asked: Mutex::default() }
+    }
+
+    fn proposes(&self, command: &Command) {
+        if let Command::SignRecord(signature) = command
+            && signature.server == self.peer
+        {
+            self.collector.look(self.node, now(), Seen::Vouches { record: signature.record });
+        }
     }
 }
 
 impl Tap for Inspector {
     fn sends(&self, to: PeerId, channel: Channel, message: Bytes) -> Vec<(Channel, Bytes)> {
-        /// Longer messages hold entries or a vector, and are not worth decoding.
-        const SHORT: usize = 256;
+        /// Longer messages hold a vector or a snapshot, and are not worth decoding.
+        const SHORT: usize = 1_024;
         match channel {
             Channel::Protocol if message.len() < SHORT => {
-                if let Ok(Message::Propose(Command::SignRecord(own))) = wire::decode(&message) {
-                    self.collector.look(self.node, now(), Seen::Vouches { record: own.record });
+                if let Ok(Message::Propose(command)) = wire::decode(&message) {
+                    self.proposes(&command);
                 }
             }
-            Channel::Consensus | Channel::Bulk if message.len() < SHORT => {
-                if let Ok(Frame::Reply(number, reply)) = decode_frame(&message)
-                    && let Some(claim) = lock(&self.asked).remove(&(to, number))
-                    && matches!(reply, Reply::Appended | Reply::Voted { granted: true, .. })
-                {
-                    self.collector.look(self.node, now(), claim);
+            Channel::Consensus | Channel::Bulk if message.len() < SHORT => match decode_frame(&message) {
+                Ok(Frame::Reply(number, reply)) => {
+                    let claim = lock(&self.asked).remove(&(to, number));
+                    if let (Some(claim), Reply::Appended | Reply::Voted { granted: true, .. }) =
+                        (claim, reply)
+                    {
+                        self.collector.look(self.node, now(), claim);
+                    }
                 }
-            }
+                // A leader's own signature leaves it in an entry.
+                Ok(Frame::Request(_, Request::Append { entries, .. })) => {
+                    for entry in &entries {
+                        if let Payload::Normal(command) = &entry.payload
+                            && let Ok(command) = wire::decode_command(&command.0)
+                        {
+                            self.proposes(&command);
+                        }
+                    }
+                }
+                _ => {}
+            },
             _ => {}
         }
         self.behind.sends(to, channel, message)

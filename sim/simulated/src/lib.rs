@@ -402,7 +402,8 @@ impl Machines {
             let heard = overheard.get(member.home).cloned().unwrap_or_default();
             let follower = collector.clone();
             host.set_follower(Arc::new(move |step| follower.look(node, now(), Seen::Step(step))));
-            collector.enrol(cast.subject(node), Remains::new(host.platter().clone()));
+            collector
+                .enrol(cast.subject(node), Remains::new(host.platter().clone(), simulation.random("looks")));
             if slow {
                 collector.hindered(node, simulation.now(), "a slow network", false);
             }
@@ -426,6 +427,7 @@ impl Machines {
                 progress: Arc::default(),
             });
         }
+        collector.look(0, simulation.now(), paths::delays(&wires::model(scenario)));
         if simulation.recorder().view() == View::Outside {
             machines.iter().for_each(|machine| machine.liar.spare_broadcasts());
         }
@@ -459,6 +461,8 @@ impl Machines {
     /// Injects a defect at the nodes that the scenario names.
     fn plant(&mut self, scenario: &Scenario, defect: Defect, marker: &str) {
         if matches!(defect, Defect::Tampered(_)) {
+            // The simulated network itself changes or reorders a message.
+            self.collector.waive(words::Property::Links.name());
             // A note in the event chain would itself change the chain.
             return;
         }
@@ -692,12 +696,12 @@ impl Site for Machines {
     }
 
     fn pause(&mut self, node: NodeId) {
-        self.collector.hindered(node, self.simulation.now(), "a pause", false);
+        self.collector.paused(node, self.simulation.now(), false);
         self.get_mut(node).host.pause();
     }
 
     fn resume(&mut self, node: NodeId) {
-        self.collector.hindered(node, self.simulation.now(), "a pause", true);
+        self.collector.paused(node, self.simulation.now(), true);
         self.get_mut(node).host.resume();
     }
 

@@ -17,6 +17,9 @@ impl Machines {
         let hinders = |what| self.collector.hindered(node, now, what, !begins);
         let whims =
             begins.then(|| self.simulation.random(&format!("whims {node} {}", now.0 / 1_000_000_000)));
+        if matches!(node_fault, NodeFault::Repeats | NodeFault::Forges | NodeFault::Omits) {
+            self.collector.look(node, now, Seen::Tampers { over: !begins });
+        }
         match node_fault {
             NodeFault::SlowDisk(takes) => {
                 hinders("a slow disk");

@@ -1,13 +1,19 @@
 //! Applies cut and degraded paths to the simulated network.
 
+use core::iter::successors;
+use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
+use zipnet_properties::Seen;
 use zipnet_scenarios_format::node::Role;
 use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_engine::site::wires::Paths;
-use zipnet_sim_world::network::Ways;
+use zipnet_sim_world::network::{Model, Ways};
 
 use super::Machines;
+
+/// Ends the count on a path that loses everything.
+const LOSSES_MAX: u32 = 64;
 
 /// For each node, the peers with which its paths are cut or degraded.
 fn lacking(paths: &Paths) -> BTreeMap<NodeId, BTreeSet<NodeId>> {
@@ -19,18 +25,28 @@ fn lacking(paths: &Paths) -> BTreeMap<NodeId, BTreeSet<NodeId>> {
     lacking
 }
 
+/// How long messages take on paths with this model.
+pub(super) fn delays(model: &Model) -> Seen<'static> {
+    // The number of messages in 10^8 that are lost so often in a row.
+    let lost =
+        successors(Some(100_000_000), |lost: &u64| Some(lost * u64::from(model.loss_permille) / 1_000));
+    let repetitions = (0..LOSSES_MAX).zip(lost.skip(1)).take_while(|(_, lost)| *lost > 1);
+    let waits: Duration = repetitions.map(|(repetition, _)| model.retransmission(repetition)).sum();
+    Seen::Network { latency: model.latency.quantile(990), delay_max: model.latency.quantile(1_000) + waits }
+}
+
 impl Machines {
     /// Applies these network conditions.
     pub(super) fn rewire(&mut self, wanted: Paths) {
         let (now, lacking) = (self.simulation.now(), lacking(&wanted));
         let most = lacking.values().map(BTreeSet::len).max().unwrap_or_default();
+        // A node that is cut off from all others counts as faulty. The others do not, as long as they can still reach
+        // the aggregator and each other.
+        let is_cause = |node: &NodeId| lacking.get(node).is_some_and(|others| 2 * others.len() > most);
+        let is_needed = |other: &NodeId| self.cast.get(*other).role == Role::Aggregator || !is_cause(other);
         for node in 0..self.machines.len() {
-            // A node that is cut off from all others counts as faulty. The others do not, as long as they can still
-            // reach the aggregator.
-            let is_aggregator = |other: &NodeId| self.cast.get(*other).role == Role::Aggregator;
-            let is_struck = lacking
-                .get(&node)
-                .is_some_and(|others| 2 * others.len() > most || others.iter().any(is_aggregator));
+            let is_struck =
+                is_cause(&node) || lacking.get(&node).is_some_and(|others| others.iter().any(is_needed));
             if lacking.contains_key(&node) || self.struck.contains(&node) {
                 self.collector.hindered(node, now, "bad paths", !is_struck);
             }

@@ -7,7 +7,8 @@ use zipnet_node::consensus::{LOG_FILE, MACHINE_FILE, codec};
 use zipnet_node::server::founding::{self, Former};
 use zipnet_properties::Seen;
 use zipnet_properties::model::Stored;
-use zipnet_sim_world::disk::DiskImage;
+use zipnet_sim_world::disk::{DiskCounts, DiskImage};
+use zipnet_sim_world::random::Random;
 
 pub(super) const LOG: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("log");
 pub(super) const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
@@ -15,39 +16,65 @@ pub(super) const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("
 /// Reading a disk takes as long as a round, so it is read only once the events since the last read weigh this much.
 const WORTH_A_LOOK: u32 = 64;
 
+/// One run in this many looks at every vote and record signature, like every run while a disk is slow.
+const THOROUGH_RUNS: u64 = 4;
+
+/// How many such looks a disk gets, which bounds their cost in a long run.
+const THOROUGH_LOOKS: u32 = 200;
+
 /// The disk of a node.
 #[derive(Debug)]
 pub(super) struct Remains {
     platter: DiskImage,
     worth: u32,
-    /// The last term that it has acknowledged.
-    term: u64,
+    is_thorough: bool,
+    thorough_looks: u32,
+    /// The term and the index of its newest acknowledgment.
+    acknowledged: (u64, Option<u64>),
+    /// The last read, which is valid until the disk is used again.
+    last: Option<(DiskCounts, Stored)>,
 }
 
 impl Remains {
-    pub(super) const fn new(platter: DiskImage) -> Self {
-        Self { platter, worth: 0, term: 0 }
+    /// All disks of a run get the same `random`.
+    pub(super) fn new(platter: DiskImage, mut random: Random) -> Self {
+        let is_thorough = random.below(THOROUGH_RUNS) == 0;
+        Self { platter, worth: 0, is_thorough, thorough_looks: 0, acknowledged: (0, None), last: None }
     }
 
     /// The durable state after this event, if a read is due. `None` also if the disk is not to be trusted.
     pub(super) fn after(&mut self, seen: Seen<'_>) -> Option<Stored> {
-        // Slow writes are more likely to be reordered.
-        let races = || if self.platter.is_slow() { 16 } else { 1 };
-        self.worth += match seen {
-            Seen::Fact(Fact::Truncated { .. } | Fact::SnapshotInstalled { .. }) => WORTH_A_LOOK,
-            Seen::Acknowledges { term, .. } if core::mem::replace(&mut self.term, term) < term => {
-                32 * races()
+        // The weights in a usual run, and where a short race must not pass between two looks.
+        let (usual, thorough) = match seen {
+            Seen::Fact(Fact::Truncated { .. } | Fact::SnapshotInstalled { .. }) => {
+                (WORTH_A_LOOK, WORTH_A_LOOK)
             }
-            Seen::Fact(Fact::VoteSynced { .. }) => 8 * races(),
-            Seen::Fact(Fact::SnapshotTaken { .. }) => 4 * races(),
-            Seen::Vouches { .. } => races(),
+            Seen::Acknowledges { term, index } if (term, index) > self.acknowledged => {
+                let (before, _) = core::mem::replace(&mut self.acknowledged, (term, index));
+                if before < term { (32, WORTH_A_LOOK) } else { (0, 16) }
+            }
+            Seen::Fact(Fact::VoteSynced { .. }) => (8, WORTH_A_LOOK),
+            Seen::Fact(Fact::SnapshotTaken { .. }) => (4, WORTH_A_LOOK),
+            Seen::Vouches { .. } => (1, WORTH_A_LOOK),
+            // Terms start over in another log.
+            Seen::Fact(Fact::Opened { .. }) => {
+                (self.acknowledged, self.last) = Default::default();
+                return None;
+            }
             _ => return None,
         };
+        let is_thorough = self.platter.is_slow() || self.is_thorough && self.thorough_looks < THOROUGH_LOOKS;
+        self.worth += if is_thorough { thorough } else { usual };
         if self.worth < WORTH_A_LOOK {
             return None;
         }
         self.worth = 0;
-        self.read()
+        let counts = self.platter.counts();
+        if self.last.as_ref().is_none_or(|(then, _)| *then != counts) {
+            self.thorough_looks += 1;
+            self.last = self.read().map(|stored| (counts, stored));
+        }
+        self.last.as_ref().map(|(_, stored)| stored.clone())
     }
 
     /// What the list of former voters says, if the event shows that this server opens a log as one of them.

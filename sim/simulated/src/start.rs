@@ -232,7 +232,7 @@ impl Machines {
             (Some(leaking), _) => leaking,
             (None, Role::Server) => {
                 let behind = Arc::new(Withholding { late: self.get(node).late.clone(), inner: behind });
-                Arc::new(Inspector::new(self.collector.clone(), node, behind))
+                Arc::new(Inspector::new(self.collector.clone(), node, self.cast.peer(node), behind))
             }
             (None, Role::Client | Role::Aggregator) => behind,
         }

@@ -38,6 +38,8 @@ pub(super) struct Disk {
     term: u64,
     /// The highest index that the log has ever reached.
     reached: Option<u64>,
+    /// The term and the index of the newest acknowledgment.
+    acknowledged: (u64, Option<u64>),
     /// The last remaining entry, if the log has just been truncated.
     cut: Option<Option<u64>>,
     snapshot: Option<u64>,
@@ -56,6 +58,7 @@ impl Disk {
             Seen::Fact(fact) => self.tell(now, fact),
             Seen::Acknowledges { term, index } => {
                 self.term = self.term.max(term);
+                self.acknowledged = self.acknowledged.max((term, index));
                 need(index <= self.reached, "acknowledges an entry that it has not stored")?;
             }
             Seen::Vouches { record } => self.signed = self.signed.max(self.records.get(&record).copied()),
@@ -87,7 +90,9 @@ impl Disk {
         self.cut = None;
         match fact {
             Fact::Opened { last_log, .. } => *self = Self { reached: *last_log, ..Self::default() },
-            Fact::Spawning { .. } => (self.term, self.snapshot, self.signed) = Default::default(),
+            Fact::Spawning { .. } => {
+                (self.term, self.acknowledged, self.snapshot, self.signed) = Default::default();
+            }
             Fact::VoteSynced { term, .. } => self.term = *term,
             Fact::Appended { index, .. } => self.reached = self.reached.max(Some(*index)),
             Fact::Truncated { after } => self.cut = Some(*after),
@@ -95,7 +100,9 @@ impl Disk {
                 self.snapshot = self.snapshot.max(Some(*index));
                 self.reached = self.reached.max(self.snapshot);
             }
-            Fact::RoundFinalized { end } => _ = self.records.insert(end.record, end.index),
+            Fact::RoundFinalized { end } | Fact::RoundApplied { end } => {
+                self.records.insert(end.record, end.index);
+            }
             Fact::ServersBelieved { .. } if self.is_hindered => self.believed = None,
             Fact::ServersBelieved { servers } => self.believed = Some((servers.clone(), now.after(WRITTEN))),
             _ => {}
@@ -109,6 +116,9 @@ impl Disk {
         }
         need(stored.purged <= stored.snapshot, "has purged entries that no stored snapshot covers")?;
         need(stored.term >= self.term, "has not stored its vote")?;
+        // Only the leader of a later term can replace an acknowledged entry.
+        let last = stored.entries.last().copied().max(stored.snapshot);
+        need((stored.term, last) >= self.acknowledged, "has acknowledged an entry that is not on its disk")?;
         need(stored.snapshot >= self.snapshot, "has not stored its newest snapshot")?;
         need(
             self.cut.take().is_none_or(|end| stored.entries.last().copied() <= end),
@@ -146,5 +156,15 @@ mod tests {
             assert!(!holds(Fact::GoesOn, &Stored { entries, ..sound.clone() }));
         }
         assert!(!holds(Fact::GoesOn, &Stored { snapshot: Some(2), ..sound }));
+    }
+
+    #[test]
+    fn an_acknowledged_entry_is_on_the_disk_whatever_the_server_reports() {
+        for (term, entries, holds) in [(2, vec![0, 1], true), (2, vec![0], false), (3, vec![0], true)] {
+            let mut disk = Disk::default();
+            disk.tell(Time(0), &Fact::Appended { index: 1, term: 2 });
+            disk.see(Time(0), Seen::Acknowledges { term: 2, index: Some(1) }).unwrap();
+            assert_eq!(disk.compare(&Stored { term, entries, ..Stored::default() }).is_ok(), holds);
+        }
     }
 }
