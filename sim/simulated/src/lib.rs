@@ -393,6 +393,8 @@ impl Machines {
         let replays = deviations.iter().any(borrows);
         let shown = if replays { Shown::noted() } else { Shown::default() };
         let (mut machines, sizes) = (Vec::new(), Sizes::of(scenario.tuning.as_ref()));
+        // With the title, the same seed is not thorough in all scenarios of a suite, or in none.
+        let looks = simulation.random("looks").fork(&scenario.title);
         // On such a network every node delays the others, even without a fault.
         let slow = wires::model(scenario);
         let slow = slow.bandwidth.is_some() || slow.latency.median() > Duration::from_millis(300);
@@ -402,8 +404,7 @@ impl Machines {
             let heard = overheard.get(member.home).cloned().unwrap_or_default();
             let follower = collector.clone();
             host.set_follower(Arc::new(move |step| follower.look(node, now(), Seen::Step(step))));
-            collector
-                .enrol(cast.subject(node), Remains::new(host.platter().clone(), simulation.random("looks")));
+            collector.enrol(cast.subject(node), Remains::new(host.platter().clone(), looks.clone()));
             if slow {
                 collector.hindered(node, simulation.now(), "a slow network", false);
             }

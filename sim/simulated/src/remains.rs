@@ -17,7 +17,7 @@ pub(super) const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("
 const WORTH_A_LOOK: u32 = 64;
 
 /// One run in this many looks at every vote and record signature, like every run while a disk is slow.
-const THOROUGH_RUNS: u64 = 4;
+const THOROUGH_RUNS: u64 = 8;
 
 /// How many such looks a disk gets, which bounds their cost in a long run.
 const THOROUGH_LOOKS: u32 = 200;
