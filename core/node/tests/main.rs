@@ -5,7 +5,6 @@ mod consensus;
 mod memory;
 #[path = "../../link/src/sample/no_link.rs"]
 mod no_link;
-mod released_paths;
 mod vectors;
 
 // For `memory`, which imports from `crate::world`.
