@@ -108,7 +108,7 @@ impl Scope {
     }
 }
 
-/// `seeds 0..19, 412 rounds, up to 7 nodes, plain, build 0123456789abcdef`.
+/// `seeds 0..19, 412 rounds, up to 7 nodes, default mode, build 0123456789abcdef`.
 impl fmt::Display for Scope {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let range = |[first, last]: &[u64; 2]| {
@@ -128,7 +128,9 @@ impl fmt::Display for Scope {
         if self.nodes > 0 {
             write!(f, ", up to {}", counted(self.nodes, "node"))?;
         }
-        write!(f, ", {}, build {}", joined(&self.modes), joined(&self.builds))
+        let plain = Mode::default().to_string();
+        let modes = self.modes.iter().map(|mode| if *mode == plain { "default mode" } else { mode });
+        write!(f, ", {}, build {}", Vec::from_iter(modes).join(" and "), joined(&self.builds))
     }
 }
 
@@ -144,7 +146,7 @@ mod tests {
         let scope = Scope::of([&plain, &struck].into_iter().cycle().zip(&runs));
         assert_eq!(
             scope.to_string(),
-            "seeds 0..2, 18446744073709551615, 0 rounds, up to 7 nodes, --strike --unlink and plain, build b1"
+            "seeds 0..2, 18446744073709551615, 0 rounds, up to 7 nodes, --strike --unlink and default mode, build b1"
         );
         assert_eq!(Scope::of([]).to_string(), "no run");
     }
