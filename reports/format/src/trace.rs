@@ -45,6 +45,18 @@ pub struct Header {
     pub whole_from: u64,
 }
 
+/// The first line of a trace, with the part that does not describe the run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct FirstLine {
+    /// What was run.
+    #[serde(flatten)]
+    pub header: Header,
+    /// A digest of the scenario file's location, which tells an edited file from another one with the same relative
+    /// path. Traces of 3998179a and earlier releases have none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source: Option<String>,
+}
+
 /// A trace that was read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Trace {
@@ -88,8 +100,16 @@ impl<W: Write> Writer<W> {
     /// # Errors
     /// If writing fails.
     pub fn new(to: W, header: &Header) -> io::Result<Self> {
+        Self::with_first_line(to, &FirstLine { header: header.clone(), source: None })
+    }
+
+    /// Like [`Writer::new`], and records the source.
+    ///
+    /// # Errors
+    /// If writing fails.
+    pub fn with_first_line(to: W, first: &FirstLine) -> io::Result<Self> {
         let mut writer = blocks::Writer::new(to, MAGIC)?;
-        writer.write_all(serde_json::to_string(header).map_err(io::Error::other)?.as_bytes())?;
+        writer.write_all(serde_json::to_string(first).map_err(io::Error::other)?.as_bytes())?;
         writer.write_all(b"\n")?;
         // In a block of its own: the header is all that a replay needs.
         writer.end_block()?;
@@ -124,16 +144,7 @@ impl Trace {
     /// # Errors
     /// If the file cannot be used at all; see [`TraceError`].
     pub fn read(from: impl Read) -> Result<Self, TraceError> {
-        let (mut from, mut magic) = (BufReader::new(from), Vec::new());
-        (&mut from).take(MAGIC.len() as u64).read_to_end(&mut magic).map_err(TraceError::Io)?;
-        if ![MAGIC, MAGIC_1].contains(&&magic[..]) {
-            return Err(TraceError::Foreign);
-        }
-        let mut lines = blocks::Reader::new(from, &magic, true);
-        let Some(header) = lines.line().map_err(TraceError::Io)? else {
-            let empty = Damage { offset: magic.len() as u64, what: Flaw::Cut };
-            return Err(TraceError::Headless(lines.damage.unwrap_or(empty)));
-        };
+        let (header, mut lines) = open(from)?;
         let header = serde_json::from_str(&header).map_err(TraceError::Header)?;
         let (mut events, mut last) = (String::new(), 0);
         while let Some(line) = lines.line().map_err(TraceError::Io)? {
@@ -157,6 +168,37 @@ impl Trace {
             damage: lines.damage,
         })
     }
+}
+
+impl FirstLine {
+    /// Reads only the first line of a trace.
+    ///
+    /// # Errors
+    /// If the file is no trace, or that line is damaged.
+    pub fn read(from: impl Read) -> Result<Self, TraceError> {
+        #[derive(Deserialize)]
+        struct Rest {
+            source: Option<String>,
+        }
+        let (line, _) = open(from)?;
+        let Rest { source } = serde_json::from_str(&line).map_err(TraceError::Header)?;
+        Ok(Self { header: serde_json::from_str(&line).map_err(TraceError::Header)?, source })
+    }
+}
+
+/// The first line of a trace, and a reader for the others.
+fn open<R: Read>(from: R) -> Result<(String, blocks::Reader<BufReader<R>>), TraceError> {
+    let (mut from, mut magic) = (BufReader::new(from), Vec::new());
+    (&mut from).take(MAGIC.len() as u64).read_to_end(&mut magic).map_err(TraceError::Io)?;
+    if ![MAGIC, MAGIC_1].contains(&&magic[..]) {
+        return Err(TraceError::Foreign);
+    }
+    let mut lines = blocks::Reader::new(from, &magic, true);
+    let Some(first) = lines.line().map_err(TraceError::Io)? else {
+        let empty = Damage { offset: magic.len() as u64, what: Flaw::Cut };
+        return Err(TraceError::Headless(lines.damage.unwrap_or(empty)));
+    };
+    Ok((first, lines))
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 //! - [`task`]: a thread-free state machine that schedules the runs of one scenario.
 //! - [`process`]: executes one run as a child process, and repeats it to check determinism.
 //! - [`watchdog`]: ends a run that computes without making progress.
+//! - [`traces`]: names the trace files, and keeps those of other sweeps.
 //! - [`judge`]: evaluates a scenario over all its runs.
 //! - [`baselines`], [`memory`]: the rates and the failures of earlier sweeps.
 //! - [`report`]: terminal output and result files.
@@ -38,6 +39,7 @@ pub(crate) mod selection;
 pub(crate) mod task;
 #[cfg(test)]
 pub(crate) mod tests;
+mod traces;
 pub(crate) mod variant;
 mod watchdog;
 
@@ -206,7 +208,7 @@ fn carry_out(tasks: &mut [Task], options: &Options, fence: &Fence, reporter: &mu
                 loop {
                     let job = lock(jobs).recv();
                     let Ok(job) = job else { return };
-                    let outcome = process::run(&job, fence);
+                    let outcome = traces::run(&job, fence);
                     if to_here.send((job, outcome)).is_err() {
                         return;
                     }

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use super::{finish, spawn};
 use crate::folder::{Folder, HEALTHY};
 use crate::support::{Said, has, json_lines};
 
@@ -38,6 +39,57 @@ fn every_failure_keeps_its_trace_and_its_command() {
     assert_eq!(commands.len(), 2 * files.len(), "{said}");
     for command in commands {
         folder.exits(command, i32::from(command.starts_with("run ")));
+    }
+}
+
+#[test]
+fn sweeps_that_share_a_folder_keep_each_others_traces() {
+    let folder = Folder::empty("identity-shared");
+    let text = |side: &str| format!("# {side}\n{HEALTHY}check.leaders = {{ exactly = 0 }}\n");
+    let inside = |side: &str| Folder::at(folder.0.join(side));
+    let run = "run a.toml --seed 0 --jobs 1 --traces ../t";
+    let trace =
+        |said: Said| said.out.split_once("zipnet-sim show ../").unwrap().1.lines().next().unwrap().to_owned();
+    let scenario = |trace: &str| folder.exits(&format!("show {trace} --scenario"), 0).out;
+
+    // Both sweeps run at once, and name their files alike.
+    let sweeps = ["east", "west"].map(|side| {
+        folder.write(&format!("{side}/a.toml"), text(side));
+        spawn(&inside(side), run)
+    });
+    let [east, west] = sweeps.map(|sweep| trace(finish(sweep)));
+    let planted = inside("east").exits(&format!("{run} --defect chain-records"), 1);
+    has(&planted.err, "note: ../t/a-seed-0.trace is from another scenario file");
+    assert_eq!(trace(planted), "t/a-seed-0-3.trace");
+
+    // An edited file replaces its own trace.
+    folder.write("east/a.toml", text("edited"));
+    assert_eq!(trace(inside("east").exits(run, 1)), east);
+    assert_eq!([scenario(&east), scenario(&west)], [text("edited"), text("west")]);
+    assert_eq!(fs::read_dir(folder.0.join("t")).unwrap().count(), 3);
+}
+
+#[test]
+fn line_breaks_in_a_title_a_sentence_or_a_path_start_no_line() {
+    let folder = Folder::empty("identity-lines");
+    let text =
+        HEALTHY.replace("A small instance", "A\\r\\nBROKEN\\t\\u001b").replace("are finalized.", "\\nBROKEN");
+    folder.write("s/a\nBROKEN.toml", text + "check.leaders = { exactly = 0 }\n");
+    assert_eq!(folder.exits("list s", 0).out, "s/a\u{fffd}BROKEN.toml  A BROKEN \u{fffd}\n");
+    folder.write("invalid/a\nBROKEN.toml", "");
+    let trace = "t/s-a\nBROKEN-seed-0.trace";
+    for (command, code) in [
+        ("check s", 0),
+        ("check invalid", 65),
+        ("check missing\nBROKEN", 78),
+        ("run s --seed 0 --traces t", 1),
+        ("query t", 0),
+        (&format!("show {trace}"), 0),
+        (&format!("show {trace}.missing"), 78),
+    ] {
+        let said = folder.exits(command, code).all();
+        has(&said, "BROKEN");
+        assert!(!said.lines().any(|line| line.trim_start().starts_with("BROKEN")), "{said}");
     }
 }
 

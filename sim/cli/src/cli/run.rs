@@ -98,6 +98,8 @@ pub(super) struct RunFlags {
     #[arg(long, value_name = "DIR", help_heading = "Output")]
     out: Option<PathBuf>,
     /// Write a trace of each failed run into this folder, for `show` and `replay`.
+    ///
+    /// A trace never replaces that of another scenario file or of other flags: its name then ends with -2, -3 and so on.
     #[arg(long, value_name = "DIR", conflicts_with = "live", help_heading = "Output")]
     traces: Option<PathBuf>,
     /// Also keep traces of passing runs, and every event of long runs, for `diff` and `query`. This executes each run twice.

@@ -46,9 +46,12 @@ pub(crate) fn run(flags: &Flags) -> Result<Exit, Exit> {
     let verdict = trace.result.as_ref().map_or("damaged", |result| result.verdict.name());
     let title = format!("{verdict}: {} seed {}", trace.header.scenario, trace.header.seed);
     let failure = trace.result.as_ref().and_then(|result| result.failure.as_ref());
-    let Some(view) = View::new(title, &events, failure) else {
+    let Some(mut view) = View::new(title, &events, failure) else {
         return Err(fail(Exit::NothingSelected, "there is no event in this trace"));
     };
+    if let Some(focus) = trace.result.as_ref().and_then(|result| events.focus(result.verdict, failure?)) {
+        view.start_at(focus);
+    }
     show(view, &Job::of_trace(&trace.header))
         .map_err(|reason| fail(Exit::Configuration, format!("failed to use the terminal: {reason}")))?;
     Ok(trace::exit(&trace))

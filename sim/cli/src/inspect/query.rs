@@ -16,7 +16,7 @@ use zipnet_reports::{Exit, Verdict};
 
 use crate::inspect::export::Exported;
 use crate::inspect::trace;
-use crate::ui::streams::{Format, fail, to_stderr, to_stdout};
+use crate::ui::streams::{Format, fail, shown, to_stderr, to_stdout};
 use crate::ui::values;
 
 /// What to look for, and where.
@@ -72,7 +72,7 @@ pub(crate) fn run(flags: &Flags) -> Result<Exit, Exit> {
     let mut files = BTreeSet::new();
     for path in &flags.paths {
         let unreadable =
-            |reason| fail(Exit::Configuration, format!("failed to read {}: {reason}", path.display()));
+            |reason| fail(Exit::Configuration, format!("failed to read {}: {reason}", shown(path)));
         find(path, &mut files).map_err(unreadable)?;
     }
     if files.is_empty() {
@@ -86,7 +86,7 @@ pub(crate) fn run(flags: &Flags) -> Result<Exit, Exit> {
             exit = exit.and(Exit::Configuration);
             continue;
         };
-        let name = printable(&file.display().to_string());
+        let name = shown(file);
         if let Some(damage) = &trace.damage {
             to_stderr(&format!("warning: {name}: {damage}"));
             exit = exit.and(Exit::Inconclusive);
@@ -169,7 +169,7 @@ fn print(name: &str, trace: &Trace, events: &Events<'_>, hits: &[Hit], format: F
             to_stdout(&format!("{verdict:13} {name}: {}", counted_len(hits.len(), "such event")));
             for place in [first.after, Some(first.event), first.before].into_iter().flatten() {
                 let mark = if place == first.event { '>' } else { ' ' };
-                to_stdout(&format!("{mark}{}", events.words(&events.all()[place])));
+                trace::say_event(&format!("{mark}{}", events.words(&events.all()[place])));
             }
         }
         (Format::Json, first) => {

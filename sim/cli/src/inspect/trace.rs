@@ -12,8 +12,8 @@ use zipnet_sim_world::util::count;
 
 use crate::sweep::determinism;
 use crate::sweep::determinism::Parting;
-use crate::sweep::report::describe;
-use crate::ui::streams::{fail, to_stderr, to_stdout};
+use crate::sweep::report::{describe, gloss};
+use crate::ui::streams::{fail, shown, to_stderr, to_stdout};
 use crate::ui::terminal;
 
 mod compare;
@@ -24,6 +24,9 @@ pub(crate) use replay::{ReplayFlags, replay};
 
 /// Events that `show` prints from before a failure.
 const BEFORE: usize = 20;
+
+/// Events that `show` prints of the node that a failure is about.
+const AT_NODE: usize = 5;
 
 /// A trace to look into.
 #[derive(Debug, Args)]
@@ -70,7 +73,7 @@ pub(crate) fn show(flags: &ShowFlags) -> Result<Exit, Exit> {
         let events = Events::read(&trace.events);
         let failure = trace.result.as_ref().and_then(|result| result.failure.as_ref());
         let end = failure.map_or(u64::MAX, |failure| failure.event);
-        failure.inspect(|failure| causal_chain(&events, failure));
+        trace.result.iter().for_each(|result| lead_up(&events, result));
         to_stdout("\nthe last log lines and actions:");
         let notable = events.last(usize::MAX, end).iter().rev().filter(|event| event.is_notable());
         let notable: Vec<_> = notable.take(BEFORE).collect();
@@ -164,6 +167,20 @@ fn diff_results(first: &Trace, second: &Trace, from: u64) -> Exit {
     Exit::Diverged
 }
 
+/// Prints the causal chain of a failure. If it was noticed later, prints the last events of the node that it is about.
+fn lead_up(events: &Events<'_>, result: &RunResult) {
+    let Some(failure) = &result.failure else { return };
+    let Some(focus) = events.focus(result.verdict, failure) else { return };
+    if events.noticed(failure) == Some(focus.place) {
+        return causal_chain(events, failure);
+    }
+    let event = &events.all()[focus.place];
+    to_stdout(&format!("\n{}", terminal::wrap(&format!("event {}: ", event.number), &focus.reason)));
+    let places =
+        events.last_at_node_of(focus.place, AT_NODE).into_iter().filter(|place| *place < focus.place);
+    places.chain([focus.place]).for_each(|place| say_event(&events.words(&events.all()[place])));
+}
+
 /// Prints the messages and timers that led to a violation. The last event before a timeout has nothing to do with it.
 pub(crate) fn causal_chain(events: &Events<'_>, failure: &Failure) {
     if events.noticed(failure).is_some() {
@@ -182,7 +199,7 @@ fn led_to(title: &str, events: &Events<'_>, event: u64, most: usize) {
 }
 
 /// A terminal would break a long line within a word. Scripts get one line for each event.
-fn say_event(words: &str) {
+pub(crate) fn say_event(words: &str) {
     match words.split_once(" s  ").filter(|_| console::user_attended()) {
         Some((time, rest)) => to_stdout(&terminal::wrap_item(&format!("{time} s  "), rest)),
         None => to_stdout(words),
@@ -204,7 +221,7 @@ fn lines(trace: &Trace, events: &Range<u64>) -> Vec<String> {
 
 /// Reads a trace, and prints the error if that fails.
 pub(crate) fn read(path: &Path) -> Result<Trace, Exit> {
-    let name = path.display();
+    let name = shown(path);
     let unreadable = |reason: String| fail(Exit::Configuration, format!("failed to read {name}: {reason}"));
     let file = File::open(path).map_err(|reason| unreadable(reason.to_string()))?;
     let trace = Trace::read(file).map_err(|reason| unreadable(reason.to_string()))?;
@@ -234,7 +251,8 @@ fn introduce(trace: &Trace) {
 }
 
 fn conclude(result: &RunResult) {
-    to_stdout(&format!("{} after {} s and {} events", result.verdict, result.simulated_s, result.events));
+    let RunResult { verdict, simulated_s, events, .. } = result;
+    to_stdout(&format!("{verdict} after {simulated_s} s and {events} events{}", gloss(*verdict)));
     if result.failure.is_some() {
         to_stdout(&describe(result));
     }

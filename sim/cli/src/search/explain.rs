@@ -16,6 +16,7 @@ use zipnet_sim_node::defect::Defect;
 use zipnet_sim_world::random::Branch;
 
 use crate::inspect::trace;
+use crate::inspect::trace::say_event;
 use crate::search::failing::{self, Failure};
 use crate::search::flags::Jobs;
 use crate::search::shrink::Shrinker;
@@ -34,6 +35,9 @@ const LATER: u64 = 3_000;
 
 /// Events that are shown around the one that decided.
 const AROUND: u64 = 4;
+
+/// The most characters of a bar, so that the curve fits 80 columns.
+const BAR_MAX: u64 = 50;
 
 /// What to explain.
 #[derive(Debug, Args)]
@@ -73,7 +77,7 @@ pub(crate) fn run(flags: &Flags) -> Result<Exit, Exit> {
     result.failure.iter().for_each(|failure| trace::causal_chain(&events, failure));
     if let Some(event) = first_effect(&job, &lines, end) {
         to_stdout("\nthe first difference from a run without the planted defect:");
-        events.last(1, event).iter().for_each(|event| to_stdout(&events.words(event)));
+        events.last(1, event).iter().for_each(|event| say_event(&events.words(event)));
     }
     shortest(&job, jobs, flags)?;
     let at = result.failure.as_ref().map_or(0, |failure| failure.at_s.millis());
@@ -136,7 +140,7 @@ struct Futures {
 impl Futures {
     fn explain(&self, events: &Events<'_>, end: u64) {
         to_stdout(&format!(
-            "\nhow often the same failure recurs in {} runs that continue from each point with new random choices:",
+            "\nhow often the same failure recurs in {} runs that continue from each point with\nnew random choices:",
             self.count
         ));
         let mut failed = BTreeMap::new();
@@ -178,7 +182,7 @@ impl Futures {
         let shown = events.last(usize::try_from(2 * AROUND).unwrap_or(usize::MAX), to.saturating_add(AROUND));
         for event in shown {
             let mark = if event.number == to { '>' } else { ' ' };
-            to_stdout(&format!("{mark}{}", events.words(event)));
+            say_event(&format!("{mark}{}", events.words(event)));
         }
     }
 
@@ -197,7 +201,9 @@ impl Futures {
     fn bar(&self, events: &Events<'_>, moment: u64, times: u64) -> String {
         let nanos = events.last(1, moment).first().map_or(0, |event| event.nanos);
         let letters = |count: u64, letter: &str| letter.repeat(usize::try_from(count).unwrap_or(0));
-        let bar = letters(times, "#") + &letters(self.count - times, ".");
+        let width = self.count.min(BAR_MAX);
+        let filled = times * width / self.count;
+        let bar = letters(filled, "#") + &letters(width - filled, ".");
         format!("{moment:>8} {:>9} s  {bar} {times}", Seconds::from_nanos(nanos).to_string())
     }
 }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use clap::Args;
 use zipnet_reports::events::Event;
-use zipnet_reports::trace::{Header, Writer};
+use zipnet_reports::trace::{FirstLine, Header, Writer};
 use zipnet_reports::{Exit, RunResult, Seconds};
 use zipnet_scenarios_format::Scenario;
 use zipnet_sim_engine as engine;
@@ -276,7 +276,9 @@ fn conclude(ran: Ran, strike: Option<String>, text: &str, flags: &Flags) -> Resu
 
 /// Packs a run into one file. Its events are taken from `events`.
 fn pack(path: &Path, header: &Header, events: &Path, result: &RunResult) -> io::Result<()> {
-    let mut writer = Writer::new(BufWriter::new(File::create(path)?), header)?;
+    let source = Some(super::traces::source(Path::new(&header.scenario)));
+    let first = FirstLine { header: header.clone(), source };
+    let mut writer = Writer::with_first_line(BufWriter::new(File::create(path)?), &first)?;
     for (number, line) in (0..).zip(BufReader::new(File::open(events)?).lines()) {
         let line = line?;
         if number >= header.whole_from || Event::read(&line).is_some_and(|event| event.is_landmark()) {
@@ -321,11 +323,15 @@ pub(crate) fn quoted_path(path: &Path) -> String {
     quoted(&if path.starts_with('-') { format!("./{path}") } else { path })
 }
 
-/// Quotes a word for the shell.
+/// Quotes a word for the shell, on one line.
 pub(crate) fn quoted(word: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+=:,@".contains(c);
     if !word.is_empty() && word.chars().all(plain) {
         word.to_owned()
+    } else if word.contains(zipnet_facts::untrusted::is_hidden) {
+        let escaped =
+            |byte: u8| if plain(byte.into()) { char::from(byte).into() } else { format!("\\{byte:03o}") };
+        format!("$'{}'", word.bytes().map(escaped).collect::<String>())
     } else {
         format!("'{}'", word.replace('\'', r"'\''"))
     }
@@ -368,6 +374,7 @@ mod tests {
             reproduce(Path::new("it's here.toml"), 7, Extra::default(), Some("floor-ignored")),
             r"zipnet-sim run 'it'\''s here.toml' --seed 7 --defect floor-ignored"
         );
+        assert_eq!(quoted("a\n'b"), r"$'a\012\047b'");
     }
 
     #[test]

@@ -172,6 +172,11 @@ impl Fence {
         self.inner().unwritten.clone()
     }
 
+    /// Records that a file of a run could not be written. The first error is kept.
+    pub(crate) fn note_unwritten(&self, error: String) {
+        self.inner().unwritten.get_or_insert(error);
+    }
+
     fn inner(&self) -> MutexGuard<'_, Inner> {
         lock(&self.inner)
     }

@@ -20,7 +20,7 @@ use zipnet_sim_world::util::count;
 
 use super::judge::{Judgement, judge};
 use super::process::{Job, Outcome, Part};
-use super::task::{Task, written_trace};
+use super::task::Task;
 use super::{INTERRUPTED, Options, memory};
 use crate::about;
 use crate::stopwatch::Stopwatch;
@@ -39,7 +39,7 @@ mod summary;
 mod warnings;
 
 use counters::Sums;
-pub(crate) use failure::describe;
+pub(crate) use failure::{describe, gloss};
 pub(crate) use github::annotate;
 use lines::{INDENT, Label, Layout, short_time, verbatim};
 use progress::Progress;
@@ -190,7 +190,7 @@ impl<'o> Reporter<'o> {
         if result.verdict == Verdict::Held {
             return;
         }
-        let trace = written_trace(self.options, &task.scenario, result);
+        let trace = super::traces::written(self.options, task, result);
         if let Some(link) = trace.as_deref().and_then(|trace| page::link(self.options, trace)) {
             self.page.add_trace(&task.scenario.path, result.seed, &link);
         }
@@ -201,7 +201,7 @@ impl<'o> Reporter<'o> {
         }
         if self.options.format == Format::Human {
             let lead = self.layout.paint(result.exit(), &format!("{:>7} {}", "---", result.verdict)) + " ";
-            let title = format!("{} seed {}", task.scenario.name, result.seed);
+            let title = format!("{} seed {}{}", task.scenario.name, result.seed, gloss(result.verdict));
             let mut lines = vec![terminal::wrap_to(self.layout.width, &lead, &title), describe(result)];
             lines.extend(trace.map(|it| verbatim(&format!("zipnet-sim show {}", one::quoted_path(&it)))));
             self.line(&(lines.join("\n") + "\n"));

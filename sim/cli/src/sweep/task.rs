@@ -2,7 +2,7 @@
 
 use core::ops::RangeInclusive;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use zipnet_reports::baseline::Baseline;
@@ -276,7 +276,7 @@ impl Task {
         let out = self.out.as_ref().map(|out| out.join(&self.scenario.name).join(folder));
         // Runs that are meant to fail need no trace.
         let traces = self.traces.as_ref().filter(|_| part == Part::Sweep);
-        let trace = traces.map(|traces| trace_path(traces, &self.scenario, seed));
+        let trace = traces.map(|folder| super::traces::usual_path(folder, &self.scenario, seed));
         let (scenario, live) = (PathBuf::from(&self.scenario.path), self.live.clone());
         let text = Arc::clone(&self.scenario.text);
         let (extra, unlink) = (self.extra(), (self.unlink || repeat) && self.scenario.has_messages);
@@ -343,20 +343,6 @@ fn falls_to_shard(seed: u64, options: &Options) -> bool {
     };
     let place = swept.filter(|swept| swept.contains(&seed)).map_or(0, |swept| seed - swept.start());
     place % options.shard.count == options.shard.index
-}
-
-/// The trace of a run among others.
-fn trace_path(folder: &Path, scenario: &Selected, seed: u64) -> PathBuf {
-    folder.join(format!("{}-seed-{seed}.trace", scenario.trace_stem))
-}
-
-/// The trace that this sweep wrote of a run, if there is one. A file of that name may be left from an earlier sweep.
-pub(crate) fn written_trace(options: &Options, scenario: &Selected, result: &RunResult) -> Option<PathBuf> {
-    // A run that fails only in comparison with another one holds by itself.
-    let is_compared = result.failure.as_ref().is_some_and(determinism::is_comparison);
-    let is_written = options.trace_all || result.verdict != Verdict::Held && !is_compared;
-    let path = trace_path(options.traces.as_ref()?, scenario, result.seed);
-    (is_written && path.is_file()).then_some(path)
 }
 
 impl Sweep {

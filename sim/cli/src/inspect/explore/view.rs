@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use console::{Key, Style};
 use regex_lite::Regex;
-use zipnet_reports::events::{Event, Events, Fate, Message};
+use zipnet_reports::events::{Event, Events, Fate, Focus, Message};
 use zipnet_reports::words::{printable, shortened};
 use zipnet_reports::{Failure, Seconds};
 
@@ -91,6 +91,12 @@ impl<'a> View<'a> {
             notice: None,
             states: BTreeMap::new(),
         })
+    }
+
+    /// Selects the event that says most about the failure, and says why if it is not the failure's own.
+    pub(super) fn start_at(&mut self, focus: Focus) {
+        self.notice = (focus.place != self.place).then_some(focus.reason);
+        self.place = focus.place;
     }
 
     /// The selected event.

@@ -1,7 +1,7 @@
 //! Describes a run that failed or crashed.
 
-use zipnet_reports::RunResult;
-use zipnet_reports::words::printable;
+use zipnet_reports::words::{one_line, printable};
+use zipnet_reports::{RunResult, Verdict};
 
 use super::lines::{INDENT, verbatim};
 use crate::sweep::process::Broken;
@@ -17,7 +17,17 @@ pub(crate) fn describe(result: &RunResult) -> String {
     prose.chain(to_copy.iter().map(|line| verbatim(line))).collect::<Vec<_>>().join("\n")
 }
 
-/// The same for a JUnit file, which does not depend on the terminal.
+/// Explains the name of a verdict, behind which it is printed. Empty if the name is clear.
+pub(crate) const fn gloss(verdict: Verdict) -> &'static str {
+    match verdict {
+        Verdict::Held => " (passed)",
+        Verdict::NotConverged => " (timed out)",
+        Verdict::Diverged => " (a repetition had other events)",
+        Verdict::Violated | Verdict::Inconclusive => "",
+    }
+}
+
+/// [`describe`] for a JUnit file, which does not depend on the terminal.
 pub(super) fn unwrapped(result: &RunResult) -> String {
     let (prose, to_copy) = parts(result);
     let lines = prose.iter().chain(&to_copy).map(|line| format!("{:14}{}", "", printable(line)));
@@ -33,12 +43,13 @@ fn parts(result: &RunResult) -> (Vec<String>, Vec<String>) {
     let place = if result.live { "line" } else { "event" };
     let mut lines =
         vec![format!("{} at {place} {}, {} s{node}", failure.property, failure.event, failure.at_s)];
-    lines.extend(failure.sentence.lines().chain(failure.detail.lines()).map(str::to_owned));
+    lines.push(one_line(&failure.sentence));
+    lines.extend(failure.detail.lines().map(str::to_owned));
     lines.extend(failure.events.iter().map(|event| format!("  {event}")));
     lines.extend(result.strike.clone());
     if !result.tuning.is_empty() {
         let values: Vec<_> = result.tuning.iter().map(|(name, value)| format!("{name} {value}")).collect();
-        lines.push(format!("randomized tuning: {}", values.join(", ")));
+        lines.push(format!("internal limits that differ from production in this run: {}", values.join(", ")));
     }
     (lines, vec![format!("{}:{}", failure.file, failure.line), failure.reproduce.clone()])
 }
@@ -48,7 +59,7 @@ pub(super) fn describe_broken(scenario: &str, seed: u64, broken: &Broken) -> Str
     let mut lines =
         vec![terminal::wrap("error: ", &format!("{scenario} with seed {seed} aborted: {}", broken.what))];
     lines.extend(shortened(&broken.said).iter().map(|line| terminal::wrap("  | ", line)));
-    lines.push(format!("  reproduce: {}", broken.reproduce));
+    lines.push(format!("  reproduce: {}", printable(&broken.reproduce)));
     lines.join("\n")
 }
 

@@ -1,13 +1,15 @@
 //! A scenario as a JUnit test suite, with a case for each seed.
 
 use zipnet_reports::Outcome as CaseOutcome;
+use zipnet_reports::words::one_line;
 use zipnet_reports::{Case, Finding, RunResult, Seconds, Suite, Verdict};
 
 use super::failure;
 use crate::sweep::Options;
 use crate::sweep::judge::Judgement;
 use crate::sweep::process::Broken;
-use crate::sweep::task::{Task, written_trace};
+use crate::sweep::task::Task;
+use crate::sweep::traces;
 
 /// The test suite of a scenario.
 pub(super) fn suite(task: &Task, judgement: &Judgement, options: &Options) -> Suite {
@@ -31,7 +33,7 @@ pub(super) fn suite(task: &Task, judgement: &Judgement, options: &Options) -> Su
         None => CaseOutcome::Passed,
         Some(first) => CaseOutcome::Failed {
             verdict,
-            message: first.to_string(),
+            message: one_line(&first.to_string()),
             text: judgement.findings.iter().map(Finding::to_string).collect::<Vec<_>>().join("\n"),
         },
     };
@@ -53,8 +55,10 @@ fn case(task: &Task, seed: u64, done: Result<&RunResult, &Broken>, options: &Opt
     let outcome = if result.verdict == Verdict::Held {
         CaseOutcome::Passed
     } else {
-        let message =
-            result.failure.as_ref().map(|failure| format!("{}: {}", failure.property, failure.sentence));
+        let message = result
+            .failure
+            .as_ref()
+            .map(|failure| format!("{}: {}", failure.property, one_line(&failure.sentence)));
         CaseOutcome::Failed {
             verdict: result.verdict,
             message: message.unwrap_or_else(|| result.verdict.to_string()),
@@ -73,7 +77,7 @@ fn case(task: &Task, seed: u64, done: Result<&RunResult, &Broken>, options: &Opt
     if result.live {
         properties.push(("not_controlled".to_owned(), result.not_controlled.join(", ")));
     }
-    let trace = written_trace(options, &task.scenario, result);
+    let trace = traces::written(options, task, result);
     let attachment = trace.map(|trace| trace.display().to_string());
     Case { name, outcome, wall: result.wall_s, properties, attachment }
 }

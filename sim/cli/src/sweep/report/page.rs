@@ -12,7 +12,8 @@ use zipnet_reports::{Report, RunResult, report};
 
 use crate::sweep::Options;
 use crate::sweep::process::{self, Fence, Job};
-use crate::sweep::task::{Task, written_trace};
+use crate::sweep::task::Task;
+use crate::sweep::traces;
 
 /// How many clusters get a page for their smallest run. Each takes up to several megabytes.
 const VIEWERS_MAX: usize = 20;
@@ -53,7 +54,7 @@ pub(super) fn write_viewers(
     let written = clusters.by_size().into_iter().take(VIEWERS_MAX).filter_map(|(_, cluster)| {
         let run = &cluster.smallest;
         let (task, result) = find(tasks, run)?;
-        let path = written_trace(options, &task.scenario, result)?;
+        let path = traces::written(options, task, result)?;
         // The file may be left from another sweep.
         let is_own = |trace: &Trace| trace.result.as_ref().is_some_and(|it| it.chain == run.chain);
         let trace = Trace::read(File::open(&path).ok()?).ok().filter(is_own)?;
