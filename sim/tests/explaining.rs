@@ -114,8 +114,11 @@ fn a_timeout_marks_the_node_whose_list_differs() {
 ]
 until.rounds-finalized = { count = 3, within = "20s" }"#;
     let said = first_lines(&Folder::new("lists", &[step]).exits(&format!("{RUN} --hardened"), 6).out);
-    assert_says(&said, "* client allow-list server-2 client-1 (lacks client-2)");
-    assert_says(&said, "client allow-list server-1, server-3, aggregator-1 client-1..2");
+    assert_says(&said, "* client allow-list client-1 (lacks client-2) server-2");
+    assert_says(&said, "client allow-list client-1..2 server-1, server-3,");
+    assert!(!said.contains("pins"), "{said}");
+    let rows = said.lines().skip_while(|line| !line.contains("nodes use")).take(4);
+    assert!(rows.map(str::len).max().is_some_and(|widest| widest <= 80), "{said}");
 }
 
 #[test]
@@ -131,7 +134,7 @@ until.voters = { count = 2, within = "5s" }"#;
     folder.write("a.toml", folder.read("a.toml").replace("clients = 2", "clients = 2\nimage = \"v1\""));
     let said = first_lines(&folder.exits(RUN, 6).out);
     assert_says(&said, "not restarted after platform: server-2");
-    assert_says(&said, "* collateral aggregator-1 2 days old");
+    assert_says(&said, "* collateral 2 days old");
     assert_says(&said, "ZIPNET_FOLD_DEADLINE is 4ms on aggregator-1, far from its default");
 }
 
@@ -157,9 +160,8 @@ until.rounds-finalized = { count = 2, within = "20s" }"#;
     let topology = "aggregators = 2\nrelays = [\"aggregator-2\"]\nclients = 3\nreaders = [\"client-3\"]";
     folder.write("a.toml", folder.read("a.toml").replace("aggregators = 1\nclients = 2", topology));
     let said = folder.exits(RUN, 6).out;
-    assert_says(&said, "what the running nodes use: ");
-    assert_says(&said, "relay list aggregator-1 aggregator-2");
-    assert!(!said.contains("differs"), "{said}");
+    assert!(!said.contains("what the running nodes use") && !said.contains("differs"), "{said}");
+    assert_says(&said, "retire it with zipnet retire --dead if it is permanently down");
 }
 
 #[test]
@@ -237,7 +239,8 @@ fn shrink_keeps_a_repair_of_the_wrong_disk() {
 until.rounds-finalized = { count = 2, within = "20s" }"#,
     ];
     let folder = Folder::new("repair", &steps);
-    let said = first_lines(&folder.exits(RUN, 1).out);
+    let said = first_lines(&folder.exits(&format!("{RUN} --traces ."), 1).out);
+    assert_says(&folder.exits("show a-seed-0.trace", 0).out, "server-2 exited here");
     assert_says(&said, "the disk of server-2 was never repaired");
     assert_says(&said, r#"disk server-3 state="sound" (no effect on server-3)"#);
     folder.exits("shrink a.toml --seed 0 --jobs 1 --out shrunk.toml", 0);

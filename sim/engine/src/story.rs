@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use zipnet_core::types::time::Time;
 use zipnet_facts::{Refusal, variable};
 use zipnet_node::status::Diagnostic;
-use zipnet_reports_format::words::{counted, counted_len, shortened_at_word, with_names};
+use zipnet_reports_format::words::{counted, counted_len, printable, with_names};
 use zipnet_reports_format::{Class, Seconds};
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::{Bootstrap, Identity};
@@ -27,10 +27,6 @@ const SINCE_MAX: usize = 8;
 
 /// How many clients are asked for their status.
 const CLIENTS_MAX: usize = 8;
-
-/// How many characters of a cause are shown, and how many of the first cause. `replay --inspect` shows them in full.
-const LETTERS: usize = 150;
-const LETTERS_OF_FIRST: usize = 260;
 
 /// Causes that usually follow from another one. They are listed last.
 const SYMPTOMS: [&str; 14] = [
@@ -244,11 +240,10 @@ impl<S: Site> Run<'_, S> {
     fn ranked(&self, causes: Causes) -> Vec<String> {
         let mut causes = Vec::from_iter(causes);
         causes.sort_by_key(|(cause, _)| (!cause.starts_with(REFUSED), SYMPTOMS.contains(&cause.as_str())));
-        let line = |(place, (cause, (nodes, text))): (usize, &(String, (Vec<NodeId>, String)))| {
-            let letters = if place == 0 { LETTERS_OF_FIRST } else { LETTERS };
-            format!("{cause} on {}: {}", self.names(nodes), shortened_at_word(&self.named(text), letters))
+        let line = |(cause, (nodes, text)): (String, (Vec<NodeId>, String))| {
+            format!("{cause} on {}: {}", self.names(&nodes), printable(&self.named(&text)))
         };
-        causes.iter().enumerate().map(line).collect()
+        causes.into_iter().map(line).collect()
     }
 
     /// The causes in the statuses of honest nodes. A refused connection is left out, because it may be long past, and so
