@@ -16,6 +16,7 @@ mod action;
 mod identity;
 mod kubernetes;
 mod memory;
+mod selection;
 mod tutorials;
 mod viewing;
 

@@ -379,24 +379,6 @@ do.crash = { target = "client-7", mean_gap = "4s", down = "1s" } # wrong
 }
 
 #[test]
-fn a_scenario_file_that_a_suite_leaves_out_is_named() {
-    let folder = Folder::new("left-out", &[]);
-    for name in ["suite/runbooks/listed.toml", "suite/beside.toml", "suite/ours/below.toml"] {
-        folder.write(name, HEALTHY);
-    }
-    folder.write("suite/settings.toml", "width = 100\n");
-    let said = folder.exits("run suite --seed 0 --jobs 1", 0);
-    assert_says(&said.out, "Running 1 scenario");
-    assert_says(&said.err, "warning: left out");
-    assert_says(&said.err, "suite/beside.toml, suite/ours/below.toml");
-    assert!(!said.err.contains("settings.toml") && !said.err.contains("listed.toml"), "{}", said.err);
-
-    let said = folder.exits("run suite suite/beside.toml suite/ours --seed 0 --jobs 1", 0);
-    assert_says(&said.out, "Running 3 scenarios");
-    assert!(!said.err.contains("left out"), "{}", said.err);
-}
-
-#[test]
 fn a_long_pause_of_the_leader_causes_an_election_and_a_short_one_does_not() {
     let step = |time: &str| {
         format!(

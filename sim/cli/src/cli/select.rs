@@ -19,7 +19,7 @@ use crate::ui::terminal;
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("scenarios").args(["paths", "builtin"]).required(true).multiple(true))]
 pub(super) struct SelectFlags {
-    /// Scenario files, or folders that contain them.
+    /// Scenario files, or folders that contain them at any depth.
     #[arg(value_name = "PATH", help_heading = None::<&str>)]
     paths: Vec<PathBuf>,
     /// Use scenarios that are built into this binary; repeat for several [default NAME: runbooks].
@@ -133,26 +133,19 @@ pub(super) fn select(flags: &SelectFlags) -> Result<Vec<Selected>, Exit> {
         }
         exit
     })?;
-    let found = all.len();
-    let selected: Vec<_> = all
-        .into_iter()
-        .filter(|scenario| flags.tags.is_empty() || scenario.tags.iter().any(|tag| flags.tags.contains(tag)))
-        .collect();
-    if selected.is_empty() {
+    // A misspelled tag would drop its scenarios unnoticed.
+    if let Some(tag) = flags.tags.iter().find(|tag| !all.iter().any(|scenario| scenario.tags.contains(tag))) {
         let paths = flags.paths.iter().map(|path| path.display().to_string());
         let builtin = flags.builtin.iter().map(|name| format!("--builtin {name}"));
-        let paths = paths.chain(builtin).collect::<Vec<_>>().join(", ");
-        to_stderr(&if found == 0 {
-            format!("error: nothing was selected: there is no scenario file in {paths}")
-        } else {
-            let tags = flags.tags.join(" or ");
-            format!(
-                "error: nothing was selected: none of the {found} scenarios in {paths} has the tag {tags}"
-            )
-        });
+        let (found, paths) = (all.len(), paths.chain(builtin).collect::<Vec<_>>().join(", "));
+        to_stderr(&format!(
+            "error: nothing was selected: none of the {found} scenarios in {paths} has the tag {tag}"
+        ));
         return Err(Exit::NothingSelected);
     }
-    Ok(selected)
+    let is_selected =
+        |it: &Selected| flags.tags.is_empty() || it.tags.iter().any(|tag| flags.tags.contains(tag));
+    Ok(all.into_iter().filter(is_selected).collect())
 }
 
 /// Some behaviours occur only in the scenarios of canaries, so the built-in fault suite includes those.
@@ -164,7 +157,9 @@ fn canaries_without_defects() -> impl Iterator<Item = PathBuf> {
 
 fn refuse(refusal: &Unreadable, format: Format) {
     match refusal {
-        Unreadable::Path { path, .. } => annotate(&path.display().to_string(), 1, &refusal.to_string()),
+        Unreadable::Path { path, .. } | Unreadable::Empty { path } => {
+            annotate(&path.display().to_string(), 1, &refusal.to_string())
+        }
         Unreadable::Invalid { diagnostics } => {
             for diagnostic in diagnostics {
                 annotate(&diagnostic.file, diagnostic.line.into(), &diagnostic.to_string());
@@ -177,7 +172,7 @@ fn refuse(refusal: &Unreadable, format: Format) {
                 to_stdout(&serde_json::to_string(diagnostic).expect("a diagnostic is plain data"));
             }
         }
-        (Unreadable::Invalid { .. } | Unreadable::Path { .. }, Format::Human)
-        | (Unreadable::Path { .. }, Format::Json) => to_stderr(&refusal.to_string()),
+        (Unreadable::Invalid { .. }, Format::Human)
+        | (Unreadable::Path { .. } | Unreadable::Empty { .. }, _) => to_stderr(&refusal.to_string()),
     }
 }

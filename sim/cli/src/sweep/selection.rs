@@ -6,12 +6,14 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use zipnet_reports::words::counted_len;
 use zipnet_reports::{Exit, input};
 use zipnet_scenarios_format::builtin_path;
+use zipnet_scenarios_format::folder::Listing;
 use zipnet_scenarios_format::scenario::{Amount, Expectation, Threshold};
 use zipnet_scenarios_format::verbs::Do;
 use zipnet_scenarios_format::words::Word as _;
-use zipnet_scenarios_format::{Diagnostic, Scenario, folder};
+use zipnet_scenarios_format::{Diagnostic, Scenario};
 
 use super::names;
 use super::variant::Variant;
@@ -87,6 +89,11 @@ pub(crate) enum Unreadable {
         /// The operating system's error.
         reason: io::Error,
     },
+    /// There is a folder, but no scenario file in it.
+    Empty {
+        /// The folder.
+        path: PathBuf,
+    },
     /// There is a file, but no scenario in it.
     Invalid {
         /// All its errors; at least one.
@@ -100,6 +107,7 @@ impl Unreadable {
         match self {
             Self::Path { reason, .. } if reason.kind() == io::ErrorKind::InvalidData => Exit::InvalidScenario,
             Self::Path { .. } => Exit::Configuration,
+            Self::Empty { .. } => Exit::NothingSelected,
             Self::Invalid { .. } => Exit::InvalidScenario,
         }
     }
@@ -114,6 +122,9 @@ impl fmt::Display for Unreadable {
                     write!(f, "\nhint: {}", builtin_hint(path))?;
                 }
                 Ok(())
+            }
+            Self::Empty { path } => {
+                write!(f, "error: nothing was selected: there is no scenario file in {}", path.display())
             }
             Self::Invalid { diagnostics } => {
                 for (index, diagnostic) in diagnostics.iter().enumerate() {
@@ -145,38 +156,42 @@ fn builtin_hint(path: &Path) -> String {
 /// Reads every scenario that the paths stand for, or says what is wrong with each that cannot be read. A file is selected once,
 /// under its first spelling.
 pub(crate) fn read(paths: &[PathBuf]) -> Result<Vec<Selected>, Vec<Unreadable>> {
-    let (mut files, mut refusals) = (Vec::new(), Vec::new());
+    let (mut files, mut canaries, mut refusals) = (Vec::new(), Vec::new(), Vec::new());
     for path in paths {
         let (variant, plain) = Variant::split(path);
-        let found = embedded::scenario_at(plain)
-            .map_or_else(|| zipnet_scenarios_format::list(plain), |_| Ok(vec![plain.to_owned()]));
-        match found {
-            Ok(found) => files.extend(found.iter().map(|file| variant.path(file))),
+        if embedded::scenario_at(plain).is_some() {
+            files.push(variant.path(plain));
+            continue;
+        }
+        match Listing::of(plain) {
+            Ok(listing) => {
+                if listing.scenarios.is_empty() {
+                    refusals.push(Unreadable::Empty { path: plain.to_owned() });
+                }
+                files.extend(listing.scenarios.iter().map(|file| variant.path(file)));
+                canaries.extend(listing.canaries);
+            }
             Err(reason) => refusals.push(Unreadable::Path { path: path.clone(), reason }),
         }
     }
     let mut seen = BTreeSet::new();
     files.retain(|file| seen.insert(file.canonicalize().unwrap_or_else(|_| file.clone())));
-    warn_of_left_out(paths, &seen);
+    note_left_out(&canaries, &files);
     match read_files(&files) {
         Ok(selected) if refusals.is_empty() => Ok(selected),
         read => Err(refusals.into_iter().chain(read.err().into_iter().flatten()).collect()),
     }
 }
 
-/// Names the scenario files in these folders that are not among the selected ones.
-fn warn_of_left_out(paths: &[PathBuf], selected: &BTreeSet<PathBuf>) {
-    let is_scenario = |file: &PathBuf| read_text(file).is_ok_and(|text| text.contains("[[step]]"));
-    let files = paths.iter().flat_map(|path| folder::left_out(path));
-    let files = files
-        .filter(|file| file.canonicalize().is_ok_and(|file| !selected.contains(&file)))
-        .filter(is_scenario);
-    let names: Vec<_> = files.map(|file| file.display().to_string()).collect();
-    if !names.is_empty() {
-        to_stderr(&terminal::wrap(
-            "warning: ",
-            &format!("left out (name these files or their folders to include them): {}", names.join(", ")),
-        ));
+/// Says how many of these canaries are not among the selected files.
+fn note_left_out(canaries: &[PathBuf], selected: &[PathBuf]) {
+    let real = |file: &PathBuf| Variant::split(file).1.canonicalize().ok();
+    let selected: BTreeSet<_> = selected.iter().map(real).collect();
+    let left_out = Vec::from_iter(canaries.iter().filter(|file| !selected.contains(&real(file))));
+    if let Some(folder) = left_out.first().and_then(|file| file.parent()) {
+        let (files, folder) = (counted_len(left_out.len(), "file"), folder.display());
+        let text = format!("left out {files} in {folder}: canaries run only if you name their folder");
+        to_stderr(&terminal::wrap("note: ", &text));
     }
 }
 
