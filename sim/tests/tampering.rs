@@ -486,6 +486,34 @@ fn conform_notices_dropped_added_and_swapped_messages_and_rounds() {
 }
 
 #[test]
+fn conform_accepts_only_the_order_of_a_reader() {
+    let folder = Folder::new("tampering-order", &[]);
+    let records = stored_server(&folder);
+    for (order, code) in [(&[2, 1, 0][..], 5), (&[0, 2, 1], 5), (&[1, 0, 1, 2], 5), (&[0, 1, 0, 1, 2], 0)] {
+        let lines = Vec::from_iter(order.iter().map(|place: &usize| records[*place].clone()));
+        assert_conform(&folder, &lines, &[code], &format!("{order:?}"));
+    }
+}
+
+#[test]
+fn conform_accepts_a_new_field_unless_it_resembles_a_standard_one() {
+    let folder = Folder::new("tampering-names", &[]);
+    let records = stored_server(&folder);
+    for (object, name, code) in [
+        ("", "Slots", 5),
+        ("", "\u{17f}lots", 5),
+        ("", "chec\u{212a}_point", 5),
+        ("", "gap", 5),
+        ("/slots/0", "TEXT", 5),
+        ("", "received_at", 0),
+    ] {
+        let mut copy = records.clone();
+        copy[0].pointer_mut(object).unwrap()[name] = json!([{ "slot": 0, "text": "forged" }]);
+        assert_conform(&folder, &copy, &[code], name);
+    }
+}
+
+#[test]
 fn conform_skips_no_line() {
     let folder = Folder::new("tampering-gaps", &[]);
     let records = stored_server(&folder);

@@ -211,6 +211,7 @@ fn broadcasts_are_compared_with_their_signatures_and_with_the_logs() {
     for (change, words) in [
         (json!({ "slots": [{ "slot": 0, "text": "never said" }] }), "signed different messages"),
         (json!({ "slots": [] }), "signed different messages"),
+        (json!({ "Slots": [] }), "an extra field"),
         (json!({ "participants": 200 }), "a different number of participants"),
         (json!({ "servers": [good["servers"][0]] }), "a different roster"),
         (json!({ "checkpoint": fewer.to_string() }), "lacks signatures"),
@@ -236,6 +237,8 @@ fn broadcasts_are_compared_with_their_signatures_and_with_the_logs() {
     }
     let ends = [all[0].clone(), all.last().unwrap().clone()];
     finds(&audit(&RUN, &ends), 3, "cannot tell", "broadcasts", "lacks records between");
+    let reversed = Vec::from_iter(all.iter().rev().cloned());
+    finds(&audit(&RUN, &reversed), 1, "VIOLATED", "broadcasts", "after a later round");
     finds(&audit(&RUN, &[]), 3, "cannot tell", "broadcasts", "no broadcast");
     let mut serverless = RUN.clone();
     serverless.files.retain(|node, _| node == "aggregator-1");

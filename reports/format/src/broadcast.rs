@@ -1,9 +1,11 @@
 //! The lines that `zipnet tail --format json` prints, for the commands that check them.
 
 use core::fmt;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use zipnet_core::crypto::tree::Tree;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::layout::slot::trimmed;
@@ -14,6 +16,10 @@ use zipnet_core::wire::broadcast::{Contents, Status, Verdict};
 use zipnet_core::wire::message::Record;
 
 use crate::input;
+
+/// The fields of a reader's lines, and of their slots.
+const FIELDS: &str = "log round digest previous participants servers confirmed slots collisions checkpoint \
+    verdict repeat continues gap slot text hex";
 
 /// The line that a reader prints for a record.
 #[derive(Clone, Debug, Deserialize)]
@@ -35,6 +41,8 @@ pub struct Broadcast {
     repeat: bool,
     #[serde(default)]
     continues: bool,
+    #[serde(flatten)]
+    unknown: Unknown,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -42,6 +50,29 @@ struct Slot {
     slot: u32,
     text: Option<String>,
     hex: Option<String>,
+    #[serde(flatten)]
+    unknown: Unknown,
+}
+
+/// Fields that this version does not know. A later release may add some.
+type Unknown = BTreeMap<String, IgnoredAny>;
+
+/// Checks that records come in the order in which a reader prints them.
+#[derive(Debug, Default)]
+pub struct Order(BTreeMap<LogId, BTreeSet<Round>>);
+
+impl Order {
+    /// Takes the next line. A round may come again, as it does when it is confirmed or the reader resumes.
+    ///
+    /// # Errors
+    /// If its round first appears after a later one of the same log.
+    pub fn add(&mut self, line: &Broadcast) -> Result<(), &'static str> {
+        let rounds = self.0.entry(line.log).or_default();
+        if rounds.insert(line.round) && rounds.last() != Some(&line.round) {
+            return Err("it comes after a later round");
+        }
+        Ok(())
+    }
 }
 
 /// A line by which a reader declares that it lacks records.
@@ -116,11 +147,15 @@ impl Broadcast {
         })
     }
 
-    /// Checks that the servers that the line names have signed its messages.
+    /// Checks that the servers that the line names have signed its messages, and that every JSON parser finds these.
     ///
     /// # Errors
     /// A description of the first check that fails.
     pub fn verify(&self) -> Result<(), &'static str> {
+        let unknown = self.slots.iter().map(|slot| &slot.unknown).chain([&self.unknown]);
+        if unknown.flat_map(Unknown::keys).any(|name| resembles_a_field(name)) {
+            return Err("it has an extra field that a parser may take for a standard one");
+        }
         let note: Note = self.checkpoint.parse().map_err(|_| "its checkpoint cannot be read")?;
         if note.checkpoint.origin != (Origin::Round { log: self.log, round: self.round, record: self.digest })
         {
@@ -173,4 +208,11 @@ impl Broadcast {
         };
         self.slots.iter().map(message).collect::<Option<_>>().ok_or("a slot that cannot be read")
     }
+}
+
+/// Some JSON parsers, such as Go's, ignore case and punctuation in names. Unicode folds `ſ` to `s`, for example.
+fn resembles_a_field(name: &str) -> bool {
+    let folded: String =
+        name.to_uppercase().to_lowercase().chars().filter(|it| it.is_alphanumeric()).collect();
+    FIELDS.split(' ').any(|field| field == folded)
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::wire::broadcast::Status;
 use zipnet_facts::{Fact, RoundEnd};
-use zipnet_reports_format::broadcast::{Broadcast, Printed};
+use zipnet_reports_format::broadcast::{Broadcast, Order, Printed};
 
 use super::check::{Check, Judgement};
 use super::rounds::Range;
@@ -28,6 +28,7 @@ pub(super) struct Broadcasts {
     /// The claim about each round, and whether any log contains that round.
     claims: BTreeMap<(LogId, Round), (Claim, bool)>,
     rosters: Vec<Vec<PeerId>>,
+    order: Order,
     /// By node: the log of the round that it has opened last.
     logs: BTreeMap<usize, LogId>,
     violation: Option<String>,
@@ -49,7 +50,8 @@ impl Broadcasts {
     }
 
     fn add(&mut self, line: Broadcast) {
-        let (place, verified, status) = ((line.log, line.round), line.verify(), line.status());
+        let (place, status) = ((line.log, line.round), line.status());
+        let verified = line.verify().and(self.order.add(&line));
         if self.rosters.last() != Some(&line.servers) {
             self.rosters.push(line.servers);
         }

@@ -251,9 +251,8 @@ impl<'e> Rounds<'e> {
             (last.saturating_add_unsigned(UNSEEN_MICROS_MAX) < *time)
                 .then(|| format!("the log of {} ends before {round}, in which it took part", server.short()))
         });
-        let needs_rounds = self.finalized > 0 || !servers.is_empty() || !aggregators.is_empty();
-        let none = (needs_rounds && self.coverage.rounds.is_empty())
-            .then(|| "no finalized round is covered".to_owned());
+        // Logs that were all cut before their first round contradict nothing, and show nothing either.
+        let none = self.coverage.rounds.is_empty().then(|| "no finalized round is covered".to_owned());
         let missing = short.chain(none).chain(self.late).collect();
         (
             Coverage { servers: servers_audited + absent.len(), servers_audited, ..self.coverage },

@@ -336,10 +336,10 @@ fn a_log_that_ends_long_before_the_last_round_of_its_server_is_incomplete() {
 }
 
 #[test]
-fn logs_without_a_finalized_round_do_not_confirm_the_named_servers() {
+fn logs_without_a_finalized_round_confirm_nothing() {
     let mut logs = logs();
     logs.iter_mut().flat_map(|log| &mut log.entries).for_each(|it| it.account.fact = Fact::Departing);
-    assert_eq!(audit_of(&logs).exit(), Exit::Held, "nothing is missing from these logs");
+    assert_eq!(audit_of(&logs).exit(), Exit::Inconclusive);
     let expected = Expected { servers: [peer(1)].into(), ..Expected::default() };
     assert_eq!(Audit::of(&inputs(&logs), Vec::new(), &expected, None).unwrap().exit(), Exit::Inconclusive);
 }

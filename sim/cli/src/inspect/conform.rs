@@ -22,7 +22,7 @@ use zipnet_node::consensus::recording::{self, Recorded, Recording};
 use zipnet_node::consensus::{LOG_FILE, MACHINE_FILE};
 use zipnet_node::integrity;
 use zipnet_reports::Exit;
-use zipnet_reports::broadcast::{Broadcast, Printed};
+use zipnet_reports::broadcast::{Broadcast, Order, Printed};
 
 use crate::ui::streams::{fail, to_stderr, to_stdout};
 
@@ -167,9 +167,9 @@ impl Applied {
             || self.records.keys().next().is_some_and(|(own, first)| log != *own || round >= *first)
     }
 
-    /// Each line of these rounds must match the core's record, and no record between them may be missing.
+    /// Each line of these rounds must match the core's record and be in order, and no record between them may be missing.
     fn compare(&self, seen: &[Broadcast], rounds: &BTreeSet<(LogId, Round)>) -> BTreeMap<Round, String> {
-        let mut differences = BTreeMap::new();
+        let (mut differences, mut order) = (BTreeMap::new(), Order::default());
         for line in seen.iter().filter(|line| rounds.contains(&(line.log, line.round))) {
             let digest = line.digest;
             let difference = match self.records.get(&(line.log, line.round)).zip(self.params.as_ref()) {
@@ -180,7 +180,7 @@ impl Applied {
                 Some(((record, _), params)) => line
                     .compare(params, record)
                     .map_err(|what| format!("the reader's line has {what}"))
-                    .and_then(|()| line.verify().map_err(str::to_owned)),
+                    .and_then(|()| line.verify().and(order.add(line)).map_err(str::to_owned)),
             };
             differences
                 .extend(difference.err().map(|what| (line.round, format!("round {}: {what}", line.round.0))));
