@@ -3,40 +3,25 @@
 //! A bug that violates no property often still has a cost: a message is resent many times, a file is never synced, or
 //! rounds take longer. The right rates are not known in advance, so a sweep is compared with a recorded one.
 //!
-//! A baseline file has one line of JSON for each scenario.
+//! A baseline file has one line of JSON for each scenario. The module `rate` compares one rate, and `landed` the share of
+//! messages that land.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+pub use self::landed::Landed;
+use self::rate::Rate;
 use crate::{Counts, RunResult};
+
+mod landed;
+mod rate;
 
 /// The fewest runs from which the variance can be estimated.
 pub const RUNS_MIN: usize = 5;
 
-/// A change counts only if the mean has moved by more than this many standard errors. A sweep of the runbooks compares
-/// over a thousand rates, and many have two modes.
-const ERRORS: f64 = 6.0;
-/// It must also have moved by more than this share of its earlier value.
-const SHARE: f64 = 0.15;
-/// Replaces `SHARE` for memory, most of which is allocated at the start.
-const KIB: f64 = 32.0;
-/// It must also have moved by more than this many events per minute, because rare events vary by chance.
-const TIMES: f64 = 0.5;
-/// The least standard deviation that is assumed for a rate, in events per minute. An infrequent event can be constant in
-/// all runs of a baseline, and still occur a few more times on a path that none of them took.
-const DEVIATION_MIN: f64 = 1.0;
-
-/// A steady rate has a standard deviation of at most this share of its mean.
-const STEADY: f64 = 0.2;
-/// A steady rate has at least this many events per minute. Rarer events come in bursts.
-const STEADY_TIMES: f64 = 5.0;
-/// A run is an outlier if a steady rate is this many times its mean. Random faults can triple a rate.
-const OUTLIER: f64 = 4.0;
-/// Outliers count if there are several, and at least one in this many runs. A rare path of an unchanged build causes fewer.
-const OUTLIER_RUNS: usize = 10;
-/// A single outlier counts if its rate is this many times the mean.
-const EXTREME: f64 = 10.0;
+/// More runs hardly make a comparison more precise.
+const RUNS_MAX: u32 = 100_000;
 
 /// The event rates of a scenario, per minute of simulated time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -52,80 +37,53 @@ pub struct Baseline {
     rates: BTreeMap<String, Rate>,
 }
 
-/// The distribution of events per minute over the runs, or of the amount for a [level](is_level).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Rate {
-    mean: f64,
-    /// The standard deviation of a run.
-    deviation: f64,
-}
-
 impl Baseline {
     /// The baseline of these runs. `None` if there are none, or if no time passed in them.
     #[must_use]
     pub fn of(scenario: &str, results: &[&RunResult]) -> Option<Self> {
-        let title = results.first().map(|result| result.title.clone());
-        Self::of_rates(scenario, title, &rates_by_seed(results))
-    }
-
-    fn of_rates(scenario: &str, title: Option<String>, runs: &[(u64, Rates)]) -> Option<Self> {
+        let runs = rates_by_seed(results);
         let names: BTreeSet<&String> = runs.iter().flat_map(|(_, rates)| rates.keys()).collect();
-        // A run omits the kinds of message that it never sent.
-        let samples =
-            |name| runs.iter().map(|(_, run)| run.get(name).copied().unwrap_or_default()).collect::<Vec<_>>();
-        let rates = names.into_iter().map(|name| (name.clone(), Rate::of(&samples(name)))).collect();
+        let rates = names.into_iter().map(|name| (name.clone(), Rate::of(&values(&runs, name)))).collect();
+        let title = results.first().map(|result| result.title.clone());
         let runs = u32::try_from(runs.len()).unwrap_or(u32::MAX);
         (runs > 0).then(|| Self { scenario: scenario.to_owned(), title, runs, rates })
     }
 
-    /// Describes each rate that differs significantly in `now`.
+    /// Describes each rate whose mean differs significantly in `now`. [`Self::compare`] knows each run, and finds more.
     #[must_use]
     pub fn changes(&self, now: &Self) -> Vec<String> {
-        self.names(now).into_iter().filter_map(|name| self.change(now, name)).collect()
+        let change = |name: &String| {
+            self.rate(name).change(
+                name,
+                self.runs,
+                &vec![now.rate(name).mean; now.runs.min(RUNS_MAX) as usize],
+            )
+        };
+        self.names(now.rates.keys()).into_iter().filter_map(change).collect()
     }
 
-    /// The [changes](Self::changes) of these runs, and the rates that are far higher in some of them. A change in only
-    /// some runs raises the variance, and so hides itself from a comparison of the means.
+    /// Describes a fall in the share of messages that land, each rate that has changed, and each that is far off in some
+    /// of these runs.
     #[must_use]
     pub fn compare(&self, results: &[&RunResult]) -> Vec<String> {
         let runs = rates_by_seed(results);
-        let Some(now) = Self::of_rates(&self.scenario, None, &runs) else { return Vec::new() };
-        let names = self.names(&now).into_iter();
-        names.filter_map(|name| self.change(&now, name).or_else(|| self.outliers(&runs, name))).collect()
+        let change = |name: &String| {
+            let (rate, values) = (self.rate(name), values(&runs, name));
+            let seeded = Vec::from_iter(runs.iter().map(|(seed, _)| *seed).zip(values.iter().copied()));
+            rate.change(name, self.runs, &values).or_else(|| rate.outliers(name, self.runs, &seeded))
+        };
+        let landed = Landed::of(self, results).filter(Landed::has_fallen).map(|landed| landed.to_string());
+        let names = self.names(runs.iter().flat_map(|(_, rates)| rates.keys()));
+        landed.into_iter().chain(names.into_iter().filter(|_| !runs.is_empty()).filter_map(change)).collect()
     }
 
     /// A kind of message that this entry lacks was never sent. Any other count that it lacks is newer than the entry.
-    fn names<'a>(&'a self, now: &'a Self) -> BTreeSet<&'a String> {
-        self.rates.keys().chain(now.rates.keys().filter(|name| name.starts_with("sent "))).collect()
+    fn names<'a>(&'a self, now: impl Iterator<Item = &'a String>) -> BTreeSet<&'a String> {
+        self.rates.keys().chain(now.filter(|name| name.starts_with("sent "))).collect()
     }
 
-    fn change(&self, now: &Self, name: &str) -> Option<String> {
-        let rate = |of: &Self| of.rates.get(name).copied().unwrap_or_default();
-        let (before, rate) = (rate(self), rate(now));
-        let distance = (rate.mean - before.mean).abs();
-        // Use the larger deviation, because a rate that has been constant may have its first exception.
-        let deviation = before.deviation.max(rate.deviation).max(DEVIATION_MIN);
-        let error = deviation * (f64::from(self.runs).recip() + f64::from(now.runs).recip()).sqrt();
-        let notable = if Counts::MEMORY.contains(&name) { KIB } else { SHARE * before.mean };
-        let has_changed = distance > ERRORS * error && distance > notable && distance > TIMES;
-        let per = if is_level(name) { "" } else { " a minute" };
-        has_changed.then(|| format!("{name}: {:.1}{per}, before {:.1}", rate.mean, before.mean))
-    }
-
-    fn outliers(&self, runs: &[(u64, Rates)], name: &str) -> Option<String> {
-        // A level depends on the moment at which a run ends, for example in the middle of a round.
-        let before = self.rates.get(name).filter(|rate| rate.is_steady() && !is_level(name))?;
-        let values = runs.iter().filter_map(|(seed, rates)| Some((*seed, *rates.get(name)?)));
-        let high: Vec<_> = values.filter(|(_, value)| *value >= OUTLIER * before.mean).collect();
-        let (seed, most) = high.iter().max_by(|one, other| one.1.total_cmp(&other.1))?;
-        let (some, all, mean) = (high.len(), runs.len(), before.mean);
-        let is_frequent = some > 1 && some * OUTLIER_RUNS >= all;
-        (is_frequent || *most >= EXTREME * mean).then(|| {
-            format!(
-                "{name}: up to {most:.1} a minute (seed {seed}) in {some} of {all} runs, before {mean:.1}"
-            )
-        })
+    fn rate(&self, name: &str) -> Rate {
+        self.rates.get(name).copied().unwrap_or_default()
     }
 
     /// Why this entry cannot have come from a sweep, if that is so.
@@ -145,37 +103,32 @@ fn rates_by_seed(results: &[&RunResult]) -> Vec<(u64, Rates)> {
     results.iter().filter_map(|result| Some((result.seed, rates(result)?))).collect()
 }
 
+/// A run omits the kinds of message that it never sent.
+fn values(runs: &[(u64, Rates)], name: &str) -> Vec<f64> {
+    runs.iter().map(|(_, rates)| rates.get(name).copied().unwrap_or_default()).collect()
+}
+
 /// `None` if no time passed in the run.
 fn rates(result: &RunResult) -> Option<Rates> {
-    let minutes = number(result.simulated_s.millis().saturating_sub(result.lingered_s.millis())) / 60_000.0;
+    let minutes = minutes(result)?;
     let counts = result.counts.caused_by_nodes().map(|(name, count)| (name.to_owned(), count));
     let sent = result.sent.iter().map(|(kind, count)| (format!("sent {kind}"), *count));
     let rate = |(name, count): (String, u64)| {
         let time = if is_level(&name) { 1.0 } else { minutes };
         (name, number(count) / time)
     };
-    (minutes > 0.0).then(|| counts.chain(sent).map(rate).collect())
+    Some(counts.chain(sent).map(rate).collect())
 }
 
-impl Rate {
-    fn is_steady(&self) -> bool {
-        self.mean >= STEADY_TIMES && self.deviation <= STEADY * self.mean
-    }
+/// The time until the end of the last step, unless it is zero.
+fn minutes(result: &RunResult) -> Option<f64> {
+    let millis = result.simulated_s.millis().saturating_sub(result.lingered_s.millis());
+    (millis > 0).then(|| number(millis) / 60_000.0)
+}
 
-    /// Samples are not negative, so the deviation is greatest if one run has everything. Both values are rounded.
-    fn is_possible(&self, runs: u32) -> bool {
-        self.mean >= 0.0 && (0.0..=(self.mean + 0.02) * f64::from(runs).sqrt()).contains(&self.deviation)
-    }
-
-    fn of(samples: &[f64]) -> Self {
-        let count = number(u64::try_from(samples.len()).unwrap_or(u64::MAX));
-        let mean = samples.iter().sum::<f64>() / count;
-        let squares = samples.iter().map(|sample| (sample - mean).powi(2)).sum::<f64>();
-        let variance = squares / (count - 1.0).max(1.0);
-        // More digits would only cause noise in diffs.
-        let short = |value: f64| (value * 100.0).round() / 100.0;
-        Self { mean: short(mean), deviation: short(variance.sqrt()) }
-    }
+/// The standard error of the difference between the means of so many runs, for a standard deviation of one.
+fn error_scale(before: u32, now: usize) -> f64 {
+    (f64::from(before).recip() + length(now).recip()).sqrt()
 }
 
 /// Whether a count is an amount at the end of a run, and so is not divided by the run's duration.
@@ -186,6 +139,10 @@ fn is_level(name: &str) -> bool {
 /// Converts a count, saturating at `u32::MAX`, which no simulation reaches.
 fn number(count: u64) -> f64 {
     f64::from(u32::try_from(count).unwrap_or(u32::MAX))
+}
+
+fn length(count: usize) -> f64 {
+    number(u64::try_from(count).unwrap_or(u64::MAX))
 }
 
 /// The entries of a file, by scenario and title.
