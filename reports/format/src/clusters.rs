@@ -1,7 +1,7 @@
 //! The failure clusters in the last line of a sweep. A later sweep reads them to run their seeds first.
 
 use core::fmt;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -26,6 +26,12 @@ pub struct ClusterResult {
     pub trend: Option<Trend>,
     /// The runs that failed in this sweep, and the earlier ones that have not held since. At most 50 per scenario.
     pub runs: BTreeSet<FailedRun>,
+    /// The same for checks over all seeds, such as thresholds.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub checks: BTreeSet<FailedCheck>,
+    /// The trend in each scenario file. The cluster is new if it is new in any of them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub trends: BTreeMap<String, Trend>,
 }
 
 /// How a cluster compares with earlier results.
@@ -65,4 +71,15 @@ pub struct FailedRun {
     pub mode: Mode,
     /// The seed of the run.
     pub seed: u64,
+}
+
+/// A scenario that failed a check over all its seeds.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct FailedCheck {
+    /// The scenario file.
+    pub scenario: String,
+    /// The flags that changed its runs.
+    #[serde(default, skip_serializing_if = "Mode::is_plain")]
+    pub mode: Mode,
 }

@@ -26,7 +26,7 @@ pub mod trace;
 pub(crate) mod verdict;
 pub mod words;
 
-pub use clusters::{ClusterResult, FailedRun, Trend};
+pub use clusters::{ClusterResult, FailedCheck, FailedRun, Trend};
 pub use exit::Exit;
 pub use run::{Checkpoint, Class, Counts, Failure, LineError, Related, RunResult, Step, StepOutcome};
 pub use scope::{Mode, Scope};

@@ -150,6 +150,7 @@ pub(crate) fn sweep() -> SweepResult {
         command: Some("zipnet-sim run scenarios --seeds 12 --shard 1/4".into()),
         scope: Scope::of([(&Mode::default(), &run())]),
         clusters: Vec::new(),
+        findings: Vec::new(),
         scenarios: 1,
         runs: 4,
         passed: 1,

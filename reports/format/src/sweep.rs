@@ -211,6 +211,9 @@ pub struct SweepResult {
     /// Its failures, and those of the results that were given as `--previous`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub clusters: Vec<ClusterResult>,
+    /// The failures that only all scenarios together show. Their `line` is 0.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub findings: Vec<Finding>,
     /// The number of scenarios.
     pub scenarios: u64,
     /// The number of runs.

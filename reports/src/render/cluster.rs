@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use crate::words::{counted, counted_len, printable};
-use crate::{ClusterResult, Failure, RunResult, Trend, Verdict};
+use crate::{ClusterResult, Failure, Finding, RunResult, Trend, Verdict};
 
 /// Failing runs, grouped by how they failed. The order in which they are added makes no difference.
 #[derive(Clone, Debug, Default)]
@@ -15,6 +15,8 @@ pub struct Clusters {
     failing: BTreeMap<Alike, Cluster>,
     /// The trend of each current or earlier cluster, if earlier results were given.
     trends: BTreeMap<Alike, Trend>,
+    /// The same in each of its scenarios.
+    by_scenario: BTreeMap<Alike, BTreeMap<String, Trend>>,
 }
 
 /// The key by which failures are clustered.
@@ -76,6 +78,12 @@ impl From<&ClusterResult> for Alike {
     }
 }
 
+impl From<&Finding> for Alike {
+    fn from(finding: &Finding) -> Self {
+        Self { verdict: finding.verdict, property: finding.property.clone(), role: None, defect: None }
+    }
+}
+
 impl Clusters {
     /// Adds a run. A run that did not fail is ignored.
     pub fn add(&mut self, run: &RunResult) {
@@ -119,14 +127,38 @@ impl Clusters {
     /// Records how a cluster compares with earlier results.
     pub(crate) fn mark(&mut self, cluster: &ClusterResult) {
         self.trends.extend(cluster.trend.map(|trend| (cluster.into(), trend)));
+        self.by_scenario.insert(cluster.into(), cluster.trends.clone());
     }
 
     pub(crate) fn trend(&self, alike: &Alike) -> Option<Trend> {
         self.trends.get(alike).copied()
     }
 
-    /// The clusters of earlier results that have no failing run now.
+    /// The trend of a scenario's check over all seeds.
+    pub(crate) fn trend_of(&self, scenario: &str, finding: &Finding) -> Option<Trend> {
+        self.by_scenario.get(&Alike::from(finding))?.get(scenario).copied()
+    }
+
+    /// Where a cluster has which trend, such as `new in a.toml`. Nothing if it is the same in all scenarios.
+    pub(crate) fn differences(&self, alike: &Alike) -> Vec<String> {
+        let mut scenarios = BTreeMap::<Trend, Vec<&str>>::new();
+        for (scenario, trend) in self.by_scenario.get(alike).into_iter().flatten() {
+            scenarios.entry(*trend).or_default().push(scenario);
+        }
+        let line = |(trend, all): (&Trend, &Vec<&str>)| {
+            let more = if all.len() > 1 { format!(" and {} more", all.len() - 1) } else { String::new() };
+            format!("{trend} in {}{more}", printable(all[0]))
+        };
+        scenarios.iter().filter(|_| scenarios.len() > 1).map(line).collect()
+    }
+
+    /// The clusters of earlier results that do not fail now.
     pub(crate) fn earlier(&self) -> impl Iterator<Item = (&Alike, Trend)> {
+        self.without_runs().filter(|(_, trend)| matches!(trend, Trend::Resolved | Trend::Untested))
+    }
+
+    /// The [earlier](Self::earlier) clusters, and the checks over all seeds that fail now.
+    fn without_runs(&self) -> impl Iterator<Item = (&Alike, Trend)> {
         self.trends
             .iter()
             .filter(|(alike, _)| !self.failing.contains_key(alike))
@@ -140,8 +172,9 @@ impl Clusters {
         let trends =
             Vec::from_iter(counts.iter().map(|(trend, count)| format!("{count} {trend}"))).join(", ");
         let separator = if trends.is_empty() { "" } else { "; " };
+        let checks = self.without_runs().count() - self.earlier().count();
         let (runs, clusters) =
-            (counted(self.runs(), "failing run"), counted_len(self.failing.len(), "cluster"));
+            (counted(self.runs(), "failing run"), counted_len(self.failing.len() + checks, "cluster"));
         format!("{runs}, {clusters}{separator}{trends}")
     }
 }
@@ -149,13 +182,22 @@ impl Clusters {
 /// For a terminal: how many there are, two lines for each, and one for each earlier cluster.
 impl fmt::Display for Clusters {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let differences = |alike| {
+            String::from_iter(
+                self.differences(alike).into_iter().flat_map(|it| ["\n        ".to_owned(), it]),
+            )
+        };
         f.write_str(&self.headline())?;
         for (alike, Cluster { runs, scenarios, smallest }) in self.by_size() {
             let trend = self.trend(alike).map(|trend| format!("[{trend}] ")).unwrap_or_default();
             write!(f, "\n{runs:>6}  {trend}{alike}, in {}", counted_len(scenarios.len(), "scenario"))?;
+            f.write_str(&differences(alike))?;
             write!(f, "\n        smallest: {}", printable(&smallest.failure.reproduce))?;
         }
-        self.earlier().try_for_each(|(alike, trend)| write!(f, "\n{:>6}  [{trend}] {alike}", 0))
+        self.without_runs().try_for_each(|(alike, trend)| {
+            let over = if matches!(trend, Trend::New | Trend::Ongoing) { ", over all seeds" } else { "" };
+            write!(f, "\n{:>6}  [{trend}] {alike}{over}{}", 0, differences(alike))
+        })
     }
 }
 

@@ -354,9 +354,13 @@ impl Report {
         );
         for scenario in &self.scenarios {
             lines.extend(scenario.findings.iter().map(|finding| {
-                format!("- **{}**: {}", markdown(&scenario.name), markdown(&finding.to_string()))
+                let trend = clusters.trend_of(&scenario.scenario, finding);
+                let trend = trend.map(|trend| format!(" ({trend})")).unwrap_or_default();
+                format!("- **{}**{trend}: {}", markdown(&scenario.name), markdown(&finding.to_string()))
             }));
         }
+        let of_whole = self.sweeps.iter().flat_map(|sweep| &sweep.findings);
+        lines.extend(of_whole.map(|finding| format!("- {}", markdown(&finding.to_string()))));
         if lines.len() > 2 {
             lines.push(String::new());
         }

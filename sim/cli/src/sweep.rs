@@ -186,7 +186,9 @@ pub(crate) fn run(scenarios: Vec<Selected>, options: &Options) -> Result<Exit, E
     carry_out(&mut tasks, options, &fence, &mut reporter);
     let exit = reporter.conclude(&mut tasks, fence.reason(), fence.unwritten().as_deref());
     match &options.save_baseline {
-        Some(path) if exit == Exit::Held => baselines::save(path, &tasks).map_err(misconfigured)?,
+        Some(path) if exit == Exit::Held => {
+            output::exclusively(path, || baselines::save(path, &tasks)).map_err(misconfigured)?
+        }
         Some(path) => {
             to_stderr(&format!("{} was not updated, because the sweep did not pass", path.display()))
         }

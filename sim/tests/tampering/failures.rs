@@ -171,3 +171,20 @@ fn no_removed_duplicated_or_impossible_entry_makes_a_changed_rate_pass() {
         folder.exits("run a.toml --seeds 5 --check-determinism 0 --baseline b.jsonl", code);
     }
 }
+
+#[test]
+fn a_failure_of_the_whole_sweep_is_in_every_output_of_a_merge() {
+    let folder = Folder::new("merged-whole", &[]);
+    let mut shards =
+        ["1/2", "2/2"].map(|it| sweep(&folder, &format!("a.toml --hardened --seeds 2 --shard {it}"), 0));
+    has(&assert_merge(&folder, &shards, &[0], "unchanged"), " nodes, --hardened, build ");
+    folder.exits("merge 0.jsonl --junit out.xml", 3);
+    has(&folder.read("out.xml"), "shard 2/2 is missing");
+
+    let finding = json!({ "verdict": "violated", "property": "baseline", "sentence": "", "line": 0, "detail": "fewer-landed" });
+    let last = shards[1].last_mut().unwrap();
+    (last["findings"], last["exit"], last["failed"]) = (json!([finding]), json!(1), json!(1));
+    has(&assert_merge(&folder, &shards, &[1], "a finding of one shard"), "fewer-landed");
+    folder.exits("merge 0.jsonl 1.jsonl --junit out.xml --report out.html --results out.jsonl", 1);
+    ["out.xml", "out.html", "out.jsonl"].iter().for_each(|file| has(&folder.read(file), "fewer-landed"));
+}

@@ -18,8 +18,9 @@ impl Report {
             .iter()
             .flat_map(|it| it.findings.iter().map(move |finding| (it, finding)))
             .collect();
+        let of_whole: Vec<_> = self.sweeps.iter().flat_map(|sweep| &sweep.findings).collect();
         html! {
-            @if !failing.is_empty() || !findings.is_empty() {
+            @if !failing.is_empty() || !findings.is_empty() || !of_whole.is_empty() {
                 section id="failures" class="is-failed" {
                     h2 { "What failed" }
                     @if !failing.is_empty() { p { (clusters.headline()) "." } }
@@ -27,8 +28,13 @@ impl Report {
                         (self.cluster(&clusters, alike, cluster, place == 0))
                     }
                     @for (scenario, finding) in findings {
-                        p { a href={ "#" (scenario.name) } { (scenario.name) } ": " span class="failed" { (finding) } }
+                        @let trend = clusters.trend_of(&scenario.scenario, finding);
+                        p {
+                            @if let Some(trend) = trend { span class={ "trend " (trend) } { (trend) } " " }
+                            a href={ "#" (scenario.name) } { (scenario.name) } ": " span class="failed" { (finding) }
+                        }
                     }
+                    @for finding in of_whole { p class="failed" { (finding) } }
                 }
             }
             @if clusters.earlier().next().is_some() {
@@ -52,7 +58,8 @@ impl Report {
                     (described(alike)) " in " (name) @if others > 0 { " and " (others) " more" }
                 }
                 p {
-                    (counted(cluster.runs, "run")) "."
+                    (counted(cluster.runs, "run"))
+                    @for difference in clusters.differences(alike) { "; " (difference) } "."
                     @if cluster.runs > 1 { " Seed " (seed) " has the fewest events." }
                     @if let Some(path) = self.viewers.get(&key) { " " a href=(url(path)) { "Open its trace" } "." }
                     @if let Some(path) = self.traces.get(&key) { " " a href=(url(path)) download { "Download the trace file" } "." }

@@ -1,8 +1,8 @@
 //! Evaluates a scenario over all its runs: `sometimes` expectations, faults, thresholds, baselines and planted defects.
 
-use zipnet_reports::baseline::RUNS_MIN;
+use zipnet_reports::baseline::{Landed, RUNS_MIN};
 use zipnet_reports::coverage::Coverage;
-use zipnet_reports::words::counted;
+use zipnet_reports::words::{counted, counted_len};
 use zipnet_reports::{Exit, Finding, Measured, RunResult, Seen, Verdict};
 use zipnet_scenarios_format::scenario::Threshold;
 use zipnet_scenarios_format::words::{Stat, Word as _};
@@ -17,6 +17,12 @@ pub(crate) const BASELINE: &str = "baseline";
 
 /// The property of a finding that runs were not made.
 pub(crate) const COMPLETENESS: &str = "completeness";
+
+/// The property of a finding that a search ended early.
+const SATURATION: &str = "saturation";
+
+/// The property of a finding about a planted defect, or the beginning of it.
+pub(crate) const DEFECT_IS_FOUND: &str = "defect-is-found";
 
 /// The combined result of a scenario's runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -86,6 +92,40 @@ pub(crate) fn judge(task: &Task, cut: Option<&str>) -> Judgement {
     Judgement { exit, findings, sometimes, faults, thresholds, hunt }
 }
 
+/// A finding if fewer messages land than in the baseline, although no single scenario shows that.
+pub(crate) fn judge_together(tasks: &[Task]) -> Option<Finding> {
+    let landed = |task: &Task| {
+        let Before::Known(before) = &task.before else { return None };
+        let results = Vec::from_iter(task.sweep.results());
+        let is_compared = task.judged_over_seeds && task.is_finished() && results.len() >= RUNS_MIN;
+        Landed::of(before, &results).filter(|_| is_compared)
+    };
+    let all = Vec::from_iter(tasks.iter().filter_map(landed));
+    let fallen = Landed::fallen_together(&all).filter(|_| !all.iter().any(Landed::has_fallen))?;
+    let sentence = "As many messages land as in the baseline.";
+    let detail = format!("in {}, {fallen}", counted_len(all.len(), "scenario"));
+    Some(Finding { line: 0, ..finding(Verdict::Violated, BASELINE, sentence, detail) })
+}
+
+/// Whether the check over all seeds with this property was made on the whole sweep, and found nothing.
+pub(crate) fn has_passed(task: &Task, property: &str) -> bool {
+    let is_checked = match property {
+        BASELINE => task.judged_over_seeds && task.mode.baseline,
+        SATURATION => task.until_saturated,
+        _ if property.starts_with(DEFECT_IS_FOUND) => task.hunt.is_some(),
+        _ => task.judged_over_seeds,
+    };
+    let is_whole = task.is_finished() && !task.is_shard && task.results().next().is_some();
+    is_checked && is_whole && judge(task, None).findings.iter().all(|finding| finding.property != property)
+}
+
+/// How many checks over all seeds were not made, because of `--seed` or a mode that changes the runs.
+pub(crate) fn skipped_checks(task: &Task) -> usize {
+    let Selected { sometimes, faults, thresholds, .. } = &task.scenario;
+    let is_skipped = !task.judged_over_seeds && task.scenario.canary.is_none();
+    if is_skipped { sometimes.len() + faults.len() + thresholds.len() } else { 0 }
+}
+
 /// A finding about the scenario as a whole, which has no line of its own.
 fn finding(verdict: Verdict, property: &str, sentence: &str, detail: String) -> Finding {
     Finding { verdict, property: property.to_owned(), sentence: sentence.to_owned(), line: 1, detail }
@@ -117,7 +157,7 @@ fn unsaturated(results: &[&RunResult]) -> Option<Finding> {
     let sentence = "Faults are injected, and more seeds would rarely inject one in a new situation.";
     let detail = format!("{what} in {} seeds", results.len());
     (!coverage.saturated && results.iter().all(|result| result.verdict == Verdict::Held))
-        .then(|| finding(Verdict::Inconclusive, "saturation", sentence, detail))
+        .then(|| finding(Verdict::Inconclusive, SATURATION, sentence, detail))
 }
 
 /// Describes the outcome of the search for a planted defect.
@@ -127,7 +167,7 @@ fn hunted(task: &Task, hunt: &Hunt, unfinished: bool, findings: &mut Vec<Finding
     let seeds = hunt.done.len();
     let mut wrong = |detail: String| {
         let sentence = format!("Without the guard {defect} this scenario fails, reported as {expected}.");
-        findings.push(finding(Verdict::Violated, "defect-is-found", &sentence, detail.clone()));
+        findings.push(finding(Verdict::Violated, DEFECT_IS_FOUND, &sentence, detail.clone()));
         detail
     };
     let Some(seed) = hunt.end() else {
@@ -211,16 +251,17 @@ fn exceeded(measured: &Measured, is_shard: bool) -> Option<Finding> {
 
 /// A finding if the rates differ from the baseline.
 fn changed(before: &Before, results: &[&RunResult]) -> Option<Finding> {
+    // A run in which no time passed has no rates.
+    let runs = results.iter().filter(|run| run.simulated_s > run.lingered_s).count();
     let (verdict, detail) = match before {
         Before::Unasked => return None,
         Before::Missing => (
             Verdict::Inconclusive,
             "the baseline has no entry with the name and title of this scenario".to_owned(),
         ),
-        Before::Known(_) if results.len() < RUNS_MIN => (
-            Verdict::Inconclusive,
-            format!("a comparison needs {RUNS_MIN} runs, but there are {}", results.len()),
-        ),
+        Before::Known(_) if runs < RUNS_MIN => {
+            (Verdict::Inconclusive, format!("a comparison needs {RUNS_MIN} runs, but there are {runs}"))
+        }
         Before::Known(before) => (Verdict::Violated, before.compare(results).join("; ")),
     };
     let sentence = "The per-minute rates of nodes match the baseline.";
@@ -279,6 +320,31 @@ mod tests {
         assert_eq!((more.exit, more.findings[0].property.as_str()), (Exit::Violated, "baseline"));
         let unknown = Options { baselines: Some(Baselines::default()), ..options };
         assert_eq!(drive(&unknown, 500).exit, Exit::Inconclusive);
+    }
+
+    #[test]
+    fn a_loss_too_small_for_one_scenario_fails_the_whole_sweep() {
+        let run = |messages_lost: u64, seed| {
+            let counts = Counts { messages_landed: 30 - messages_lost, messages_lost, ..Counts::default() };
+            RunResult { counts, ..result(seed, Verdict::Held) }
+        };
+        let earlier = Vec::from_iter((0..20).map(|seed| run(if seed % 4 == 0 { 4 } else { 0 }, seed)));
+        let mut known = Baselines::default();
+        known.put(&plain().stored_names, Baseline::of(&plain().name, &Vec::from_iter(&earlier)).unwrap());
+        let options = Options { baselines: Some(known), ..options() };
+        let judged = |lost| {
+            let tasks = [(); 10].map(|()| {
+                let mut task = Task::new(plain(), &options);
+                run_all(&mut task, |job| run(lost, job.seed));
+                task
+            });
+            (judge(&tasks[0], None).exit, judge_together(&tasks).map(|finding| finding.detail))
+        };
+        let detail = "in 10 scenarios, 90.0% of messages landed, before 96.7%".to_owned();
+        assert_eq!(
+            [1, 3, 9].map(judged),
+            [(Exit::Held, None), (Exit::Held, Some(detail)), (Exit::Violated, None)]
+        );
     }
 
     #[test]

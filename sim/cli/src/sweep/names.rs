@@ -24,11 +24,16 @@ pub(super) fn short(path: &Path) -> String {
     name(path, 1)
 }
 
+/// The name without a folder.
+pub(super) fn stem(path: &Path) -> String {
+    name(path, 0)
+}
+
 /// The names under which a baseline may have this file, from whichever folder it was saved.
 pub(super) fn stored(path: &Path) -> Vec<String> {
     let (variant, plain) = Variant::split(path);
     let real = plain.canonicalize().ok().map(|real| short(&variant.path(&real)));
-    [Some(short(path)), real, Some(name(path, 0))].into_iter().flatten().collect()
+    [Some(short(path)), real, Some(stem(path))].into_iter().flatten().collect()
 }
 
 /// Makes the names in the output and those of the traces unique. The result does not depend on the order of the selection.

@@ -18,9 +18,10 @@ use zipnet_reports::{
 };
 use zipnet_sim_world::util::count;
 
-use super::judge::{Judgement, judge};
+use super::judge::{DEFECT_IS_FOUND, Judgement, judge, judge_together, skipped_checks};
 use super::process::{Job, Outcome, Part};
 use super::task::Task;
+use super::variant::Variant;
 use super::{INTERRUPTED, Options, memory};
 use crate::about;
 use crate::stopwatch::Stopwatch;
@@ -78,6 +79,8 @@ pub(crate) struct Reporter<'o> {
     plan: Option<Plan>,
     scope: Scope,
     clusters: Vec<ClusterResult>,
+    /// The failures that only all scenarios together show.
+    findings: Vec<Finding>,
     /// The result lines so far, if they go to a file.
     results: String,
     /// Further lines of the summary, about what was covered.
@@ -118,6 +121,7 @@ impl<'o> Reporter<'o> {
             plan: None,
             scope: Scope::default(),
             clusters: Vec::new(),
+            findings: Vec::new(),
             results: String::new(),
             covered: Vec::new(),
             warned: 0,
@@ -175,6 +179,7 @@ impl<'o> Reporter<'o> {
         self.builds = sweeps.iter().map(|sweep| sweep.build.clone()).collect();
         self.shard_time = sweeps.iter().map(|sweep| sweep.wall_s).max();
         self.verdict = self.verdict.and(exit);
+        self.findings.extend(sweeps.iter().flat_map(|sweep| &sweep.findings).cloned());
         for (index, task) in tasks.iter().enumerate() {
             for result in task.results() {
                 self.page.add_run(result);
@@ -226,10 +231,7 @@ impl<'o> Reporter<'o> {
         while let Some(task) = tasks.get(self.settled) {
             self.scenario(task, cut);
         }
-        if self.options.unlink && self.verdict == Exit::Held && self.tally.unlinked == 0 {
-            (self.verdict, self.tally.lacking) = (Exit::Inconclusive, 1);
-            self.covered.push("--unlink compared no run".to_owned());
-        }
+        self.judge_whole(tasks, cut);
         if let Some(path) = &self.options.junit {
             self.written(path, fs::write(path, zipnet_reports::junit(&self.suites)));
         }
@@ -260,12 +262,45 @@ impl<'o> Reporter<'o> {
             self.written(&path, github::append(&path, &self.page.to_markdown()));
         }
         if let Some(path) = &self.options.results {
-            let text = core::mem::take(&mut self.results) + &self.last_line(cut, elapsed).to_text();
-            self.written(path, output::replace(path, &text));
+            self.written(path, self.save_results(path, tasks, self.last_line(cut, elapsed)));
         }
         self.data(&self.last_line(cut, elapsed));
         self.line(&self.summary(cut, self.shard_time.unwrap_or(elapsed)));
         self.exit()
+    }
+
+    /// Makes the checks that belong to no scenario.
+    fn judge_whole(&mut self, tasks: &[Task], cut: Option<&str>) {
+        let mut reason = cut.filter(|_| self.tally.lacking > 0).map(str::to_owned);
+        if self.options.unlink && self.verdict == Exit::Held && self.tally.unlinked == 0 {
+            (self.verdict, self.tally.lacking) = (Exit::Inconclusive, 1);
+            reason = Some("--unlink compared no run".to_owned());
+            self.covered.extend(reason.clone());
+        }
+        self.findings.extend(judge_together(tasks));
+        for finding in &self.findings {
+            (self.verdict, self.tally.lacking) = (self.verdict.and(finding.exit()), 1);
+            self.covered.push(finding.to_string());
+        }
+        if self.tally.lacking > 0 {
+            self.suites.push(junit::of_whole(&self.findings, reason.unwrap_or_else(|| self.outcome())));
+        }
+        let skipped: usize = tasks.iter().map(skipped_checks).sum();
+        if skipped > 0 {
+            self.covered.push(format!("{} over all seeds skipped", counted_len(skipped, "check")));
+        }
+    }
+
+    /// If the file is also that of `--previous`, the failures that another sweep has saved in it meanwhile are kept.
+    fn save_results(&self, path: &Path, tasks: &[Task], mut last: Line) -> io::Result<()> {
+        let write = |last: &Line| output::replace(path, &[self.results.as_str(), &last.to_text()].concat());
+        let Some(previous) = &self.options.previous else { return write(&last) };
+        output::exclusively(path, || {
+            if let Line::Sweep(sweep) = &mut last {
+                sweep.clusters = memory::clusters(tasks, Some(&previous.refreshed(path, tasks)));
+            }
+            write(&last)
+        })
     }
 
     fn written(&mut self, path: &Path, outcome: io::Result<()>) {
@@ -298,6 +333,7 @@ impl<'o> Reporter<'o> {
             command: Some(command()),
             scope: self.scope.clone(),
             clusters: self.clusters.clone(),
+            findings: self.findings.clone(),
             scenarios: tally.scenarios,
             runs: tally.runs,
             passed: tally.passed(),
@@ -487,14 +523,25 @@ fn command() -> String {
 
 /// If a finding is about a planted defect: the command for the run that ended the search, or else for its first run.
 fn repeat_hunt(task: &Task, finding: &Finding) -> Option<String> {
-    let hunt = task.hunt.as_ref().filter(|_| finding.property.starts_with("defect-is-found"))?;
+    let hunt = task.hunt.as_ref().filter(|_| finding.property.starts_with(DEFECT_IS_FOUND))?;
     let seed = hunt.end().or_else(|| hunt.done.keys().next().copied())?;
     let path = Path::new(&task.scenario.path);
     Some(one::reproduce(path, seed, one::Extra::default(), Some(&hunt.planted.defect)))
 }
 
 fn scope(tasks: &[Task]) -> Scope {
-    Scope::of(tasks.iter().flat_map(|task| task.results().map(move |run| (&task.mode, run))))
+    let scope = Scope::of(tasks.iter().flat_map(|task| task.results().map(move |run| (&task.mode, run))));
+    let modes = tasks.iter().filter(|task| task.results().next().is_some()).map(flags).collect();
+    Scope { modes, ..scope }
+}
+
+/// The flags of a task's variant and mode, or `plain`.
+fn flags(task: &Task) -> String {
+    let mut flags = Vec::from_iter(Variant::split(Path::new(&task.scenario.path)).0.flags());
+    if flags.is_empty() || !task.mode.is_plain() {
+        flags.push(task.mode.to_string());
+    }
+    flags.join(" ")
 }
 
 /// How many different seeds a scenario was run with.

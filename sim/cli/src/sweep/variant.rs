@@ -61,6 +61,12 @@ impl Variant {
         names.map(|name| format!("{name}{separator}")).collect()
     }
 
+    /// The flags that select it.
+    pub(crate) fn flags(self) -> impl Iterator<Item = String> {
+        let layout = self.layout.map(|layout| format!("--layout {layout}"));
+        self.hardened.then(|| format!("--{HARDENED}")).into_iter().chain(layout)
+    }
+
     /// The text of this variant. Its tables go last, so that line numbers stay those of the file.
     pub(crate) fn text(self, mut text: String) -> String {
         if self.strict && zipnet_scenarios_format::read("", &text).is_ok_and(|it| it.strict.is_none()) {

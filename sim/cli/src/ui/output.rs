@@ -1,14 +1,20 @@
 //! Output files and folders. They are checked before the work starts, so that no result is lost to a wrong path.
 
+use core::time::Duration;
 use std::collections::BTreeSet;
-use std::fs::{self, OpenOptions, Permissions};
+use std::fs::{self, File, OpenOptions, Permissions, TryLockError};
 use std::io::{self, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use zipnet_reports::Exit;
 
-use crate::ui::streams::{fail, shown};
+use crate::stopwatch::{self, Stopwatch};
+use crate::ui::streams::{fail, shown, to_stderr};
+use crate::ui::terminal;
+
+/// How long to wait for a lock. Another sweep holds it for milliseconds, unless that sweep is stopped.
+const LOCK_WAIT: Duration = Duration::from_secs(30);
 
 /// Creates the folder of a file and checks that the file can be written, without creating or changing it.
 /// Prints the error if there is one.
@@ -80,6 +86,32 @@ pub(crate) fn replace(path: &Path, text: &str) -> io::Result<()> {
     Ok(())
 }
 
+/// Runs `update`, which reads a file and [replaces](replace) it, while no other sweep does the same. The lock is on the
+/// folder, because the file itself changes. If there is none to be had, `update` runs after a warning.
+pub(crate) fn exclusively<T>(path: &Path, update: impl FnOnce() -> T) -> T {
+    let _lock = lock_folder_of(path).inspect_err(|reason| {
+        let text = format!("failed to lock the folder of {}: {reason}", shown(path));
+        to_stderr(&terminal::wrap(
+            "warning: ",
+            &format!("{text}; a concurrent sweep may overwrite the file"),
+        ));
+    });
+    update()
+}
+
+fn lock_folder_of(path: &Path) -> io::Result<File> {
+    let path = path.canonicalize().or_else(|_| std::path::absolute(path))?;
+    let (folder, watch) = (File::open(path.parent().unwrap_or(&path))?, Stopwatch::start());
+    loop {
+        match folder.try_lock() {
+            Err(TryLockError::WouldBlock) if watch.elapsed() < LOCK_WAIT => {
+                stopwatch::sleep(Duration::from_millis(10));
+            }
+            outcome => return outcome.map(|()| folder).map_err(io::Error::from),
+        }
+    }
+}
+
 /// Prints a write error, and returns the exit code of a path that is wrong.
 pub(crate) fn refuse(path: &Path, reason: &io::Error) -> Exit {
     fail(Exit::Configuration, format!("failed to write {}: {reason}", shown(path)))
@@ -116,5 +148,18 @@ mod tests {
                 .ends_with("Cargo.toml is a file, not a folder")
         );
         assert!(writable_folder(&std::env::temp_dir()).is_ok());
+    }
+
+    #[test]
+    fn no_concurrent_update_is_lost() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("count");
+        let add = || replace(&file, &(fs::read_to_string(&file).unwrap_or_default() + "x")).unwrap();
+        std::thread::scope(|scope| {
+            for _ in 0..8 {
+                scope.spawn(|| exclusively(&file, add));
+            }
+        });
+        assert_eq!(fs::read_to_string(&file).unwrap().len(), 8);
     }
 }

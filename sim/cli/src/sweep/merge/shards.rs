@@ -89,6 +89,7 @@ impl Shard {
                 && (run.failure.is_some() || !has_failed_step)
         };
         let explains_failure = sweep.stopped.is_some()
+            || !sweep.findings.is_empty()
             || mode.unlink && runs.values().flatten().all(|run| !run.unlinked)
             || scenarios.iter().any(|it| !it.findings.is_empty() || it.held < it.runs);
         let listed: BTreeSet<_> = scenarios.iter().map(|scenario| &scenario.scenario).collect();

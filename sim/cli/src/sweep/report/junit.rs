@@ -42,6 +42,16 @@ pub(super) fn suite(task: &Task, judgement: &Judgement, options: &Options) -> Su
     Suite { name: task.scenario.path.clone(), cases }
 }
 
+/// The test suite of a sweep that has failed as a whole: by these findings, or else for this reason.
+pub(super) fn of_whole(findings: &[Finding], reason: String) -> Suite {
+    let (verdict, message) =
+        findings.first().map_or((Verdict::Inconclusive, reason), |first| (first.verdict, first.to_string()));
+    let (name, outcome) =
+        ("all scenarios".to_owned(), CaseOutcome::Failed { verdict, text: message.clone(), message });
+    let case = Case { name, outcome, wall: Seconds::ZERO, properties: Vec::new(), attachment: None };
+    Suite { name: "the whole sweep".to_owned(), cases: vec![case] }
+}
+
 fn case(task: &Task, seed: u64, done: Result<&RunResult, &Broken>, options: &Options) -> Case {
     let name = format!("seed {seed}");
     let result = match done {
