@@ -124,7 +124,7 @@ impl fmt::Display for Unreadable {
                 Ok(())
             }
             Self::Empty { path } => {
-                write!(f, "error: nothing was selected: there is no scenario file in {}", path.display())
+                write!(f, "error: nothing was selected: there is no scenario file in {}", shown(path))
             }
             Self::Invalid { diagnostics } => {
                 for (index, diagnostic) in diagnostics.iter().enumerate() {
