@@ -12,6 +12,7 @@ use nix::sys::signal::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 use zipnet::Position;
+use zipnet_core::archive::HEADER;
 use zipnet_reader::layout::{SEALED, file_name};
 use zipnet_reader::{FetchError, Limits};
 use zipnet_transport::archive::Source;
@@ -144,6 +145,14 @@ fn an_archive_is_listed_verified_and_reindexed_and_a_reader_can_stop_at_its_gap(
     archive("--verify")
         .assert_code(0)
         .assert_stdout("log 0202020202  r1023 to r1026  4 confirmed, 0 provisional");
+
+    let last = scratch.path().join(format!("archive/{}/00000001.partial", all[4].parts().0));
+    let intact = fs::read(&last).unwrap();
+    let mut flipped = intact.clone();
+    flipped[HEADER.len() + 2] ^= 1;
+    fs::write(&last, flipped).unwrap();
+    archive("--verify").assert_code(1).assert_stderr("00000001.partial: it is damaged");
+    fs::write(&last, intact).unwrap();
 
     let index = scratch.path().join("archive/index");
     fs::write(

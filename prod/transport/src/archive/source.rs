@@ -7,7 +7,7 @@ use std::{fmt, fs, io};
 use zipnet_core::archive::{File, Index};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::LogId;
-use zipnet_reader::layout::{INDEX, PARTIAL, SEALED, file_name};
+use zipnet_reader::layout::{FileSize, INDEX, PARTIAL, SEALED, file_name};
 use zipnet_reader::{FetchError, Limits};
 
 use crate::http::{Client, read_limited, redacted, retry_after};
@@ -56,7 +56,7 @@ impl Source {
         // The file may be sealed between the first two requests.
         for extension in [SEALED, PARTIAL, SEALED] {
             if let Some(bytes) = self.get(&file_name(log, number, extension), File::bytes_max(params))? {
-                return Ok(Some(File::parse(bytes, log, number, params)));
+                return Ok(Some(FileSize::default().parse(bytes, log, number, params)));
             }
         }
         Ok(None)
