@@ -121,7 +121,8 @@ impl Catalog {
             {
                 // A file that cannot be decoded stays listed: its log may have other parameters.
                 let is_forged = |(file, _): (File, bool)| {
-                    file.flaw.is_none() && file.entries().iter().all(|it| !it.confirmed)
+                    (file.flaw.is_none() || !file.entries().is_empty())
+                        && file.entries().iter().all(|it| !it.confirmed)
                 };
                 let is_confirmed = extension == SEALED || !is_forged(self.read(log, number)?);
                 self.log_mut(log).files.insert(number, is_confirmed);
