@@ -169,7 +169,7 @@ words! {
         Stale = "stale",
         /// It serves only the first half of each record file.
         Truncated = "truncated",
-        /// One of the six states after `empty`, which the seed draws for each archive.
+        /// One of the six states after `empty`, which the seed draws once for the run.
         Forged = "forged",
         /// It answers that no file exists.
         Empty = "empty",

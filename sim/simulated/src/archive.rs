@@ -18,6 +18,7 @@ use zipnet_node::world::Disk as _;
 use zipnet_reader::Store;
 use zipnet_reader::layout::{FileSize, PARTIAL, SEALED, parse_log};
 use zipnet_scenarios_format::words::{Corruption, Metric};
+use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_world::disk::{Crash, SimDisk};
 use zipnet_sim_world::random::Random;
 use zipnet_sim_world::runtime::now;
@@ -56,16 +57,16 @@ struct Stored {
 }
 
 impl Archive {
-    /// `random` decides how its web server forges records.
-    pub(super) fn new(sizes: Sizes, counters: Counters, mut random: Random) -> Self {
-        let (files, server, inventory) = (Files::new(), WebServer::new(&mut random), Inventory::default());
+    /// `random` decides how the web servers of a run forge records.
+    pub(super) fn new(sizes: Sizes, counters: Counters, random: &Random, node: NodeId) -> Self {
+        let (files, server, inventory) = (Files::new(), WebServer::new(random, node), Inventory::default());
         Self(Arc::new(Mutex::new(State { files, sizes, server, inventory, counters })))
     }
 
     /// A copy of its files without this one.
     pub(super) fn without(&self, name: &str) -> Self {
         let state = lock(&self.0);
-        let copy = Self::new(state.sizes, Counters::default(), Random::new(0));
+        let copy = Self::new(state.sizes, Counters::default(), &Random::new(0), 0);
         lock(&copy.0).files = state.files.clone();
         lock(&copy.0).files.remove(name);
         copy

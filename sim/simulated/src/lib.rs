@@ -408,9 +408,8 @@ impl Machines {
             if slow {
                 collector.hindered(node, simulation.now(), "a slow network", false);
             }
-            let counters = Counters::default();
-            let archive =
-                || Archive::new(sizes, counters.clone(), simulation.random(&format!("hosting {node}")));
+            let counters = Counters::new(simulation.recorder().clone(), host.index());
+            let archive = || Archive::new(sizes, counters.clone(), &simulation.random("hosting"), node);
             machines.push(Machine {
                 host,
                 build: build_of(cast.deployment(node)),

@@ -12,6 +12,7 @@ use zipnet_properties::remembered::Remembering;
 use zipnet_reader::FetchError;
 use zipnet_reader::layout::{INDEX, PARTIAL, SEALED, file_name};
 use zipnet_scenarios_format::words::{Hosting, Metric};
+use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_world::random::Random;
 use zipnet_sim_world::runtime::now;
 use zipnet_sim_world::util::lock;
@@ -49,11 +50,11 @@ pub(super) struct WebServer {
 }
 
 impl WebServer {
-    pub(super) fn new(random: &mut Random) -> Self {
+    pub(super) fn new(random: &Random, node: NodeId) -> Self {
         Self {
             hosting: Hosting::Sound,
-            forgery: *random.pick(&FORGERIES).expect("there are some"),
-            offset: random.below(SPACING),
+            forgery: *random.fork("forgery").pick(&FORGERIES).expect("there are some"),
+            offset: random.fork(&node.to_string()).below(SPACING),
             has_lied: false,
             changed: Time::default(),
             copy: Files::new(),
