@@ -11,7 +11,7 @@ use zipnet_reports_format::sweep::{Line, Measured, ScenarioResult, Seen, SweepRe
 use crate::events::{Events, Focus};
 use crate::render::cluster::{Alike, Clusters, Example};
 use crate::words::{amount, markdown, markdown_code, printable};
-pub use crate::words::{counted, time};
+pub use crate::words::{counted, counted_len, time};
 use crate::{Failure, RunResult, Seconds, StepOutcome, Verdict};
 
 mod detail;
@@ -36,7 +36,7 @@ const DIAGRAMS_LEN_MAX: usize = 1_000_000;
 const NOT_MODELED: [(&str, &str); 6] = [
     (
         "Features that no simulation runs",
-        "HTTP, archives with several files per log, audit logs, the databases of state format 1, and the command-line tools.",
+        "HTTP, audit logs, the databases of state format 1, and the command-line tools.",
     ),
     ("Network", "single packets, congestion, corruption in transit, the handshake, NAT and DNS."),
     (
@@ -70,6 +70,8 @@ pub struct Report {
     properties: BTreeMap<String, Checked>,
     /// The text of each scenario file.
     sources: BTreeMap<String, String>,
+    /// By scenario file: what its runs warn of.
+    warnings: BTreeMap<String, Vec<String>>,
     /// By scenario file and seed: the kept trace, relative to the page.
     traces: BTreeMap<(String, u64), String>,
     /// The same for the pages that show these traces.
@@ -110,6 +112,15 @@ impl Report {
             Line::Scenario(scenario) => self.scenarios.push((**scenario).clone()),
             Line::Sweep(sweep) => self.sweeps.push((**sweep).clone()),
         }
+    }
+
+    /// Adds the warnings of a scenario's runs.
+    pub fn add_warnings(&mut self, scenario: &str, warnings: &[String]) {
+        self.warnings.entry(scenario.to_owned()).or_default().extend_from_slice(warnings);
+    }
+
+    fn warnings_of(&self, scenario: &ScenarioResult) -> &[String] {
+        self.warnings.get(&scenario.scenario).map_or(&[], Vec::as_slice)
     }
 
     /// Adds the result of one run.
@@ -310,7 +321,9 @@ impl Report {
         let runs = self.runs_of(scenario).map(|(_, runs)| runs);
         html! {
             details class={ "scenario " (overview::filter(scenario)) } {
-                summary { span class=(class(&scenario.outcome)) { (label(&scenario.outcome)) } " " (scenario.title) }
+                summary { span class=(class(&scenario.outcome)) { (label(&scenario.outcome)) } " " (scenario.title)
+                    @if let count @ 1.. = self.warnings_of(scenario).len() { " (" (counted_len(count, "warning")) ")" }
+                }
                 // A link to an element inside opens the details.
                 p id=(scenario.name) {
                     (self.passed(scenario)) " · " code { (scenario.scenario) }
@@ -320,6 +333,7 @@ impl Report {
                 @for finding in &scenario.findings {
                     p class="failed" { (finding) " (line " (finding.line) ")" }
                 }
+                @for warning in self.warnings_of(scenario) { p { b { "Warning: " } (warning) } }
                 @if let Some(hunt) = &scenario.hunt { p { "Planted defect: " (hunt.said) "." } }
                 @if scenario.coverage.seen > 0 { p { (capitalized(&scenario.coverage.to_string())) "." } }
                 @if !scenario.not_controlled.is_empty() {
@@ -358,6 +372,12 @@ impl Report {
                 let trend = trend.map(|trend| format!(" ({trend})")).unwrap_or_default();
                 format!("- **{}**{trend}: {}", markdown(&scenario.name), markdown(&finding.to_string()))
             }));
+            let name = markdown(&scenario.name);
+            lines.extend(
+                self.warnings_of(scenario)
+                    .iter()
+                    .map(|it| format!("- **{name}**, warning: {}", markdown(it))),
+            );
         }
         let of_whole = self.sweeps.iter().flat_map(|sweep| &sweep.findings);
         lines.extend(of_whole.map(|finding| format!("- {}", markdown(&finding.to_string()))));

@@ -558,6 +558,7 @@ impl<S: Site> Run<'_, S> {
         self.site.empty_disk(node).map_err(|stop| self.stopped(stop))?;
         self.witness.disk_lost(node);
         self.damaged.remove(&node);
+        self.machines.refusals.retain(|(_, server)| *server != node);
         Ok(())
     }
 

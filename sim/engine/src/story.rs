@@ -16,7 +16,6 @@ use zipnet_scenarios_format::words::State;
 use super::Run;
 use super::condition::Wait;
 use super::oversights::Note;
-use super::usage::Table;
 use super::witness::LastRound;
 use crate::site::Site;
 use crate::site::cast::NodeId;
@@ -153,8 +152,7 @@ impl<S: Site> Run<'_, S> {
 
     /// Inconsistencies, and the table of what the nodes use if it shows any.
     pub(super) fn differences(&self) -> String {
-        let table = Some(self.usage(&BTreeMap::new())).filter(Table::has_marks);
-        notes(self.inconsistencies()) + &table.as_ref().map(Table::lines).unwrap_or_default()
+        notes(self.inconsistencies()) + &self.usage(&BTreeMap::new()).lines()
     }
 
     /// The last finalized round and the actions around it.
@@ -209,21 +207,9 @@ impl<S: Site> Run<'_, S> {
         let mut class = Class { causes: reports.causes.keys().cloned().collect(), ..Class::of(rule) };
         let lines = Vec::from_iter(self.ranked(reports.causes).into_iter().map(|line| format!("\n{line}")));
         let (first, others) = lines.split_at(lines.len().min(1));
-        let table = self.usage(&reports.aggregators);
-        // A table without differences is the least likely part to name the mistake.
-        let (early, late) =
-            if table.has_marks() { (table.lines(), String::new()) } else { (String::new(), table.lines()) };
-        let detail = [
-            how,
-            undone,
-            notes(self.inconsistencies()),
-            early,
-            first.concat(),
-            self.timeline(),
-            others.concat(),
-            late,
-        ]
-        .concat();
+        let (differing, table) = (notes(self.inconsistencies()), self.usage(&reports.aggregators).lines());
+        let detail =
+            [how, undone, differing, table, first.concat(), self.timeline(), others.concat()].concat();
         // A wrong setting and a setting that never took effect are different mistakes.
         if self.site.cast().all().any(|(node, _)| self.has_stale_settings(node)) {
             class.causes.insert("not-restarted".to_owned());

@@ -413,6 +413,7 @@ impl<'o> Reporter<'o> {
         let mut lines = [vec![first], self.details(task, &judgement, &sums, coverage)].concat();
         let warnings = warnings::of(&Vec::from_iter(task.sweep.results()));
         self.warned += u64::from(!warnings.is_empty());
+        self.page.add_warnings(&task.scenario.path, &warnings);
         for warning in &warnings {
             self.progress.suspend(|| github::warn(&task.scenario.path, warning));
             lines.extend(format!("warning: {warning}").lines().map(|line| terminal::wrap_item(INDENT, line)));

@@ -23,10 +23,6 @@ pub(super) struct Row {
 pub(crate) struct Table(pub(super) Vec<Row>);
 
 impl Table {
-    pub(crate) fn has_marks(&self) -> bool {
-        self.0.iter().any(|row| row.is_marked)
-    }
-
     /// Its lines, each with a line end before it. Long cells are wrapped within their column.
     pub(crate) fn lines(&self) -> String {
         if self.0.is_empty() {
