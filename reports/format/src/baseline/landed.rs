@@ -126,7 +126,7 @@ mod tests {
 
     #[test]
     fn one_bad_run_is_tolerated_and_hides_nothing() {
-        let has_fallen = |bad, others| {
+        let has_fallen = |bad: u64, others: u64| {
             landed(200, |seed| if seed >= 10 - bad { 100 } else { others }).unwrap().has_fallen()
         };
         assert_eq!([has_fallen(1, 0), has_fallen(2, 0), has_fallen(1, 10)], [false, true, true]);

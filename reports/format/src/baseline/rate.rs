@@ -139,7 +139,8 @@ mod tests {
         let steady = Rate { mean: 100.0, deviation: 5.0 };
         for (changed, worse) in [(130.0, [131.0, 200.0, 399.0, 1e6]), (70.0, [69.0, 50.0, 26.0, 0.0])] {
             assert!(differs(steady, 5, &[changed; 5]));
-            for (value, count) in worse.into_iter().flat_map(|value| (1..5).map(move |count| (value, count)))
+            for (value, count) in
+                worse.into_iter().flat_map(|value| (1..5_usize).map(move |count| (value, count)))
             {
                 let mut values = [changed; 5];
                 values[..count].fill(value);

@@ -328,7 +328,8 @@ mod tests {
             let counts = Counts { messages_landed: 30 - messages_lost, messages_lost, ..Counts::default() };
             RunResult { counts, ..result(seed, Verdict::Held) }
         };
-        let earlier = Vec::from_iter((0..20).map(|seed| run(if seed % 4 == 0 { 4 } else { 0 }, seed)));
+        let earlier =
+            Vec::from_iter((0..20_u64).map(|seed| run(if seed.is_multiple_of(4) { 4 } else { 0 }, seed)));
         let mut known = Baselines::default();
         known.put(&plain().stored_names, Baseline::of(&plain().name, &Vec::from_iter(&earlier)).unwrap());
         let options = Options { baselines: Some(known), ..options() };
