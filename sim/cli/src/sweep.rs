@@ -23,7 +23,7 @@ use self::one::Extra;
 use crate::about;
 use crate::stopwatch::Stopwatch;
 use crate::ui::output;
-use crate::ui::streams::{Format, fail, to_stderr};
+use crate::ui::streams::{Format, fail, shown, to_stderr};
 
 pub(crate) mod baselines;
 pub(crate) mod choice;
@@ -189,9 +189,7 @@ pub(crate) fn run(scenarios: Vec<Selected>, options: &Options) -> Result<Exit, E
         Some(path) if exit == Exit::Held => {
             output::exclusively(path, || baselines::save(path, &tasks)).map_err(misconfigured)?
         }
-        Some(path) => {
-            to_stderr(&format!("{} was not updated, because the sweep did not pass", path.display()))
-        }
+        Some(path) => to_stderr(&format!("{} was not updated, because the sweep did not pass", shown(path))),
         None => {}
     }
     Ok(exit)

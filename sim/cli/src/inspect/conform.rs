@@ -24,7 +24,7 @@ use zipnet_node::integrity;
 use zipnet_reports::Exit;
 use zipnet_reports::broadcast::{Broadcast, Order, Printed};
 
-use crate::ui::streams::{fail, to_stderr, to_stdout};
+use crate::ui::streams::{fail, shown, to_stderr, to_stdout};
 
 #[derive(Debug, Args)]
 pub(crate) struct Flags {
@@ -68,7 +68,7 @@ pub(crate) fn run(flags: &Flags) -> Result<Exit, Exit> {
     to_stdout(&format!(
         "{} commands of {}, {} refused by the rules, make {} records; a reader saw {} of them, {} differ",
         applied.commands,
-        flags.state.display(),
+        shown(&flags.state),
         applied.refused,
         applied.records.len(),
         compared.len(),
@@ -96,13 +96,13 @@ pub(crate) fn run(flags: &Flags) -> Result<Exit, Exit> {
 /// Reads the log of a server that has stopped, cleanly or not.
 pub(crate) fn read(folder: &Path) -> Result<Recording, String> {
     recording::read(&open(folder, LOG_FILE)?, &open(folder, MACHINE_FILE)?)
-        .map_err(|reason| format!("failed to {reason} in {}", folder.display()))
+        .map_err(|reason| format!("failed to {reason} in {}", shown(folder)))
 }
 
 /// Opens a database of a server. A copy is verified, and repaired if the server was killed; its own is not touched.
 fn open(folder: &Path, name: &str) -> Result<ReadOnlyDatabase, String> {
     let path = folder.join(name);
-    let failed = |reason: String| format!("failed to read {}: {reason}", path.display());
+    let failed = |reason: String| format!("failed to read {}: {reason}", shown(&path));
     match redb::Builder::new().open_read_only(&path) {
         Ok(_) | Err(DatabaseError::RepairAborted) => repaired(&path).map_err(failed),
         Err(reason @ DatabaseError::DatabaseAlreadyOpen) => {

@@ -7,14 +7,14 @@ use zipnet_reports::input;
 
 use super::selection::Selected;
 use super::task::Task;
-use crate::ui::streams::to_stderr;
+use crate::ui::streams::{shown, to_stderr};
 use crate::ui::{output, terminal};
 
 /// Reads a file of baselines.
 pub(crate) fn read(path: &Path) -> Result<Baselines, String> {
     let text = input::text(path, 64 * input::MIB).map_err(|reason| reason.to_string());
     text.and_then(|text| Baselines::read(&text))
-        .map_err(|reason| format!("failed to read {}: {reason}", path.display()))
+        .map_err(|reason| format!("failed to read {}: {reason}", shown(path)))
 }
 
 /// The baselines that are kept when a file is saved again; none if it does not exist yet.
@@ -61,5 +61,5 @@ pub(super) fn save(path: &Path, tasks: &[Task]) -> Result<(), String> {
         return Ok(());
     }
     output::replace(path, &all.to_text())
-        .map_err(|reason| format!("failed to write {}: {reason}", path.display()))
+        .map_err(|reason| format!("failed to write {}: {reason}", shown(path)))
 }

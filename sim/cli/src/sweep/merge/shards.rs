@@ -15,6 +15,7 @@ use crate::sweep::judge::judge;
 use crate::sweep::one::Extra;
 use crate::sweep::selection::Selected;
 use crate::sweep::task::Task;
+use crate::ui::streams::shown;
 
 /// Runs by scenario file.
 type Runs = BTreeMap<String, Vec<RunResult>>;
@@ -38,12 +39,12 @@ pub(super) struct Unfinished {
 
 /// The sweeps of a file, which may hold several, and what follows the last complete one.
 pub(super) fn read(file: &Path) -> Result<(Vec<Shard>, Option<Unfinished>), (Exit, String)> {
-    let unreadable = |reason| (Exit::Configuration, format!("failed to read {}: {reason}", file.display()));
+    let unreadable = |reason| (Exit::Configuration, format!("failed to read {}: {reason}", shown(file)));
     let (mut shards, mut runs, mut scenarios) = (Vec::new(), Runs::new(), Vec::new());
     let mut is_cut = false;
     for line in input::lines(file).map_err(unreadable)? {
         let (number, line) = line.map_err(unreadable)?;
-        let place = format!("{}:{number}", file.display());
+        let place = format!("{}:{number}", shown(file));
         match Line::read(&line) {
             Ok(Line::Run(run)) => runs.entry(run.scenario.clone()).or_default().push(*run),
             Ok(Line::Scenario(scenario)) => scenarios.push(*scenario),
@@ -65,7 +66,7 @@ pub(super) fn read(file: &Path) -> Result<(Vec<Shard>, Option<Unfinished>), (Exi
     }
     let is_unfinished = is_cut || shards.is_empty() || !runs.is_empty() || !scenarios.is_empty();
     let unfinished = is_unfinished.then(|| Unfinished {
-        reason: format!("{} has no summary line: the sweep that wrote it did not finish", file.display()),
+        reason: format!("{} has no summary line: the sweep that wrote it did not finish", shown(file)),
         failed: runs
             .into_values()
             .flatten()
