@@ -265,17 +265,8 @@ fn run_once(
 /// Resolves every choice that the seed makes before the run, including the nodes' tuning.
 pub fn resolve(scenario: &Scenario, seed: u64) -> Resolved {
     // Mix in the title, so that the same seed gives each scenario of a suite a different tuning.
-    let mut random = Random::new(seed).fork("tuning").fork(&scenario.title);
-    let resolved = engine::resolve(scenario, seed);
-    let main = resolved.scenario().main();
-    let reads = (1..=main.clients).any(|number| main.reads(Role::Client, number));
-    resolved.tuned(|| {
-        let mut tuning = tuning::draw(&mut random);
-        if reads && scenario.generated.is_some() {
-            Sizes::draw(&mut tuning, &mut random.fork("readers"));
-        }
-        tuning
-    })
+    engine::resolve(scenario, seed)
+        .tuned(|| tuning::draw(&mut Random::new(seed).fork("tuning").fork(&scenario.title)))
 }
 
 /// The defects of the simulator itself: text that depends on more than scenario and seed. Within a simulation, the clock

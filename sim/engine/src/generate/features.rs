@@ -92,6 +92,7 @@ impl Features {
         if is_extended {
             if random.permille(600) && main.archives.is_empty() {
                 add_readers(main, &mut random);
+                super::readers::draw_tuning(scenario, random.fork("tuning"));
             }
             features.maintenance = Some(Maintenance::new(scenario, random));
         }
@@ -269,6 +270,7 @@ mod tests {
             "deadline = { min",
             "resuming = ",
             "archives = ",
+            "rounds_per_file = ",
         ];
         let mut pairs = BTreeSet::new();
         for text in procedures(200) {

@@ -1,9 +1,26 @@
 //! Readers and archives that are away during other actions, web servers that fail, damaged files and late signatures.
 
+use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::node::Role;
+use zipnet_scenarios_format::tuning::{KEEP_ROUNDS, READER_QUEUE, ROUNDS_PER_FILE};
 use zipnet_scenarios_format::words::{Corruption, Hosting, Word as _};
+use zipnet_sim_world::random::Random;
 
 use super::{Committee, name, names};
+use crate::site::tuning;
+
+/// Draws the tuning of a procedure to which readers were added, with small files, retention and queues. Readers that a file
+/// names keep the sizes of production, on which its steps may rely.
+pub(super) fn draw_tuning(scenario: &mut Scenario, mut random: Random) {
+    let mut drawn = tuning::draw(&mut random);
+    let choices: [(&str, u32, &[u64]); 3] =
+        [(ROUNDS_PER_FILE, 850, &[2, 4, 8]), (KEEP_ROUNDS, 500, &[8, 24]), (READER_QUEUE, 400, &[2, 4, 8])];
+    for (name, permille, values) in choices {
+        let value = *random.pick(values).expect("there are some");
+        drawn.0.extend(random.permille(permille).then_some((name, value)));
+    }
+    scenario.tuning.get_or_insert(drawn);
+}
 
 impl Committee {
     /// Follows each action. After the last one, no reader stays away.

@@ -5,7 +5,6 @@ use core::time::Duration;
 use zipnet_reader::Retention;
 use zipnet_reader::layout::FileSize;
 use zipnet_scenarios_format::tuning::{KEEP_ROUNDS, READER_QUEUE, ROUNDS_PER_FILE, Tuning};
-use zipnet_sim_world::random::Random;
 
 /// The archives' `--keep`. It is short, so that runs reach it.
 const KEEP: Duration = Duration::from_secs(600);
@@ -26,19 +25,6 @@ impl Sizes {
             file: value(ROUNDS_PER_FILE).map(FileSize::at_most).unwrap_or_default(),
             retention: Retention { age: Some(KEEP), rounds: value(KEEP_ROUNDS) },
             queue: value(READER_QUEUE).and_then(|reports| usize::try_from(reports).ok()),
-        }
-    }
-
-    /// Draws them for a generated procedure. A written one may rely on the sizes in production.
-    pub(crate) fn draw(tuning: &mut Tuning, random: &mut Random) {
-        let choices: [(_, _, &[u64]); 3] = [
-            (ROUNDS_PER_FILE, 850, &[2, 4, 8]),
-            (KEEP_ROUNDS, 500, &[8, 24]),
-            (READER_QUEUE, 400, &[2, 4, 8]),
-        ];
-        for (name, permille, values) in choices {
-            let value = *random.pick(values).expect("there are some");
-            tuning.0.extend(random.permille(permille).then_some((name, value)));
         }
     }
 }
