@@ -13,8 +13,14 @@ use crate::site::tuning;
 /// names keep the sizes of production, on which its steps may rely.
 pub(super) fn draw_tuning(scenario: &mut Scenario, mut random: Random) {
     let mut drawn = tuning::draw(&mut random);
-    let choices: [(&str, u32, &[u64]); 3] =
-        [(ROUNDS_PER_FILE, 850, &[2, 4, 8]), (KEEP_ROUNDS, 500, &[8, 24]), (READER_QUEUE, 400, &[2, 4, 8])];
+    // A queue that fills while its reader waits for archives causes the next gap and the next wait. If the archives do not
+    // get those records either, the reader never catches up. `faults/damaged-archive` fills one beside an archive that does.
+    let small_queue = if scenario.main().archives.is_empty() { 700 } else { 0 };
+    let choices: [(&str, u32, &[u64]); 3] = [
+        (ROUNDS_PER_FILE, 850, &[2, 4, 8]),
+        (KEEP_ROUNDS, 500, &[8, 24]),
+        (READER_QUEUE, small_queue, &[2, 4, 8]),
+    ];
     for (name, permille, values) in choices {
         let value = *random.pick(values).expect("there are some");
         drawn.0.extend(random.permille(permille).then_some((name, value)));
