@@ -213,7 +213,7 @@ fn deployment(more: &[(&str, Json, bool)]) -> Json {
     let variables = VARIABLES.iter().filter(|variable| !is_set_by_engine(variable));
     let names: Vec<_> = variables.map(|variable| variable.name).collect();
     let mut fields = vec![
-        ("servers", integer(1, SERVERS_MAX as u64), true),
+        ("servers", integer(1, 10_000), true),
         ("aggregators", integer(1, 10_000), true),
         ("clients", integer(1, 10_000), true),
         ("down", nodes(), false),

@@ -97,7 +97,9 @@ impl<S: Site> Run<'_, S> {
             return Ok(Err(format!("{instance} cannot deliver a message: no honest client is running")));
         }
         let (attempt, within) = (self.allowed(ATTEMPT), self.allowed(DELIVERY));
-        let (mut next, end) = (self.now(), self.now().after(within));
+        let landed =
+            |run: &Self| clients.iter().map(|client| run.witness.of(*client).landed()).sum::<usize>();
+        let (mut next, mut end, mut older) = (self.now(), self.now().after(within), landed(self));
         let (mut probes, mut turns) = (Vec::<Probe>::new(), clients.iter().copied().cycle());
         while self.now() < end {
             let outcome = |probe: &Probe| self.witness.of(probe.client).outcome(probe.process, probe.request);
@@ -114,6 +116,10 @@ impl<S: Site> Run<'_, S> {
                 }
             }
             self.pass_for(S::LOOK).await?;
+            // A message waits behind those that workloads have queued.
+            if self.now() >= end && landed(self) > older {
+                (end, older) = (self.now().after(within), landed(self));
+            }
         }
         Ok(Err(format!("{instance} delivered no new message in the {} after the procedure", shown(within))))
     }

@@ -323,11 +323,11 @@ impl Witness {
 
     /// Counts over all nodes.
     pub(super) fn totals(&self) -> Totals {
-        let outcomes = || self.nodes.iter().flat_map(|known| known.published.values());
-        let landed = outcomes().filter(|outcome| **outcome == Outcome::Landed).count();
+        let outcomes: usize = self.nodes.iter().map(|known| known.published.len()).sum();
+        let landed = self.nodes.iter().map(Known::landed).sum();
         Totals {
             landed: count(landed),
-            lost: count(outcomes().count() - landed),
+            lost: count(outcomes - landed),
             elections: count(self.elections.len()),
             opened: count(self.opened.len()),
             finalized: count(self.finalized.len()),
@@ -543,6 +543,11 @@ impl Known {
     /// Which of its processes this is.
     pub(super) const fn process(&self) -> u64 {
         self.process
+    }
+
+    /// How many of its messages have landed.
+    pub(super) fn landed(&self) -> usize {
+        self.published.values().filter(|outcome| **outcome == Outcome::Landed).count()
     }
 
     /// The outcome of a message that was submitted to this process.
