@@ -123,7 +123,11 @@ impl<H: Host> Endpoint<H> {
     pub(super) fn announce(&mut self) {
         let Some(address) = self.address() else { return };
         let address = (!self.stopping).then(|| address.clone());
-        let sequence = self.book.next_sequence().max(self.host.wall_clock());
+        // A withdrawal is odd and any other entry even, so that a process which starts within the same second does not
+        // repeat the sequence of a withdrawal. Peers would see no difference, and keep the withdrawal.
+        let next = self.book.next_sequence();
+        let sequence =
+            if self.stopping { next | 1 } else { next.max(self.host.wall_clock()).saturating_add(1) & !1 };
         let entry = PeerEntry::sign(&self.identity, self.own.instance, self.own.role, address, sequence);
         let is_change = !self.book.is_renewal(&entry);
         self.book.announce(self.host.now(), entry.clone());
@@ -177,11 +181,15 @@ impl<H: Host> Endpoint<H> {
                 self.rejected("peer-entry", reason, from);
                 continue;
             }
-            let is_renewal = self.book.is_renewal(&entry);
+            let (is_renewal, next) = (self.book.is_renewal(&entry), self.book.next_sequence());
             match self.book.receive_with(self.host.checks(), now, entry.clone(), source) {
                 Ok(()) if is_renewal => {}
                 Ok(()) if self.book.hands_on(&entry.peer) => fresh.push(entry),
                 Ok(()) => learned = true,
+                // The withdrawal of an earlier process outranks this one's address.
+                Err(EntryRefused::Own) if entry.address.is_none() && self.book.next_sequence() > next => {
+                    self.announce()
+                }
                 // Duplicates are normal in gossip.
                 Err(EntryRefused::Own | EntryRefused::Stale) => {}
                 Err(reason) => self.rejected("peer-entry", reason.name(), from),
