@@ -112,7 +112,8 @@ fn an_action_needs_a_node_that_it_can_affect_while_it_lasts() {
 #[test]
 fn a_fault_needs_a_running_target_some_time_and_a_strength() {
     let (start, stop) = ("start = { node = \"server-4\" }", "stop = { node = \"server-1\" }");
-    let table: &[(&[&str], &str, &str, &str, &str, &str)] = &[
+    type Case<'a> = (&'a [&'a str], &'a str, &'a str, &'a str, &'a str, &'a str);
+    let table: &[Case<'_>] = &[
         (&[], "act", "reset", "server-1", "", ""),
         (&[], "look", "reset", "server-1", "", "time passes"),
         (&[], "only-hardened", "reset", "server-1", "", "skipped"),

@@ -66,6 +66,25 @@ fn an_event_that_an_earlier_action_caused_is_a_warning_unless_the_scenario_is_st
 }
 
 #[test]
+fn an_outcome_from_before_the_last_action_proves_nothing() {
+    let step = "do = [{ publish = { node = 'client-1', payload = 'x' } }, { wait = { for = '10s' } }, \
+                { restart = { node = 'aggregator-1' } }]\n\
+                until.outcome = { node = 'client-1', equals = 'landed' }\n";
+    has(&run("outcome", step, &[]).exits(0).out, "warning: early-evidence: the outcome came before");
+    run("outcome", step, &["--strict"]).exits(3);
+}
+
+#[test]
+fn a_lowered_floor_is_reported_and_a_cancelled_change_is_not() {
+    let set = |value| {
+        format!("{{ set-env = {{ node = 'server:all', env = {{ ZIPNET_MIN_PARTICIPANTS = '{value}' }} }} }}")
+    };
+    let lowered = format!("do = [{}, {{ restart = {{ node = 'server:all' }} }}]\n", set(""));
+    has(&run("lowered", &lowered, &[]).exits(0).out, "warning: no-anonymity");
+    run("cancelled", &format!("do = [{}, {}]\n", set("3"), set("2")), &["--strict"]).exits(0);
+}
+
+#[test]
 fn an_instance_that_ends_stalled_is_a_warning_unless_the_scenario_is_strict() {
     let stalled = "the instance delivered no new message in the 2m after the procedure";
     let warned = run("stalled", STOP_AGGREGATOR, &[]).exits(0);

@@ -51,7 +51,7 @@ impl Wait {
     }
 
     /// This wait counted from an earlier mark, if it is for something that an earlier action may cause just once.
-    pub(super) fn from_earlier(&self, mark: &Mark) -> Option<Self> {
+    pub(super) fn counted_from(&self, mark: &Mark) -> Option<Self> {
         let is_single = match &self.condition {
             Condition::LogEvent { event, since: Since::Step, .. } => !OF_EVERY_ROUND.contains(&event.name()),
             Condition::Refused { .. } => true,

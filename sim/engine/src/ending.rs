@@ -1,10 +1,9 @@
 //! The checks that end a run: each instance delivers a new message, and the procedure has left nothing behind.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
 
 use zipnet_core::machine::{Outcome, RequestId};
-use zipnet_facts::{Variable, duration, variable};
+use zipnet_facts::variable;
 use zipnet_reports_format::{Class, Verdict};
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::Strict;
@@ -14,6 +13,7 @@ use zipnet_scenarios_format::words::Word as _;
 use super::story::Causes;
 use super::{Found, Going, Run};
 use crate::site::cast::NodeId;
+use crate::site::effective::Effective;
 use crate::site::{Site, Submission};
 
 /// The names of the two checks, and their statements.
@@ -170,16 +170,13 @@ impl<S: Site> Run<'_, S> {
         Err(Found { class, ..found }.into())
     }
 
-    /// The time that this patience allows with the longest round period of any server.
+    /// The time that this patience allows, with the longest round period and the slowest cadence of any node.
     fn allowed(&self, Patience { least, periods }: Patience) -> Duration {
         let cast = self.site.cast();
-        let default = Variable::named(variable::ROUND_PERIOD).and_then(|period| period.default());
-        let period = |settings: &BTreeMap<&str, String>| {
-            let set = settings.get(variable::ROUND_PERIOD).map(String::as_str).filter(|it| !it.is_empty());
-            duration::parse(set.or(default)?).ok()
-        };
-        let longest = cast.all().filter_map(|(node, _)| period(cast.settings(node))).max();
-        least.max(longest.unwrap_or_default().saturating_mul(periods))
+        let values = |name| cast.all().map(move |(node, _)| Effective::of(cast.settings(node), name));
+        let period = values(variable::ROUND_PERIOD).filter_map(Effective::time).max().unwrap_or_default();
+        let cadence = values(variable::CADENCE).filter_map(Effective::number).max().unwrap_or(1);
+        least.max(period.saturating_mul(periods.saturating_add(cadence.saturating_sub(1).saturating_mul(3))))
     }
 }
 

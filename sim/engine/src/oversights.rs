@@ -14,6 +14,7 @@ use super::examine::shown;
 use super::{Run, usage};
 use crate::site::Site;
 use crate::site::cast::{Cast, NodeId};
+use crate::site::effective::Effective;
 
 /// How many nodes a list names.
 const NAMED_MAX: usize = 3;
@@ -310,11 +311,13 @@ impl<S: Site> Run<'_, S> {
             names.into_iter().filter(|name| !INDIVIDUAL.contains(name) && !usage::SHOWN.contains(name));
         shared
             .filter_map(|name| {
-                let value = |node| settings(node).get(name).filter(|value| !value.is_empty());
-                let mut values = Vec::from_iter(grouped(nodes.iter().map(|node| (value(node), *node))));
-                values.sort_by_key(|(_, nodes)| nodes.len());
-                let described = values.iter().map(|(value, nodes)| {
-                    format!("{} on {}", value.map_or("the default", String::as_str), self.names(nodes))
+                let value = |node| Effective::of(settings(node), name);
+                let mut values =
+                    Vec::from_iter(grouped(nodes.iter().map(|node| (value(node), *node))).into_values());
+                values.sort_by_key(Vec::len);
+                let described = values.iter().map(|nodes| {
+                    let text = settings(&nodes[0]).get(name).filter(|text| !text.is_empty());
+                    format!("{} on {}", text.map_or("the default", String::as_str), self.names(nodes))
                 });
                 (values.len() > 1)
                     .then(|| format!("{name} differs: {}", Vec::from_iter(described).join("; ")))

@@ -11,6 +11,10 @@ use super::{End, Found, Going, Mark, Pending, Run};
 use crate::site::cast::NodeId;
 use crate::site::{Judged, Site};
 
+/// The kind of the warning about a wait that an earlier action has satisfied, and the end of its text.
+const EARLY_EVIDENCE: &str = "early-evidence";
+const EARLY: &str = "so it says nothing about that action";
+
 /// The last action of a step other than `wait`. The step's conditions count only what follows it.
 struct LastAction {
     began: Mark,
@@ -145,13 +149,17 @@ impl<S: Site> Run<'_, S> {
         let changes = |act: &Placed<Do>| !matches!(act.verb, Do::Wait { .. });
         let first = step.acts.iter().position(changes).unwrap_or(0);
         let mut last = LastAction { began: self.mark.clone(), ended: self.mark.clone() };
-        let mut already = Vec::new();
+        let (mut already, mut has_early_outcomes) = (Vec::new(), false);
         for (place, act) in step.acts.iter().enumerate() {
             if changes(act) && place > 0 {
                 last.began = self.mark_now()?;
             }
             if place == first {
                 already = self.already(&step.untils, &last.began).await;
+            }
+            if changes(act) && place > first {
+                has_early_outcomes =
+                    !matches!(act.verb, Do::Publish { .. }) && self.has_only_outcomes(step).await;
             }
             self.verb = act.verb.verb();
             self.record_act(&act.verb);
@@ -173,7 +181,21 @@ impl<S: Site> Run<'_, S> {
             );
             self.not_judged(&step.id, &step.say, until.place.line, why);
         }
+        if let Some(until) = step.untils.first().filter(|_| has_early_outcomes) {
+            let why = format!("the outcome came before the last action of the step {}, {EARLY}", step.id);
+            if self.scenario.strict.is_some() {
+                self.not_judged(&step.id, &step.say, until.place.line, why);
+            } else {
+                self.warn(EARLY_EVIDENCE, why);
+            }
+        }
         Ok(last)
+    }
+
+    /// Whether a step waits for nothing but outcomes that are known already. Unlike a state, an outcome never changes.
+    async fn has_only_outcomes(&mut self, step: &scenario::Step) -> bool {
+        step.untils.iter().all(|until| matches!(until.condition, Condition::Outcome { .. }))
+            && self.already(&step.untils, &self.mark.clone()).await.len() == step.untils.len()
     }
 
     /// A mark behind everything that the nodes have reported so far.
@@ -184,7 +206,7 @@ impl<S: Site> Run<'_, S> {
 
     async fn wait_until(&mut self, step: &scenario::Step, until: &Until, wait: &Wait) -> Going {
         let (line, end) = (until.place.line, self.now().after(until.within.duration()));
-        let earlier = wait.from_earlier(&self.mark);
+        let earlier = wait.counted_from(&self.mark);
         loop {
             self.look()?;
             if self.is_met(wait, line).await? {
@@ -196,7 +218,7 @@ impl<S: Site> Run<'_, S> {
             };
             let too_early = || format!("{} came before the last action of the step {}", wait.goal(), step.id);
             if is_met_earlier && self.scenario.strict.is_none() {
-                self.warn("early-evidence", format!("{}, so it says nothing about that action", too_early()));
+                self.warn(EARLY_EVIDENCE, format!("{}, {EARLY}", too_early()));
                 return Ok(());
             }
             if self.now() >= end {

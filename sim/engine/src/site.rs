@@ -4,6 +4,7 @@
 //! and collects their events. A site names whatever it cannot control or observe; nothing is skipped silently.
 
 pub mod cast;
+pub(crate) mod effective;
 pub(crate) mod images;
 pub mod platforms;
 pub mod tuning;

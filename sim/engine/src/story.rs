@@ -8,7 +8,7 @@ use zipnet_node::status::Diagnostic;
 use zipnet_reports_format::words::{counted, counted_len, printable, with_names};
 use zipnet_reports_format::{Class, Seconds};
 use zipnet_scenarios_format::node::Role;
-use zipnet_scenarios_format::scenario::{Bootstrap, Identity};
+use zipnet_scenarios_format::scenario::{Bootstrap, Deployment, Identity};
 use zipnet_scenarios_format::value::Span;
 use zipnet_scenarios_format::verbs::Do;
 use zipnet_scenarios_format::words::State;
@@ -233,9 +233,16 @@ impl<S: Site> Run<'_, S> {
     }
 
     /// The causes in the statuses of honest nodes. A refused connection is left out, because it may be long past, and so
-    /// is a low floor, which the scenario has chosen.
+    /// is a floor of one that the topology has chosen.
     pub(super) async fn status_causes(&self) -> Causes {
-        let mut causes = self.reports(&["no-anonymity"]).await.causes;
+        let has_floor = |deployment: &Deployment| {
+            let env = deployment.env_of(Role::Server);
+            env.get(variable::MIN_PARTICIPANTS)
+                .map_or(self.scenario.hardened, |floor| !["", "1"].contains(&floor))
+        };
+        let ignored: &[_] =
+            if self.scenario.deployments.iter().all(has_floor) { &[] } else { &["no-anonymity"] };
+        let mut causes = self.reports(ignored).await.causes;
         causes.retain(|name, (nodes, _)| {
             nodes.retain(|node| !self.witness.of(*node).is_byzantine());
             !nodes.is_empty() && !name.starts_with(REFUSED)

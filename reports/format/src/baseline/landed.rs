@@ -108,7 +108,7 @@ mod tests {
     }
 
     fn landed(messages: u64, percent: impl Fn(u64) -> u64) -> Option<Landed> {
-        let baseline = Baseline::of("a", &Vec::from_iter(&runs(messages, |_| 0))).unwrap();
+        let baseline = Baseline::of("a", &Vec::from_iter(&runs(messages, |_| 0)))?;
         Landed::of(&baseline, &Vec::from_iter(&runs(messages, percent)))
     }
 

@@ -64,7 +64,8 @@ impl Variant {
     /// The flags that select it.
     pub(crate) fn flags(self) -> impl Iterator<Item = String> {
         let layout = self.layout.map(|layout| format!("--layout {layout}"));
-        self.hardened.then(|| format!("--{HARDENED}")).into_iter().chain(layout)
+        let switches = [(self.strict, STRICT), (self.hardened, HARDENED)];
+        switches.into_iter().filter(|(is_set, _)| *is_set).map(|(_, name)| format!("--{name}")).chain(layout)
     }
 
     /// The text of this variant. Its tables go last, so that line numbers stay those of the file.

@@ -17,6 +17,7 @@ pub use self::hardening::list_text;
 use zipnet_sim_world::random::Random;
 use zipnet_sim_world::util::identity_of;
 
+use super::effective::Effective;
 use crate::site::images::Images;
 
 mod hardening;
@@ -51,8 +52,6 @@ pub struct Member {
     pub peer: PeerId,
     /// The identities that it had before.
     pub(crate) former_peers: BTreeSet<PeerId>,
-    /// A variable has changed since its process started.
-    has_unread_settings: bool,
     /// The variables as the scenario writes them.
     env: BTreeMap<&'static str, String>,
     /// The variables with which its latest process started.
@@ -102,7 +101,6 @@ impl Cast {
                         number,
                         peer: peer_of(&secret),
                         former_peers: BTreeSet::new(),
-                        has_unread_settings: false,
                         started_with: BTreeMap::new(),
                         before_trial: None,
                         env: env.map(|(name, setting)| (name, setting.text().to_owned())).collect(),
@@ -296,9 +294,7 @@ impl Cast {
 
     /// Changes a variable; the next process reads it.
     pub(crate) fn set_variable(&mut self, node: NodeId, name: &'static str, value: &str) {
-        let member = self.get_mut(node);
-        let has_changed = member.env.insert(name, value.to_owned()).as_deref() != Some(value);
-        member.has_unread_settings |= has_changed && name != zipnet_facts::variable::RUST_LOG;
+        self.get_mut(node).env.insert(name, value.to_owned());
     }
 
     /// The variables of a node as the scenario writes them.
@@ -317,9 +313,11 @@ impl Cast {
         self.get(node).role == Role::Aggregator && self.listed_in(node, RELAY_OF).is_some()
     }
 
-    /// Whether a variable of a node has changed since its process started.
+    /// Whether a variable of a node has another value than the one with which its process started.
     pub(crate) fn has_unread_settings(&self, node: NodeId) -> bool {
-        self.get(node).has_unread_settings
+        let Member { env, started_with, .. } = self.get(node);
+        let mut names = env.keys().filter(|name| **name != zipnet_facts::variable::RUST_LOG);
+        names.any(|name| Effective::of(env, name) != Effective::of(started_with, name))
     }
 
     /// Remembers a node's variables until [`Cast::end_trial`].
@@ -340,7 +338,6 @@ impl Cast {
     pub fn begins(&mut self, node: NodeId, env: &BTreeMap<String, String>) {
         let member = self.get_mut(node);
         member.stopped_by_step = false;
-        member.has_unread_settings = false;
         member.started_with.clone_from(&member.env);
         if let Some(secret) = env.get("ZIPNET_SECRET") {
             member.former_peers.insert(core::mem::replace(&mut member.peer, peer_of(secret)));

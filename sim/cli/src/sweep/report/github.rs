@@ -4,6 +4,7 @@ use std::fs::OpenOptions;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
+use crate::sweep::variant::Variant;
 use crate::ui::output;
 use crate::ui::streams::workflow_command;
 use crate::ui::terminal::is_set;
@@ -26,7 +27,8 @@ pub(super) fn warn(file: &str, message: &str) {
 fn annotation(level: &str, file: &str, line: u64, message: &str) -> String {
     let data = |text: &str| text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A");
     let property = |text: &str| data(text).replace(':', "%3A").replace(',', "%2C");
-    format!("::{level} file={},line={line}::{}", property(file), data(message))
+    let file = Variant::split(Path::new(file)).1.to_string_lossy();
+    format!("::{level} file={},line={line}::{}", property(&file), data(message))
 }
 
 /// The file whose text GitHub Actions shows on the page of a job.

@@ -84,6 +84,7 @@ fn case(task: &Task, seed: u64, done: Result<&RunResult, &Broken>, options: &Opt
         ("text".to_owned(), result.text.clone()),
     ];
     properties.extend(result.failure.iter().map(|failure| ("command".to_owned(), failure.reproduce.clone())));
+    properties.extend(result.warnings.iter().map(|(kind, text)| (format!("warning:{kind}"), text.clone())));
     if result.live {
         properties.push(("not_controlled".to_owned(), result.not_controlled.join(", ")));
     }
