@@ -4,12 +4,12 @@
 //! A procedure must survive one transient fault that ends within half a minute and destroys no disk. So its steps get an
 //! extra minute, and checks on a single instant or a single process are dropped from the faulted step.
 
-use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::node::{NodeRef, Nodes, Role, Which};
 use zipnet_scenarios_format::scenario::{Expectation, Fault, Placed, Step, StepId};
 use zipnet_scenarios_format::value::{Draw, Drawn, Int, Span, Spread};
 use zipnet_scenarios_format::verbs::{Check, Condition, Do, FaultDo};
 use zipnet_scenarios_format::words::{DiskFate, Word as _};
+use zipnet_scenarios_format::{Scenario, can_take_effect};
 use zipnet_sim_world::random::Random;
 
 /// The id of the fault.
@@ -116,7 +116,14 @@ pub fn cases(scenario: &Scenario) -> Vec<Case> {
         }
         cases.extend(victims.into_iter().map(|victim| Case { step, victim }));
     }
+    cases.retain(|case| is_possible(scenario, case));
     cases
+}
+
+/// Whether a fault can take effect there. It cannot in a step that is skipped or takes no time.
+fn is_possible(whole: &Scenario, case: &Case) -> bool {
+    let scenario = troubled(whole, case, Trouble::PowerLost, 1);
+    scenario.faults.iter().all(|fault| can_take_effect(&scenario, fault))
 }
 
 /// The scenario with a fault drawn from the seed, and its description. `None` if there is no target.
@@ -143,7 +150,7 @@ pub fn struck(whole: &Scenario, case: &Case, seed: u64) -> (Trouble, Scenario) {
 /// Every step with every server, aggregator, archive and resuming reader that is up in it.
 pub fn machines(scenario: &Scenario) -> Vec<Case> {
     let cases = |step| up_in(scenario, step).into_iter().map(move |victim| Case { step, victim });
-    (0..scenario.steps.len()).flat_map(cases).collect()
+    (0..scenario.steps.len()).flat_map(cases).filter(|case| is_possible(scenario, case)).collect()
 }
 
 /// The scenario in which the power of this node fails at an operation of its disk, if it gets there in this step.
