@@ -51,7 +51,7 @@ impl<S: Site> Run<'_, S> {
     /// Runs both checks. They fail a strict scenario, and otherwise add warnings.
     pub(super) async fn check_ending(&mut self) -> Going {
         let declared = self.scenario.strict.clone().unwrap_or_default();
-        if declared.ends_stalled.is_some() || !self.site.checks_ending() {
+        if declared.ends_stalled.is_some() || !self.site.begin_ending() {
             return Ok(());
         }
         self.site.note("final checks");

@@ -338,8 +338,8 @@ pub trait Site {
         false
     }
 
-    /// Whether the run ends with the checks that the instance is healthy.
-    fn checks_ending(&self) -> bool {
+    /// Leaves later messages out of the delivery statistics. Returns whether the final checks are to be made.
+    fn begin_ending(&mut self) -> bool {
         true
     }
 

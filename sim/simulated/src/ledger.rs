@@ -15,6 +15,8 @@ use zipnet_sim_world::util::count;
 
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
+    /// The fate of all messages, once they are no longer followed.
+    settled: Option<Delivery>,
     /// By header. Slot rounds are kept only if messages are followed.
     rounds: BTreeMap<Digest, Opened>,
     first_rounds: u64,
@@ -58,6 +60,12 @@ fn digest(bytes: &[u8]) -> Digest {
 impl Ledger {
     pub(super) fn follow_messages(&mut self) {
         self.messages.get_or_insert_default();
+    }
+
+    /// Keeps the fate of the messages so far, and ignores later ones.
+    pub(super) fn settle(&mut self) {
+        self.settled = self.delivery();
+        self.messages = None;
     }
 
     /// A client with these parameters is given a message.
@@ -146,7 +154,7 @@ impl Ledger {
 
     /// `None` unless messages are followed.
     pub(super) fn delivery(&self) -> Option<Delivery> {
-        let messages = self.messages.as_ref()?;
+        let Some(messages) = &self.messages else { return self.settled };
         let rounds = || messages.values().map(|message| message.first_rounds);
         let first_rounds = rounds().min().zip(rounds().max()).map_or(0, |(first, last)| last - first + 1);
         let mut delivery = Delivery { first_rounds, ..Delivery::default() };

@@ -1070,7 +1070,8 @@ impl Site for Machines {
     }
 
     /// A run that is compared with a silent one repeats a run whose end has been checked.
-    fn checks_ending(&self) -> bool {
+    fn begin_ending(&mut self) -> bool {
+        self.collector.ledger(Ledger::settle);
         self.simulation.recorder().view() == View::Whole
     }
 
