@@ -99,7 +99,7 @@ fn an_instance_that_ends_stalled_is_a_warning_unless_the_scenario_is_strict() {
 #[test]
 fn a_healthy_instance_shows_what_was_left_behind() {
     let step = "do = [{ set-env = { node = 'server:all', env = { ZIPNET_ROUND_DEADLINE = '9s' } } }, \
-                { partition = { node = 'client-3' } }]\n";
+                { partition = { node = 'client-3' } }, { wait = { for = '20s' } }]\n";
     let runs = json_runs(&run("left", step, &["--format=json"]).exits(0).out);
     let warnings = runs[0]["warnings"].as_object().unwrap();
     has(warnings["not-restarted"].as_str().unwrap(), "server-1, server-2, server-3");

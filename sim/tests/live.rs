@@ -44,7 +44,8 @@ impl Stage {
         stage.reader(cast.reader);
         let scenario = format!(
             "schema = 1\ntitle = \"A stage\"\nprose = \"Scripts in the place of nodes.\"\n\
-             [topology]\nservers = 3\naggregators = 1\nclients = 1\n{steps}"
+             [topology]\nservers = 3\naggregators = 1\nclients = 1\n{steps}\n\
+             [strict]\nends_stalled = \"Scripts deliver no message.\"\n"
         );
         fs::write(stage.folder.join("scenario.toml"), scenario).unwrap();
         stage
@@ -384,7 +385,7 @@ fn a_server_that_does_not_stop_in_time_is_a_violation_and_is_killed() {
 fn a_condition_that_does_not_come_true_is_no_convergence() {
     let step = "[[step]]\nid = \"rounds\"\nsay = \"Rounds go on.\"\nuntil.rounds-finalized = { count = 1, within = \"1s\" }\n";
     let failure = Stage::new("stuck", Cast::default(), step).failure(Verdict::NotConverged, 6);
-    has_all(&failure.detail, &["server-1 saw 0", "no-answer on server-1"]);
+    has_all(&failure.detail, &["server-1 finalized 0 new rounds", "no-answer on server-1"]);
 }
 
 #[test]

@@ -300,12 +300,16 @@ fn a_writer_survives_a_crash_fills_gaps_and_seals_only_complete_files() {
     fs::write(&partial, &bytes[..bytes.len() - 9]).unwrap();
     assert_eq!(write(folder, &[]).last().unwrap().unwrap().round, Round(1022));
     write(folder, &all[3..]);
-    assert_eq!(names(folder), ["00000000.partial", "00000001.partial"]);
+    assert_eq!(names(folder), ["00000000.damaged", "00000000.partial", "00000001.partial"]);
+    assert_eq!(fs::read(path(folder, "00000000.damaged")).unwrap(), bytes[..bytes.len() - 9]);
 
     // Zeros after a power failure.
     fs::write(&partial, [fs::read(&partial).unwrap(), vec![0; 100]].concat()).unwrap();
     write(folder, &all);
-    assert_eq!(names(folder), ["00000000.damaged", "00000000.records", "00000001.partial"]);
+    assert_eq!(
+        names(folder),
+        ["00000000.damaged", "00000000.damaged.1", "00000000.records", "00000001.partial"]
+    );
     let file = File::parse(fs::read(path(folder, "00000000.records")).unwrap(), OLD, 0, &PARAMS);
     let rounds: Vec<_> = file.entries().iter().map(|entry| entry.round.0).collect();
     assert_eq!((rounds, file.flaw), (vec![1021, 1022, 1023, 1024], None));
