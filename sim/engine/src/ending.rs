@@ -50,8 +50,9 @@ struct Probe {
 impl<S: Site> Run<'_, S> {
     /// Runs both checks. They fail a strict scenario, and otherwise add warnings.
     pub(super) async fn check_ending(&mut self) -> Going {
+        let is_checked = self.site.begin_ending();
         let declared = self.scenario.strict.clone().unwrap_or_default();
-        if declared.ends_stalled.is_some() || !self.site.begin_ending() {
+        if declared.ends_stalled.is_some() || !is_checked {
             return Ok(());
         }
         self.site.note("final checks");

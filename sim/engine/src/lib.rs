@@ -219,22 +219,23 @@ struct Run<'a, S> {
     phase: Phase,
     /// Whether the run continues after the procedure.
     lingers: bool,
-    /// The counters at the end of the procedure, and the time of that end.
-    counted: Option<(Counts, BTreeMap<String, u64>, Time)>,
-    /// Stops changing once `counted` is set.
+    /// Stops changing at the end of the procedure.
     idle: Idle,
 }
 
 /// The parts of a run, in order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 enum Phase {
     /// The steps, and the wait for each `eventually`.
     Procedure,
     /// Only workloads are active.
-    Lingering,
+    Lingering(Counted),
     /// The final checks, which count neither toward the scenario's time limit nor toward its expectations.
-    Ending,
+    Ending(Counted),
 }
+
+/// The counters at the end of the procedure, and the time of that end.
+type Counted = (Counts, BTreeMap<String, u64>, Time);
 
 /// An `eventually` whose timeout has started.
 #[derive(Clone, Debug)]
@@ -287,7 +288,6 @@ impl<'a, S: Site> Run<'a, S> {
                     // Mix in the title, so that the same seed decides differently for each scenario of a suite.
                     end.count(Aspect::Lingers, |random| random.fork(&scenario.title).permille(250).into()) > 0
                 }),
-            counted: None,
             idle: Idle::default(),
         }
     }
@@ -323,14 +323,14 @@ impl<'a, S: Site> Run<'a, S> {
         while !self.pending.is_empty() {
             self.pass_for(S::LOOK).await?;
         }
-        self.counted = Some(self.count());
+        let counted = self.count();
         if self.lingers {
-            self.phase = Phase::Lingering;
+            self.phase = Phase::Lingering(counted.clone());
             self.linger().await?;
         }
         self.sample();
         self.note_situations();
-        self.phase = Phase::Ending;
+        self.phase = Phase::Ending(counted);
         self.check_ending().await?;
         let end = self.now().after(HEARING);
         while self.site.is_awaited() && self.now() < end {
@@ -351,7 +351,7 @@ impl<'a, S: Site> Run<'a, S> {
     }
 
     /// The current counters and time.
-    fn count(&self) -> (Counts, BTreeMap<String, u64>, Time) {
+    fn count(&self) -> Counted {
         let (counts, sent) = self.site.counted();
         let totals = self.witness.totals();
         let counts = Counts {
@@ -408,11 +408,11 @@ impl<'a, S: Site> Run<'a, S> {
     fn look(&mut self) -> Going {
         self.take_in()?;
         let now = self.now();
-        if self.counted.is_none() {
+        if matches!(self.phase, Phase::Procedure) {
             self.idle.look(now, self.witness.pause(), || self.site.counted());
         }
         let limits = self.scenario.limits;
-        let is_ending = self.phase == Phase::Ending;
+        let is_ending = matches!(self.phase, Phase::Ending(_));
         let limit = if self.site.events() > limits.max_events * if is_ending { 2 } else { 1 } {
             Some(("max_events", format!("more than {} events happened", limits.max_events)))
         } else if !is_ending && now > Time::default().after(limits.time_limit.duration()) {
@@ -653,14 +653,17 @@ impl<'a, S: Site> Run<'a, S> {
 
     /// Builds the result of the run.
     fn finish(&mut self, found: Option<Found>) -> RunResult {
-        if self.phase != Phase::Ending {
+        if !matches!(self.phase, Phase::Ending(_)) {
             self.sample();
             self.note_situations();
         }
         let now = self.now();
         let verdict = found.as_ref().map_or(Verdict::Held, |found| found.verdict);
         let failure = found.map(|found| self.failure(found));
-        let (mut counts, sent, counted_at) = self.counted.take().unwrap_or_else(|| self.count());
+        let (mut counts, sent, counted_at) = match &self.phase {
+            Phase::Procedure => self.count(),
+            Phase::Lingering(counted) | Phase::Ending(counted) => counted.clone(),
+        };
         let idle_sent = self.idle.report(&mut counts);
         let Outcome {
             live,

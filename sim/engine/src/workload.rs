@@ -29,7 +29,7 @@ impl<S: Site> Run<'_, S> {
             let during = &workload.during;
             let on = match step {
                 Some(step) => during.is_empty() || during.iter().any(|id| id.0 == step),
-                None => during.is_empty() && self.phase == Phase::Lingering,
+                None => during.is_empty() && matches!(self.phase, Phase::Lingering(_)),
             };
             if !on {
                 continue;
