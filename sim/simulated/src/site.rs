@@ -1,0 +1,589 @@
+//! Carries out what the engine does to the machines, and answers its questions.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_channel::oneshot;
+use futures_util::future::{Either, join_all, select};
+use openraft_rt::AsyncRuntime;
+use zipnet_core::machine::RequestId;
+use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
+use zipnet_core::types::time::Time;
+use zipnet_node::node::Exit;
+use zipnet_node::server::plan::{Plan, Step};
+use zipnet_node::status::Status;
+use zipnet_properties::Seen;
+use zipnet_reports_format::{Checkpoint, Counts};
+use zipnet_scenarios_format::node::Role;
+use zipnet_scenarios_format::verbs::Always;
+use zipnet_scenarios_format::words::{self, Apply, Deviation, DiskFate, Metric, Word as _};
+use zipnet_sim_engine::site::cast::{Cast, Hint, NodeId, instance_of};
+use zipnet_sim_engine::site::wires::Paths;
+use zipnet_sim_engine::site::{
+    Ended, Foreseen, Heard, Judged, Later, NodeFault, Order, Outcome, PlatformChange, Refusal, Retired, Site,
+    Started, Stop, Submission, Told, Upgrade,
+};
+use zipnet_sim_world::chain::View;
+use zipnet_sim_world::disk::{Crash, DiskImage, Trouble};
+use zipnet_sim_world::runtime::SimRuntime;
+use zipnet_sim_world::{Process, heap};
+
+use crate::answers::Answers;
+use crate::archive::Archive;
+use crate::ledger::Ledger;
+use crate::{Machines, VIEW_WAIT, build_of, key_scan, migration, verification, wake};
+
+/// How long the tool waits for a server.
+const TOOL_WAIT: Duration = Duration::from_secs(60);
+
+/// The time after which all links to a crashed server have timed out, as for a real one.
+const DEAD_AFTER: Duration = Duration::from_secs(14);
+
+impl Site for Machines {
+    const LOOK: Duration = Duration::from_millis(100);
+    const LINGERS: Duration = Duration::from_secs(120);
+
+    fn cast(&self) -> &Cast {
+        &self.cast
+    }
+
+    fn cast_mut(&mut self) -> &mut Cast {
+        &mut self.cast
+    }
+
+    fn now(&self) -> Time {
+        self.simulation.now()
+    }
+
+    async fn sleep(&mut self, wait: Duration) {
+        self.monitor();
+        let broken = std::pin::pin!(self.collector.broken());
+        let sleep = std::pin::pin!(SimRuntime::sleep(wait));
+        let recorder = self.simulation.recorder().clone();
+        let reached = std::pin::pin!(recorder.reached());
+        if let Either::Left(_) = select(reached, select(broken, sleep)).await {
+            let statuses = self.cast.all().map(async |(node, member)| {
+                let status = self.status(node).await.map(|status| status.to_string());
+                (member.name.clone(), status.unwrap_or_else(|| "does not answer".to_owned()))
+            });
+            self.statuses = join_all(statuses).await.into_iter().collect();
+        }
+    }
+
+    fn hear(&mut self) -> Result<Vec<Heard>, Stop> {
+        let mut told = self.collector.take().map_err(Stop::Breach)?;
+        match &self.answers {
+            Some(answers) if self.silent => told.extend(answers.replay_outcomes(self.now())),
+            Some(answers) => answers.record_outcomes(self.now(), &told),
+            None => {}
+        }
+        let mut heard: Vec<_> = told
+            .into_iter()
+            .map(|(node, at, fact)| Heard::Told { node, at, told: Told::Fact(fact) })
+            .collect();
+        for (node, machine) in self.machines.iter_mut().enumerate() {
+            let Some(Exit { code, reason }) = machine.process.as_ref().and_then(Process::take) else {
+                continue;
+            };
+            let code = code.number();
+            machine.process = None;
+            machine.handle = None;
+            machine.exit = Some(Ended { code: Some(code), how: format!("code {code}: {reason}") });
+            heard.push(Heard::Ended { node, asked: machine.told_to_stop });
+        }
+        Ok(heard)
+    }
+
+    fn conclude(&mut self) -> Result<(), Stop> {
+        Ok(())
+    }
+
+    fn is_awaited(&mut self) -> bool {
+        false
+    }
+
+    fn events(&self) -> u64 {
+        self.simulation.recorder().events()
+    }
+
+    fn note(&self, text: &str) {
+        self.simulation.note(text);
+    }
+
+    /// The defect was already injected before the run began.
+    fn plant(&mut self, _: &str) -> Result<(), Refusal> {
+        Ok(())
+    }
+
+    fn is_up(&self, node: NodeId) -> bool {
+        self.get(node).process.is_some()
+    }
+
+    fn exit(&self, node: NodeId) -> Option<&Ended> {
+        self.get(node).exit.as_ref()
+    }
+
+    fn start(&mut self, node: NodeId, hint: &Hint) -> Result<Started, Refusal> {
+        Ok(self.start_process(node, hint))
+    }
+
+    fn terminate(&mut self, node: NodeId) {
+        self.collector.ledger(|ledger| ledger.interrupt(node));
+        let machine = self.get_mut(node);
+        machine.told_to_stop = true;
+        if let Some(handle) = &machine.handle {
+            handle.stop();
+        }
+    }
+
+    fn kill(&mut self, node: NodeId) -> Result<(), Stop> {
+        self.cut_off(node, Crash::KeepAll);
+        Ok(())
+    }
+
+    fn arm(&mut self, node: NodeId, operations: u64) -> bool {
+        self.get(node).host.platter().arm(operations);
+        true
+    }
+
+    fn operations(&self, node: NodeId) -> Option<u64> {
+        let counts = self.get(node).host.platter().counts();
+        Some(counts.writes + counts.syncs)
+    }
+
+    fn disarm(&mut self, node: NodeId) {
+        self.get(node).host.platter().disarm();
+    }
+
+    fn is_frozen(&self, node: NodeId) -> bool {
+        self.get(node).host.is_frozen()
+    }
+
+    fn crash(&mut self, node: NodeId, disk: DiskFate) -> Result<(), Stop> {
+        self.crashes += 1;
+        let crash = match disk {
+            DiskFate::Torn => Crash::Torn,
+            DiskFate::Prefix => Crash::Prefix,
+            DiskFate::LoseAll => Crash::LoseAll,
+            DiskFate::KeepAll => Crash::KeepAll,
+        };
+        self.cut_off(node, crash);
+        Ok(())
+    }
+
+    fn pause(&mut self, node: NodeId) {
+        self.collector.paused(node, self.simulation.now(), false);
+        self.get_mut(node).host.pause();
+    }
+
+    fn resume(&mut self, node: NodeId) {
+        self.collector.paused(node, self.simulation.now(), true);
+        self.get_mut(node).host.resume();
+    }
+
+    fn afflict(&mut self, node: NodeId, node_fault: NodeFault) -> bool {
+        self.ail(node, node_fault, true);
+        true
+    }
+
+    fn cure(&mut self, node: NodeId, node_fault: NodeFault) {
+        self.ail(node, node_fault, false);
+    }
+
+    fn reset(&mut self, node: NodeId) -> bool {
+        self.break_connections(node);
+        true
+    }
+
+    fn damage(&mut self, node: NodeId, how: words::Damage, pages: u64) -> Result<(), Refusal> {
+        self.get(node).host.platter().damage(how, pages);
+        Ok(())
+    }
+
+    fn change_disk(&mut self, node: NodeId, state: words::Disk) -> Result<(), Refusal> {
+        self.collector.hindered(node, self.simulation.now(), "a bad disk", state == words::Disk::Sound);
+        self.get(node).host.platter().lie_about_syncs(state == words::Disk::Forgetful);
+        self.get(node).host.platter().set_trouble(match state {
+            words::Disk::Sound | words::Disk::Forgetful => None,
+            words::Disk::Dead => Some(Trouble::Dead),
+            words::Disk::Full => Some(Trouble::Full),
+            words::Disk::Failing => Some(Trouble::Failing),
+        });
+        Ok(())
+    }
+
+    fn set_clock(&mut self, node: NodeId, seconds: i64) -> bool {
+        self.collector.hindered(node, self.simulation.now(), "another time", true);
+        self.get(node).host.clock().jump(seconds);
+        true
+    }
+
+    fn empty_disk(&mut self, node: NodeId) -> Result<(), Stop> {
+        self.collector.hindered(node, self.simulation.now(), "a bad disk", true);
+        let machine = self.get_mut(node);
+        machine.refused.clear();
+        machine.archive.iter().for_each(Archive::clear);
+        machine.host.platter().replace();
+        self.collector.disk_lost(node, self.simulation.now());
+        Ok(())
+    }
+
+    fn migrate(&mut self, node: NodeId) -> Result<(), Refusal> {
+        let machine = self.get(node);
+        migration::migrate(machine.host.platter(), machine.committee.clone(), &self.secrets)
+            .map_err(|error| Refusal(format!("the state cannot be migrated: {error}")))?;
+        self.collector.disk_lost(node, self.simulation.now());
+        Ok(())
+    }
+
+    fn serve(&mut self, node: NodeId, hosting: words::Hosting) -> Result<(), Refusal> {
+        self.archive(node).map(|archive| archive.serve(hosting))
+    }
+
+    fn corrupt(&mut self, node: NodeId, what: words::Corruption) -> Result<bool, Refusal> {
+        self.corrupt_files(node, what)
+    }
+
+    fn delay_signatures(&mut self, node: NodeId, records: u64, lasts: Duration) -> Result<(), Refusal> {
+        self.sign_late(node, records, lasts);
+        Ok(())
+    }
+
+    fn verify_archive(&self, node: NodeId, pins: &[NodeId]) -> Result<u64, String> {
+        let (archive, machine) = (self.archive(node).map_err(|_| "is not an archive")?, self.get(node));
+        let pins = pins.iter().map(|server| self.cast.peer(*server)).collect();
+        verification::verify(archive, &instance_of(self.cast.deployment(node)), machine.build.params, pins)
+    }
+
+    fn positions(&self, node: NodeId) -> Result<Vec<(LogId, Round, Digest)>, Refusal> {
+        self.saved_positions(node)
+    }
+
+    fn caught_up(&self, node: NodeId) -> Result<u64, String> {
+        self.gaps_if_caught_up(node)
+    }
+
+    fn install(&mut self, node: NodeId, upgrade: &Upgrade) -> Result<(), Refusal> {
+        let small = |number: u64| u32::try_from(number).unwrap_or(u32::MAX);
+        let mut build = build_of(self.cast.deployment(node));
+        if let Some(version) = upgrade.wire_version {
+            build.wire_version = u8::try_from(version).unwrap_or(u8::MAX);
+        }
+        build.machine_version = upgrade.machine_version.map_or(build.machine_version, small);
+        build.params = upgrade
+            .params(self.cast.deployment(node).params)
+            .round()
+            .map_err(|_| Refusal("the binary would have invalid round parameters".to_owned()))?;
+        let machine = self.get_mut(node);
+        machine.build = build;
+        machine.drifted = upgrade.apply == Apply::Drifted;
+        Ok(())
+    }
+
+    async fn platform(&mut self, nodes: &[NodeId], change: &PlatformChange) -> Result<(), Refusal> {
+        self.change_platforms(nodes, change).await
+    }
+
+    /// A key is copied from the first honest node of its role that is not itself.
+    fn deviate(&mut self, node: NodeId, deviation: Deviation) -> Result<bool, Refusal> {
+        let member = self.cast.get(node);
+        let mut others = self.cast.of_role(member.home, member.role).filter(|other| *other != node);
+        let other = others.find(|other| !self.get(*other).liar.is_lying());
+        let random = self.simulation.random(&format!("lies {node}"));
+        self.get(node).liar.deviate(deviation, other.map(|other| &self.get(other).liar), &random);
+        let lies = self.get(node).liar.is_lying();
+        self.collector.lies(node, self.simulation.now(), lies);
+        Ok(lies)
+    }
+
+    fn waive(&mut self, property: &str) {
+        self.collector.waive(property);
+    }
+
+    fn wire(&mut self, paths: Paths) {
+        self.rewire(paths);
+    }
+
+    fn keep_history(&mut self, node: NodeId) {
+        self.get(node).host.platter().keep_history();
+    }
+
+    fn payload_bytes(&self, node: NodeId) -> usize {
+        self.get(node).build.params.payload_bytes()
+    }
+
+    async fn publish(&mut self, node: NodeId, message: Submission) -> Result<RequestId, String> {
+        let Some(handle) = self.get(node).handle.clone() else {
+            return Err("take a message, because it is down".to_owned());
+        };
+        let request = self.next_request();
+        let refusal = if self.silent {
+            // A query wakes the client and then the engine, as a submission would.
+            drop(SimRuntime::timeout(VIEW_WAIT, handle.clients(String::new())).await);
+            self.held_back += 1;
+            self.answers.as_ref().and_then(Answers::replay_refusal)
+        } else {
+            self.offer(node, request, &message.payload);
+            let answer = SimRuntime::timeout(VIEW_WAIT, handle.submit(request, message.payload)).await;
+            // A frozen client accepts it when it resumes.
+            let refusal = answer.ok().flatten().and_then(Result::err).map(|error| error.to_string());
+            if let Some(answers) = &self.answers {
+                answers.record_refusal(refusal.clone());
+            }
+            refusal
+        };
+        if let Some(error) = refusal {
+            return Err(format!("take the message: {error}"));
+        }
+        self.expire_after(node, &handle, request, message.deadline);
+        Ok(request)
+    }
+
+    fn chat(&mut self, node: NodeId, Submission { payload, deadline }: Submission) {
+        let Some(handle) = self.get(node).handle.clone() else { return };
+        let request = self.next_request();
+        self.expire_after(node, &handle, request, deadline);
+        if self.silent {
+            wake(&handle);
+            self.held_back += 1;
+        } else {
+            self.offer(node, request, &payload);
+            self.submissions.submit(handle, request, payload);
+        }
+    }
+
+    /// A server's refused clients persist, as they would in its file, even while it is down.
+    async fn order(&mut self, server: NodeId, order: &Order) -> Result<(), String> {
+        let machine = self.get_mut(server);
+        match *order {
+            Order::Approve(aggregator) => {
+                let handle = machine.handle.as_ref().ok_or("it is down")?;
+                handle.approve(aggregator);
+            }
+            Order::Refuse { client, withdraw } => {
+                if withdraw {
+                    machine.refused.remove(&client);
+                } else {
+                    machine.refused.insert(client);
+                }
+                if let Some(handle) = &machine.handle {
+                    handle.refuse(machine.refused.clone());
+                }
+            }
+            Order::Transfer(to) => {
+                let handle = machine.handle.clone().ok_or("it is down")?;
+                self.collector.look(server, self.now(), Seen::HandsOver);
+                let answer = SimRuntime::timeout(VIEW_WAIT, handle.transfer_leadership(to)).await;
+                answer
+                    .ok()
+                    .flatten()
+                    .ok_or("it does not answer")?
+                    .map_err(|why| format!("failed to {why}"))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The command links with the aggregators and one server. The others get the statement from these.
+    fn publish_statement(&mut self, operator: NodeId, servers: &[NodeId]) -> Later<Result<(), String>> {
+        let machines = &self.machines;
+        let statement =
+            self.cast.sign_statement(operator, servers, &|node| machines[node].host.address().to_string());
+        self.collector.look(operator, self.now(), Seen::Declared(&statement));
+        let running = |role| {
+            self.cast
+                .of_role(self.cast.get(operator).home, role)
+                .filter_map(|node| self.get(node).handle.clone())
+        };
+        let handles: Vec<_> = running(Role::Server).take(1).chain(running(Role::Aggregator)).collect();
+        let (tell, mut told) = oneshot::channel();
+        madsim::task::spawn(async move {
+            let offers = handles
+                .iter()
+                .map(|it| SimRuntime::timeout(TOOL_WAIT, it.offer_statement(statement.clone())));
+            let is_taken = join_all(offers).await.iter().any(|answer| matches!(answer, Ok(Some(Ok(_)))));
+            drop(tell.send(is_taken.then_some(()).ok_or_else(|| "no node took the statement".to_owned())));
+        });
+        Later::Soon(Box::new(move || told.try_recv().ok().flatten()))
+    }
+
+    fn allow_clients(&mut self, node: NodeId, clients: BTreeSet<PeerId>) -> Result<(), Stop> {
+        if let Some(handle) = &self.get(node).handle {
+            handle.allow_clients(clients);
+        }
+        Ok(())
+    }
+
+    fn allow_servers(&mut self, node: NodeId, servers: BTreeSet<PeerId>) -> Result<(), Stop> {
+        if let Some(handle) = &self.get(node).handle {
+            self.collector.look(node, self.simulation.now(), Seen::AllowsServers(&servers));
+            handle.allow_servers(servers);
+        }
+        Ok(())
+    }
+
+    async fn retire(&mut self, asked: NodeId, dead: Option<PeerId>) -> Later<Retired> {
+        let silent = Retired::NotAsked(format!("{} does not answer", self.cast.name(asked)));
+        let Some(handle) = self.get(asked).handle.clone() else { return Later::Now(silent) };
+        let checks = self.checks(asked);
+        let (tell, mut told) = oneshot::channel();
+        madsim::task::spawn(async move {
+            let answer = handle.retire(dead, SimRuntime::sleep(DEAD_AFTER), &checks);
+            let answer = SimRuntime::timeout(TOOL_WAIT, answer).await.ok().flatten();
+            drop(tell.send(match answer {
+                Some(Ok(_)) => Retired::Agreed,
+                Some(Err(refusal)) => Retired::Refused {
+                    reason: Some(refusal.why.name().to_owned()),
+                    text: refusal.to_string(),
+                },
+                None => silent,
+            }));
+        });
+        Later::Soon(Box::new(move || told.try_recv().ok().flatten()))
+    }
+
+    async fn status(&self, node: NodeId) -> Option<Status> {
+        self.view(node, VIEW_WAIT).await.as_ref().map(Status::of)
+    }
+
+    async fn readiness(&self, node: NodeId) -> Result<(bool, String), String> {
+        let status = self.status(node).await.ok_or("does not answer")?;
+        let readiness = status.readiness();
+        Ok((readiness.is_ok(), readiness.err().unwrap_or_default().join("; ")))
+    }
+
+    async fn plan(&self, node: NodeId, step: words::Plan, server: PeerId) -> Result<Foreseen, String> {
+        let step = match step {
+            words::Plan::Stop => Step::Stop(server),
+            words::Plan::ReplaceDisk => Step::ReplaceDisk(server),
+            words::Plan::Remove => Step::Remove(server),
+            words::Plan::Add => Step::Add,
+        };
+        let view = self.view(node, VIEW_WAIT).await.ok_or("does not answer")?;
+        let plan = Plan::of(&view, step);
+        let rounds = serde_json::to_value(plan.rounds).ok().and_then(|said| said.as_str().map(str::to_owned));
+        let consequences = plan.consequences.iter().map(ToString::to_string).collect();
+        Ok(Foreseen { rounds: rounds.unwrap_or_default(), consequences })
+    }
+
+    async fn group(&self, node: NodeId) -> Option<String> {
+        self.collector.group(node).map(|group| group.to_string())
+    }
+
+    fn metric(&self, node: NodeId, name: &str) -> Option<u64> {
+        if let Some(count) = self.get(node).counters.get(name) {
+            return self.cast.reads(node).then_some(count * 1_000);
+        }
+        let now = self.simulation.now();
+        self.collector.metrics(node, |metrics| {
+            if name == Metric::RoundStalled.name() {
+                u64::try_from(metrics.stalled(now).as_millis()).unwrap_or(u64::MAX)
+            } else {
+                metrics.total(name).saturating_mul(1_000)
+            }
+        })
+    }
+
+    fn left_on_disk(&self, node: NodeId) -> Result<Option<String>, String> {
+        let left = self.get(node).host.platter().names();
+        Ok(Some(left.join(", ")).filter(|_| !left.is_empty()))
+    }
+
+    fn scan_for_keys(&self, node: NodeId) -> Later<Judged> {
+        let host = &self.get(node).host;
+        let found = key_scan::scan(host, &self.collector.announced(host.peer()));
+        Later::Now(match found {
+            Ok(()) => Judged::Holds,
+            Err(how) => Judged::Fails { node: Some(node), how: format!("{} {how}", self.cast.name(node)) },
+        })
+    }
+
+    fn writes_were_lost(&self) -> bool {
+        self.machines.iter().any(|machine| machine.host.platter().counts().lost > 0)
+    }
+
+    fn left_out(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    fn cannot_tell(&self, always: &Always) -> Option<&'static str> {
+        // Without messages there are fewer cases to check, which must not distinguish the two runs.
+        self.collector.cannot_tell(always.verb()).filter(|_| !self.silent)
+    }
+
+    fn more(&self) -> Option<String> {
+        None
+    }
+
+    fn counted(&self) -> (Counts, BTreeMap<String, u64>) {
+        let network = self.simulation.network().counts();
+        let disks = || self.machines.iter().map(|machine| machine.host.platter());
+        let counts = Counts {
+            timers: self.simulation.recorder().timers(),
+            writes: disks().map(|disk| disk.counts().writes).sum(),
+            syncs: disks().map(|disk| disk.counts().syncs).sum(),
+            written_bytes: disks().map(|disk| disk.counts().bytes).sum(),
+            kept_bytes: disks().map(DiskImage::kept_bytes).sum(),
+            sent_bytes: network.sent_bytes,
+            dials: network.connected + network.unreachable,
+            messages: network.delivered,
+            drops: network.dropped,
+            duplicates: network.duplicated,
+            crashes: self.crashes,
+            starts: self.starts,
+            ..Counts::default()
+        };
+        (counts, self.simulation.network().sent())
+    }
+
+    /// Measures the memory of a process as the amount that ending it frees.
+    async fn weigh(&mut self, counts: &mut Counts) {
+        let settle = || SimRuntime::sleep(Duration::from_millis(1));
+        self.machines.iter().for_each(|machine| machine.host.pause());
+        self.machines.iter().for_each(|machine| machine.host.unplug());
+        settle().await;
+        let Counts { server_kib, aggregator_kib, client_kib, .. } = counts;
+        for (role, kib) in
+            [(Role::Server, server_kib), (Role::Aggregator, aggregator_kib), (Role::Client, client_kib)]
+        {
+            let end = async {
+                self.cast.of_role(0, role).for_each(|node| self.get(node).host.end_tasks());
+                settle().await;
+            };
+            *kib = heap::freed_kib(end).await;
+        }
+    }
+
+    /// A run that is compared with a silent one repeats a run whose end has been checked.
+    fn begin_ending(&mut self) -> bool {
+        self.collector.ledger(Ledger::settle);
+        self.simulation.recorder().view() == View::Whole
+    }
+
+    fn is_repeat(&self, header: &Digest) -> bool {
+        self.collector.ledger(|ledger| ledger.is_repeat(header))
+    }
+
+    fn outcome(&self) -> Outcome {
+        let recorder = self.simulation.recorder();
+        recorder.seal();
+        let hex = |chain: [u8; 32]| blake3::Hash::from_bytes(chain).to_hex().to_string();
+        let checkpoints = recorder.checkpoints().into_iter().map(|checkpoint| Checkpoint {
+            events: checkpoint.events,
+            at_ns: checkpoint.time.0,
+            chain: hex(checkpoint.chain),
+        });
+        Outcome {
+            live: false,
+            chain: hex(recorder.chain()),
+            events: recorder.events(),
+            checkpoints: checkpoints.collect(),
+            crowds: self.collector.crowds().into_iter().collect(),
+            verdicts: self.collector.ledger(|ledger| ledger.verdicts()),
+            delivery: self.collector.ledger(|ledger| ledger.delivery()),
+            checked: self.collector.cases(),
+            held_back: self.held_back,
+            statuses: self.statuses.clone(),
+        }
+    }
+}
