@@ -1,11 +1,14 @@
-//! The `gauges` property: a server's gauges match its state.
+//! The `gauges` property: a server's gauges match its state, and every node's counters match its log.
 //!
 //! Gauges are computed from the facts that a node reports, while its status is read from its state. A violation reveals
 //! a missing or miscounted fact, through which alerts would disagree with the status that operators see.
 
+mod counters;
+
 use litemap::LiteMap;
 use zipnet_core::types::time::Time;
 
+use self::counters::Counters;
 use super::{Property, Seen, Subject};
 
 /// A gauge may lag for a moment, but not for this many seconds.
@@ -16,6 +19,8 @@ const LAG_S: u64 = 8;
 pub struct Gauges {
     /// By node and gauge: since when every reading has been wrong.
     wrong: LiteMap<(usize, &'static str), Time>,
+    /// The counters of each node's latest process.
+    counters: LiteMap<usize, Counters>,
     cases: u64,
 }
 
@@ -25,7 +30,7 @@ impl Property for Gauges {
     }
 
     fn sentence(&self) -> &'static str {
-        "A server's gauges match its state."
+        "A node's metrics match its state and its log."
     }
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
@@ -35,6 +40,15 @@ impl Property for Gauges {
         }
         if let (Seen::Misreports(what), false) = (seen, subject.liar) {
             return Err(format!("{} answers a query with {what}", subject.name));
+        }
+        match (seen, self.counters.get_mut(&subject.node)) {
+            (Seen::Configured(_), _) => _ = self.counters.insert(subject.node, Counters::default()),
+            (Seen::Started(_), _) => _ = self.counters.remove(&subject.node),
+            (Seen::Fact(fact), Some(counters)) => counters.see(subject.peer, fact),
+            (Seen::Scraped(page), Some(counters)) => {
+                counters.check(page).map_err(|text| format!("{} {text}", subject.name))?;
+            }
+            _ => {}
         }
         let Seen::Gauge { name, shown, held } = seen else { return Ok(()) };
         self.cases += 1;

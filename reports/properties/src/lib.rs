@@ -36,7 +36,8 @@
 //! | `participation` | [`participation`] | facts, and every fault |
 //! | `calm` | [`calm`] | facts, and every fault |
 //! | `consent` | [`consent`] | facts, mixed vectors, and the settings of clients |
-//! | `gauges` | [`gauges`] | metrics, and what servers hold |
+//! | `gauges` | [`gauges`] | metrics, facts, and what servers hold |
+//! | `status` | [`status`] | statuses, settings, facts, and every fault |
 //! | `model` | [`model`] | each step of a machine, and what disks hold |
 //! | `pace` | [`pace`] | facts, and every fault |
 //! | `links` | [`links`] | facts, each step of a machine, and every fault |
@@ -79,6 +80,7 @@ mod recent;
 pub mod remembered;
 pub mod round_numbers;
 pub mod slots;
+pub mod status;
 pub mod validity;
 pub mod votes;
 
@@ -103,6 +105,8 @@ use zipnet_core::types::time::Time;
 use zipnet_core::wire::broadcast::Contents;
 use zipnet_core::wire::message::Record;
 use zipnet_facts::Fact;
+use zipnet_link::config::Config;
+use zipnet_link::status::View;
 
 /// The node that an observation concerns. It stays the same across restarts, but not across a change of identity.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -211,6 +215,14 @@ pub enum Seen<'a> {
         /// The value according to the server's state.
         held: u64,
     },
+    /// The node's metrics, as Prometheus would get them now.
+    Scraped(&'a str),
+    /// The node has answered a request for its status.
+    Status(&'a View),
+    /// The settings with which a process has just started.
+    Configured(&'a Config),
+    /// A server's operator approves this aggregator.
+    Approves(PeerId),
     /// The leader's operator asks it to hand over to another server.
     HandsOver,
     /// The node has given an impossible answer to an operator's query. The text describes it.
@@ -310,6 +322,10 @@ impl<'a> Seen<'a> {
             | Self::Declared(_)
             | Self::Read(_)
             | Self::Gauge { .. }
+            | Self::Scraped(_)
+            | Self::Status(_)
+            | Self::Configured(_)
+            | Self::Approves(_)
             | Self::HandsOver
             | Self::Misreports(_)
             | Self::Drifts { .. }
@@ -351,7 +367,7 @@ impl<'a> Seen<'a> {
             Self::Drawn(_) => "round-key",
             Self::Sealed { .. } => "request",
             Self::Record(_) => "record",
-            Self::Gauge { .. } => "gauge",
+            Self::Gauge { .. } | Self::Scraped(_) => "gauge",
             _ => self.fact().map_or("step", Fact::name),
         }
     }
@@ -490,6 +506,7 @@ pub fn all() -> Vec<Box<dyn Property>> {
         Box::new(pace::Pace::default()),
         Box::new(links::Links::default()),
         Box::new(reading::Reading::default()),
+        Box::new(status::Statuses::default()),
     ]
 }
 

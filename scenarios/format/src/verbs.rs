@@ -750,7 +750,7 @@ verbs! {
         Calm = "calm" {}
         /// A client seals only for a roster that has signed the header and that it has reason to trust.
         Consent = "consent" {}
-        /// A server's gauges match its state.
+        /// A node's metrics match its state and its log.
         Gauges = "gauges" {}
         /// Each node does what the reference model of its role requires, and nothing that the model forbids.
         Model = "model" {}
@@ -762,6 +762,8 @@ verbs! {
         Reading = "reading" {}
         /// An honest node neither adopts nor passes on a forged signature or proof.
         Authenticity = "authenticity" {}
+        /// A node's status is true, and it reports a stall when there is one.
+        Status = "status" {}
         /// Each record names the digest of the one before it.
         Chain = "chain" {}
         /// No record combines contributions from nodes with different group ids or logs.

@@ -701,7 +701,7 @@ words! {
         Calm = "calm",
         /// A client seals only for a roster that has signed the header and that it has reason to trust.
         Consent = "consent",
-        /// A server's gauges match its state.
+        /// A node's metrics match its state and its log.
         Gauges = "gauges",
         /// Each node does what a model of its role requires, and nothing that the model forbids.
         Model = "model",
@@ -713,6 +713,8 @@ words! {
         Reading = "reading",
         /// An honest node neither adopts nor passes on a forged signature or proof.
         Authenticity = "authenticity",
+        /// A node's status is true, and it reports a stall when there is one.
+        Status = "status",
         /// No node loops without waiting. This cannot be waived, because such a run would never end.
         NoBusyLoop = "no-busy-loop",
     }

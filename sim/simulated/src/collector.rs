@@ -210,8 +210,17 @@ impl Collector {
         state.judge(node, now, seen);
     }
 
+    /// Checks a node's status, and its metrics at that moment.
+    pub(super) fn shows(&self, node: NodeId, now: Time, view: &status::View) {
+        self.look(node, now, Seen::Status(view));
+        if let Some(page) = self.metrics(node, |metrics| metrics.render(now)) {
+            self.look(node, now, Seen::Scraped(&page));
+        }
+    }
+
     /// Compares a server's gauges with the state that it reports.
     pub(super) fn holds(&self, node: NodeId, now: Time, view: &status::View) {
+        self.shows(node, now, view);
         let serves = |state: &&ServerState| matches!(state, ServerState::Registered | ServerState::Leaving);
         let is_live = |server: &&PeerId| **server == view.me || view.linked.contains(server);
         let mut held = vec![

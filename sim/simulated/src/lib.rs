@@ -348,7 +348,9 @@ impl Machines {
     /// A node's view of its state. None if it does not respond.
     async fn view(&self, node: NodeId, patience: Duration) -> Option<status::View> {
         let handle = self.get(node).handle.clone()?;
-        SimRuntime::timeout(patience, handle.view()).await.ok()?
+        let view = SimRuntime::timeout(patience, handle.view()).await.ok()??;
+        self.collector.shows(node, self.simulation.now(), &view);
+        Some(view)
     }
 }
 

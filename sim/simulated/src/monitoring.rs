@@ -47,6 +47,7 @@ impl Machines {
         let (collector, platter) = (self.collector.clone(), self.get(node).host.platter().clone());
         madsim::task::spawn(async move {
             let view = handle.view().await?;
+            collector.shows(node, now(), &view);
             // The round before the open one is usually the newest record.
             let round = Round(view.open.map_or(0, |open| open.round.0.saturating_sub(1)));
             let flaws = [

@@ -359,6 +359,7 @@ impl Site for Machines {
             Order::Approve(aggregator) => {
                 let handle = machine.handle.as_ref().ok_or("it is down")?;
                 handle.approve(aggregator);
+                self.collector.look(server, self.now(), Seen::Approves(aggregator));
             }
             Order::Refuse { client, withdraw } => {
                 if withdraw {

@@ -106,11 +106,14 @@ impl Machines {
             self.collector.look(node, now, Seen::ExemptsReaders);
         }
         if let Ok((config, _)) = &mut configured {
+            let rekey_s = if lifetime.is_some() { config.tuning.rekey_s } else { tuning.rekey_s };
+            config.tuning = Tuning { rekey_s, ..tuning };
             config.attestation = attestation;
             config.attestation.exempts_readers = exempts_readers;
             if let Part::Client(part) = &mut config.part {
                 part.requires_countersignatures = requires;
             }
+            self.collector.look(node, now, Seen::Configured(config));
         }
         let application = reads.then(|| self.application(node));
         let machine = self.machines.get_mut(node).expect("machines are never taken away");
@@ -131,8 +134,6 @@ impl Machines {
                 for warning in warnings {
                     world.observe(Event::Warned(warning.to_string()));
                 }
-                let rekey_s = if lifetime.is_some() { config.tuning.rekey_s } else { tuning.rekey_s };
-                let config = Config { tuning: Tuning { rekey_s, ..tuning }, ..config };
                 match application {
                     // Unboxed, its state would count toward the memory of every node.
                     Some(application) => Box::pin(application.run(world, checks, config, controls)).await,

@@ -1,0 +1,175 @@
+//! The `status` property: what a node tells its operator is true, and it reports a stall when there is one.
+//!
+//! Operators and scripts decide by the status whether to take the next step of a procedure. A wrong status breaks no
+//! round, so no other property notices.
+//!
+//! - `process`: what has happened to a process, according to its settings and its facts
+//! - `progress`: when it must report a stall, and when it must not
+//! - `fields`: the status agrees with what has happened
+//! - `causes`, `notes`: each cause and each note means what the manual says
+
+mod causes;
+mod fields;
+mod notes;
+mod process;
+mod progress;
+#[cfg(test)]
+mod tests;
+
+use core::fmt::Debug;
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use zipnet_core::types::id::{LogId, PeerId, Role, UniqueId};
+use zipnet_core::types::time::Time;
+use zipnet_facts::Fact;
+use zipnet_link::status::{Diagnostic, Status, View};
+
+use self::process::{Opening, Process};
+use super::faults::Faults;
+use super::{Property, Seen, Subject};
+
+/// A status is made a moment before it is observed, so it is not checked this soon after a fact of its node.
+const IN_FLIGHT: Duration = Duration::from_millis(1);
+/// How long a server may show another leader or membership than it has logged. It logs a membership once it is applied.
+const CONSENSUS_LAG: Duration = Duration::from_secs(4);
+const CHECKED_EVERY: Duration = Duration::from_secs(1);
+
+/// Compares each status and each logged stall with what has happened. Only a simulation knows that.
+#[derive(Debug, Default)]
+pub struct Statuses {
+    /// The running processes that have never been Byzantine, by node.
+    processes: BTreeMap<usize, Process>,
+    /// The newest round of each log.
+    openings: BTreeMap<LogId, Opening>,
+    faults: Faults,
+    checked_at: Time,
+    rule: &'static str,
+    cases: u64,
+}
+
+/// A status, and what is known when it is read.
+struct Reading<'a> {
+    now: Time,
+    view: &'a View,
+    status: &'a Status,
+    own: &'a Process,
+    all: &'a Statuses,
+}
+
+impl Statuses {
+    /// The running process with this identity, unless there are several.
+    fn process_of(&self, peer: &PeerId) -> Option<&Process> {
+        let mut found = self.processes.values().filter(|process| process.peer == *peer);
+        found.next().filter(|_| found.next().is_none())
+    }
+
+    fn read(&mut self, now: Time, node: usize, view: &View) -> Result<(), (&'static str, String)> {
+        let Some(own) = self.processes.get(&node).filter(|it| now.since(it.reported_at) >= IN_FLIGHT) else {
+            return Ok(());
+        };
+        self.cases += 1;
+        let reading = Reading { now, view, status: &Status::of(view), own, all: self };
+        fields::check(&reading).map_err(|text| ("fields", text))?;
+        causes::check(&reading).map_err(|text| ("causes", text))?;
+        notes::check(&reading).map_err(|text| ("notes", text))?;
+        let is_hindered = self.faults.affected_within(node, CONSENSUS_LAG, now);
+        let wrong = fields::check_consensus(&reading).err().filter(|_| !is_hindered);
+        let own = self.processes.get_mut(&node).expect("it was found above");
+        own.wrong.take_if(|(earlier, _)| Some(&*earlier) != wrong.as_ref());
+        match wrong.map(|text| own.wrong.get_or_insert((text, now))) {
+            Some((text, since)) if now.since(*since) >= CONSENSUS_LAG => Err(("consensus", text.clone())),
+            _ => Ok(()),
+        }
+    }
+
+    fn follow(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), (&'static str, String)> {
+        match seen {
+            Seen::Configured(config) if !subject.liar => {
+                self.processes.insert(subject.node, Process::new(subject, config));
+            }
+            // A server that changes its log starts again within its process, and a stopping node reports nothing new.
+            Seen::Started(_)
+            | Seen::Exited { .. }
+            | Seen::Killed
+            | Seen::Deviates
+            | Seen::Fact(Fact::Departing | Fact::LogYielded { .. } | Fact::Founding { .. }) => {
+                self.processes.remove(&subject.node);
+            }
+            Seen::Status(view) => return self.read(now, subject.node, view),
+            Seen::Fact(fact @ Fact::RoundOpened { log, round, .. })
+                if self.faults.simulated && self.openings.get(log).is_none_or(|it| it.round < *round) =>
+            {
+                self.openings.extend(Opening::of(fact).map(|opening| (*log, opening)));
+            }
+            _ => {}
+        }
+        let Some(own) = self.processes.get_mut(&subject.node) else { return Ok(()) };
+        own.see(now, seen);
+        own.progress.see(now, seen).map_err(|text| ("progress", text))?;
+        match seen {
+            Seen::Fact(Fact::Stalled { causes }) if subject.role != Role::Server => {
+                let causes = causes.iter().map(|it| (&*it.cause, BTreeSet::from_iter(it.peers.clone())));
+                causes::check_links(own, &causes.collect()).map_err(|text| ("causes", text))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Property for Statuses {
+    fn name(&self) -> &'static str {
+        "status"
+    }
+
+    fn sentence(&self) -> &'static str {
+        "A node's status is true, and it reports a stall when there is one."
+    }
+
+    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+        self.faults.see(now, subject, seen);
+        if let Err((rule, text)) = self.follow(now, subject, seen) {
+            self.rule = rule;
+            return Err(format!("{} {text}", subject.name));
+        }
+        if now < self.checked_at.after(CHECKED_EVERY) {
+            return Ok(());
+        }
+        (self.checked_at, self.rule) = (now, "progress");
+        let check = |it: &Process| it.progress.check(now).map_err(|text| format!("{} {text}", it.name));
+        self.processes.values().try_for_each(check)
+    }
+
+    fn cases(&self) -> u64 {
+        self.cases
+    }
+
+    fn rule(&self) -> Option<String> {
+        Some(self.rule.to_owned())
+    }
+
+    fn cannot_tell(&self) -> Option<&'static str> {
+        (self.cases == 0).then_some("no status was compared")
+    }
+}
+
+/// Causes or notes by their names, with the peers that they concern.
+type Matters<'a> = BTreeMap<&'a str, BTreeSet<PeerId>>;
+
+fn matters(diagnostics: &[Diagnostic]) -> Matters<'_> {
+    let mut matters = Matters::new();
+    for Diagnostic { name, peers, .. } in diagnostics {
+        matters.entry(name).or_default().extend(peers.iter().map(|peer| peer_of(peer)));
+    }
+    matters
+}
+
+/// Reads the 64 hexadecimal digits of a status.
+fn peer_of(digits: &str) -> PeerId {
+    PeerId(UniqueId::from_text(digits).0)
+}
+
+/// Checks one value of a status.
+fn same<T: PartialEq + Debug>(what: &str, shown: &T, truth: &T) -> Result<(), String> {
+    if shown == truth { Ok(()) } else { Err(format!("shows {what} as {shown:?}, but it is {truth:?}")) }
+}

@@ -1,0 +1,174 @@
+//! Checks, for the `status` property, that each stall cause applies, and that an obvious one is not left out.
+//!
+//! The meanings are those of `docs/reference/stall-causes.md`. The `blame` property checks that an accused node had a
+//! fault.
+
+use std::collections::BTreeSet;
+
+use zipnet_core::types::id::{PeerId, Role};
+use zipnet_link::config::{Part, ServerPart};
+use zipnet_link::status::{Cause, causes};
+
+use super::fields::RELINKED;
+use super::process::{Process, Stage};
+use super::{Matters, Reading, matters, same};
+
+/// The causes that are reported alone, or that replace others.
+const HIDING: [&str; 5] = ["catching-up", "diverged", "evidence-refused", "not-in-committee", "retired"];
+/// The causes that only a lack of rounds shows.
+const OF_STALLS: [&str; 7] = [
+    "aggregator-away",
+    "missing-partial",
+    "no-aggregate",
+    "no-broadcast",
+    "no-header",
+    "no-rounds",
+    "unsigned",
+];
+
+pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
+    let Reading { now, status, own, .. } = *reading;
+    let shown = matters(&status.causes);
+    same("whether it is ready", &status.readiness().is_ok(), &shown.is_empty())?;
+    same("whether it is ready", &status.ready, &shown.is_empty())?;
+    let is_stalled = own.progress.is_stalled(now);
+    if is_stalled == Some(false) {
+        each_applies(&shown, |cause, _| !OF_STALLS.contains(&cause))
+            .map_err(|text| format!("{text}: {}", own.progress.age(now)))?;
+    }
+    match &own.part {
+        Part::Server(part) => check_server(reading, part, &shown),
+        _ if status.ready && is_stalled == Some(true) => {
+            Err(format!("is ready, but {}", own.progress.age(now)))
+        }
+        _ if now.since(own.relinked_at) >= RELINKED => check_links(own, &shown),
+        _ => Ok(()),
+    }
+}
+
+/// Checks the causes of a node other than a server, which follow from its links and from what it has declined.
+pub(super) fn check_links(own: &Process, shown: &Matters<'_>) -> Result<(), String> {
+    let (servers, aggregators) = (own.linked(Role::Server), own.linked(Role::Aggregator));
+    let client = if let Part::Client(part) = &own.part { Some(part) } else { None };
+    let relays = BTreeSet::from_iter(client.iter().flat_map(|part| &part.relays).map(|relay| relay.peer));
+    each_applies(shown, |cause, peers| match cause {
+        "no-server" => servers.is_empty(),
+        "strangers-only" | "not-approved" | "no-header" | "untrusted-roster" => !servers.is_empty(),
+        "nobody-linked" => servers.is_empty() && aggregators.is_empty(),
+        "no-aggregator-known" => aggregators.is_empty(),
+        "aggregator-unreachable" => peers.is_disjoint(&aggregators),
+        "no-usable-relay" => !relays.is_empty() && *peers == relays,
+        "relay-unused" => peers.is_subset(&aggregators),
+        "barred" => own.is_barred,
+        "declines" => own.declined.is_some(),
+        "maybe-unlisted" => own.is_barred || own.declined.is_some(),
+        "cover-only" => client.is_some_and(|part| part.min_participants > 1) && own.contributed.is_some(),
+        "not-countersigned" => client.is_some_and(|part| part.requires_countersignatures),
+        "evidence-refused" => !peers.is_empty() && peers.is_subset(&own.unattested),
+        _ => true,
+    })?;
+    match own.part {
+        Part::Aggregator(_) if own.is_relay() && aggregators.is_empty() => has_one(shown, &["relay-unused"]),
+        Part::Aggregator(_) if !own.is_relay() && servers.is_empty() => has_one(shown, &["no-server"]),
+        Part::Reader(_) if servers.is_empty() && aggregators.is_empty() => has_one(shown, &["nobody-linked"]),
+        Part::Client(_) if aggregators.is_empty() && relays.is_empty() => {
+            has_one(shown, &["no-aggregator-known", "aggregator-unreachable"])
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Checks a server's causes against the rest of its status, which the other rules have checked.
+fn check_server(reading: &Reading<'_>, part: &ServerPart, shown: &Matters<'_>) -> Result<(), String> {
+    let Reading { now, view, status, own, .. } = *reading;
+    let (me, voters) = (&own.peer, &view.voters);
+    let standing = |peer: &PeerId| {
+        let row = status.servers.iter().find(|row| row.peer == peer.to_string());
+        row.map_or("unknown", |row| &*row.standing)
+    };
+    let unable: BTreeSet<_> =
+        voters.iter().filter(|it| !own.reaches(it) || view.old_disks.contains(it)).copied().collect();
+    let has_quorum = 2 * unable.len() < voters.len();
+    let registered = status.servers.iter().filter(|row| row.standing == "registered").count();
+    let is_aggregator_away = view.aggregator.is_some_and(|aggregator| !own.reaches(&aggregator));
+    // The cause is what the open round waits for, or what the last abandoned one lacked.
+    let rounds = || own.applied.round.iter().chain(&own.applied.abandoned);
+    let was_awaited = |stage, peers: &BTreeSet<PeerId>| {
+        own.applied.abandoned.is_none()
+            || rounds().any(|it| it.stage == stage && peers.is_subset(&it.lacking()))
+    };
+    let hides_peers = shown.contains_key("evidence-refused");
+    each_applies(shown, |cause, peers| match cause {
+        "not-in-committee" => voters.is_empty(),
+        "no-quorum" => !has_quorum && (*peers == unable || hides_peers && peers.is_subset(&unable)),
+        "majority-lost" => 2 * view.old_disks.len() >= voters.len(),
+        "election" => view.leader.is_none() && has_quorum,
+        "link-cut" => {
+            peers.is_subset(voters) && !(peers.contains(me) && peers.iter().all(|it| own.reaches(it)))
+        }
+        "vote-of-old-disk" => view.old_disks.contains(me),
+        "catching-up" => !voters.contains(me),
+        "leaving" | "retired" => standing(me) == cause,
+        "not-registered" => ["unknown", "departed"].contains(&standing(me)),
+        "bundles-missing" => {
+            let is_missing = |it: &PeerId| it != me && own.reaches(it) && standing(it) == "unknown";
+            !peers.is_empty() && peers.is_subset(voters) && peers.iter().all(is_missing)
+        }
+        "first-voters" => voters.len() < part.first_voters as usize && own.progress.count == 0,
+        "no-aggregator" => view.aggregator.is_none(),
+        "aggregator-away" => is_aggregator_away,
+        "aggregator-not-named" => {
+            own.approved.or(part.aggregator).is_some_and(|it| view.aggregator != Some(it))
+        }
+        "too-few-clients" => status.clients < status.min_participants,
+        "too-few-servers" => view.open.is_none() && registered < view.roster_floor,
+        "unlisted-clients" => own.has_client_list,
+        "unsigned" => !peers.is_empty() && was_awaited(Stage::Signatures, peers),
+        "missing-partial" => !peers.is_empty() && was_awaited(Stage::Partials, peers),
+        "no-aggregate" => !is_aggregator_away && was_awaited(Stage::Aggregate, &BTreeSet::new()),
+        "too-few-envelopes" => peers.iter().all(|away| standing(away) == "departed"),
+        "no-anonymity" => status.min_participants < 2,
+        "evidence-refused" => !peers.is_empty() && peers.is_subset(&own.unattested),
+        _ => true,
+    })?;
+    for cause in causes(view) {
+        if let Cause::Unsigned { missing, .. } | Cause::MissingPartial { missing, .. } = cause {
+            let truth = missing.iter().map(|(peer, _)| (*peer, own.reaches(peer))).collect();
+            same("the awaited servers and whether they are linked", &missing, &truth)?;
+        }
+    }
+    let is_stalled = own.progress.is_stalled(now) == Some(true);
+    let obvious: [(bool, &[&str]); 9] = [
+        (voters.is_empty(), &["not-in-committee"]),
+        (!voters.contains(me), &["catching-up"]),
+        (!has_quorum && (is_stalled || view.leader.is_none()), &["no-quorum"]),
+        (view.leader.is_none(), &["no-quorum", "election", "link-cut"]),
+        (view.old_disks.contains(me), &["vote-of-old-disk", "majority-lost"]),
+        (standing(me) != "registered", &["not-registered", "leaving"]),
+        (
+            view.aggregator.is_none() || is_stalled && is_aggregator_away,
+            &["no-aggregator", "aggregator-away", "aggregator-not-named"],
+        ),
+        (status.clients < status.min_participants, &["too-few-clients"]),
+        (status.min_participants < 2, &["no-anonymity"]),
+    ];
+    obvious.iter().filter(|(applies, _)| *applies).try_for_each(|(_, causes)| has_one(shown, causes))
+}
+
+fn each_applies(
+    shown: &Matters<'_>,
+    applies: impl Fn(&str, &BTreeSet<PeerId>) -> bool,
+) -> Result<(), String> {
+    let Some((cause, peers)) = shown.iter().find(|(cause, peers)| !applies(cause, peers)) else {
+        return Ok(());
+    };
+    let peers: String = peers.iter().map(|peer| format!(" {}", peer.short())).collect();
+    Err(format!("reports the cause {cause}{peers}, which does not apply"))
+}
+
+fn has_one(shown: &Matters<'_>, causes: &[&str]) -> Result<(), String> {
+    if causes.iter().chain(&HIDING).any(|cause| shown.contains_key(cause)) {
+        return Ok(());
+    }
+    Err(format!("reports the causes {:?}, but not {}", Vec::from_iter(shown.keys()), causes.join(" or ")))
+}

@@ -1,0 +1,232 @@
+//! What has happened to one process, for the `status` property.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use zipnet_core::types::id::{LogId, PeerId, Role, Round, StoreId};
+use zipnet_core::types::refused::Refused;
+use zipnet_core::types::time::Time;
+use zipnet_facts::{Fact, Refusal};
+use zipnet_link::config::{Config, Part};
+
+use super::progress::Progress;
+use crate::{Seen, Subject};
+
+#[derive(Debug)]
+pub(super) struct Process {
+    pub(super) name: String,
+    pub(super) peer: PeerId,
+    pub(super) part: Part,
+    pub(super) has_descriptor: bool,
+    pub(super) has_client_list: bool,
+    /// The time of its last fact.
+    pub(super) reported_at: Time,
+    /// Whether a fault has affected it.
+    pub(super) was_hindered: bool,
+    /// The role of each linked peer.
+    pub(super) links: BTreeMap<PeerId, Role>,
+    /// When it last made or lost a link with a server or an aggregator.
+    pub(super) relinked_at: Time,
+    /// The peers whose evidence it has rejected, or that have rejected its own.
+    pub(super) unattested: BTreeSet<PeerId>,
+    pub(super) progress: Progress,
+    /// The aggregator that its operator has last approved.
+    pub(super) approved: Option<PeerId>,
+    /// Whether the log has a registration of this process.
+    pub(super) has_registered: bool,
+    pub(super) store: Option<StoreId>,
+    pub(super) leader: Option<PeerId>,
+    pub(super) members: Option<Members>,
+    pub(super) applied: Applied,
+    /// The last round for which it has sealed an envelope or forwarded an aggregate.
+    pub(super) contributed: Option<Round>,
+    /// The log of that round, or of the last record that it has seen.
+    pub(super) log: Option<LogId>,
+    /// Why a client has declined a header since it last sealed.
+    pub(super) declined: Option<Refused>,
+    /// Whether a client was told since it last sealed that it is refused.
+    pub(super) is_barred: bool,
+    /// What was wrong about consensus in its last status, and since when.
+    pub(super) wrong: Option<(String, Time)>,
+}
+
+/// A Raft membership.
+#[derive(Debug)]
+pub(super) struct Members {
+    pub(super) voters: BTreeSet<(PeerId, StoreId)>,
+    pub(super) learners: BTreeSet<PeerId>,
+    pub(super) is_joint: bool,
+}
+
+/// What a server has applied since its start or its last snapshot. The log may hold more.
+#[derive(Debug, Default)]
+pub(super) struct Applied {
+    pub(super) aggregator: Option<PeerId>,
+    pub(super) clients: Option<u32>,
+    /// The standing of each server, as a status spells it.
+    pub(super) standings: BTreeMap<PeerId, &'static str>,
+    /// The last round that was opened, and the last one that was abandoned.
+    pub(super) round: Option<Opening>,
+    pub(super) abandoned: Option<Opening>,
+    /// How many registered clients each of the last two records lacks.
+    pub(super) missed: [Option<u32>; 2],
+}
+
+/// A round, and how far it has come.
+#[derive(Clone, Debug)]
+pub(super) struct Opening {
+    pub(super) log: LogId,
+    pub(super) round: Round,
+    pub(super) roster: Vec<PeerId>,
+    pub(super) clients: u32,
+    pub(super) floor: u32,
+    pub(super) aggregator: PeerId,
+    pub(super) stage: Stage,
+    pub(super) partials: BTreeSet<PeerId>,
+}
+
+/// What a round waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stage {
+    Signatures,
+    Aggregate,
+    Partials,
+    Nothing,
+}
+
+impl Opening {
+    pub(super) fn of(fact: &Fact) -> Option<Self> {
+        let Fact::RoundOpened { log, round, servers, clients, min_participants, aggregator, .. } = fact
+        else {
+            return None;
+        };
+        Some(Self {
+            log: *log,
+            round: *round,
+            roster: servers.clone(),
+            clients: *clients,
+            floor: *min_participants,
+            aggregator: *aggregator,
+            stage: Stage::Signatures,
+            partials: BTreeSet::new(),
+        })
+    }
+
+    /// The servers of the roster whose partials are not in the log.
+    pub(super) fn lacking(&self) -> BTreeSet<PeerId> {
+        self.roster.iter().filter(|server| !self.partials.contains(server)).copied().collect()
+    }
+}
+
+impl Process {
+    pub(super) fn new(subject: &Subject, config: &Config) -> Self {
+        Self {
+            name: subject.name.clone(),
+            peer: subject.peer,
+            part: config.part.clone(),
+            has_descriptor: config.descriptor.is_some(),
+            has_client_list: config.allowed_clients.is_some(),
+            reported_at: Time::default(),
+            was_hindered: false,
+            links: BTreeMap::new(),
+            relinked_at: Time::default(),
+            unattested: BTreeSet::new(),
+            progress: Progress::new(config),
+            approved: None,
+            has_registered: false,
+            store: None,
+            leader: None,
+            members: None,
+            applied: Applied::default(),
+            contributed: None,
+            log: None,
+            declined: None,
+            is_barred: false,
+            wrong: None,
+        }
+    }
+
+    pub(super) fn see(&mut self, now: Time, seen: Seen<'_>) {
+        match seen {
+            Seen::Hindered { .. } => self.was_hindered = true,
+            Seen::Fact(Fact::ServerRegistered { server, .. }) => self.has_registered |= *server == self.peer,
+            Seen::Approves(aggregator) => (self.approved, self.reported_at) = (Some(aggregator), now),
+            _ => {}
+        }
+        let Some(fact) = seen.fact() else { return };
+        self.reported_at = now;
+        match fact {
+            Fact::Linked { peer, role } | Fact::Unlinked { peer, role, .. } => {
+                self.links.remove(peer);
+                self.links.extend(matches!(fact, Fact::Linked { .. }).then_some((*peer, *role)));
+                if *role != Role::Client {
+                    self.relinked_at = now;
+                }
+            }
+            Fact::EvidenceRejected { peer, .. }
+            | Fact::RefusedByPeer { peer, reason: Refusal::Attestation } => {
+                self.unattested.insert(*peer);
+            }
+            Fact::Opened { store, .. } => self.store = Some(*store),
+            Fact::Leader { leader, .. } => self.leader = *leader,
+            Fact::MembersChanged { voters, stores, learners, joint, .. } => {
+                self.members = Some(Members {
+                    voters: voters.iter().copied().zip(stores.iter().copied()).collect(),
+                    learners: learners.iter().copied().collect(),
+                    is_joint: *joint,
+                });
+            }
+            Fact::Sealed { log, round, .. } => {
+                (self.log, self.contributed) = (Some(*log), Some(*round));
+                (self.declined, self.is_barred) = (None, false);
+            }
+            Fact::AggregateForwarded { round, .. } => self.contributed = Some(*round),
+            Fact::RecordSeen { log, .. } if matches!(self.part, Part::Reader(_)) => self.log = Some(*log),
+            Fact::HeaderUntrusted { reason, .. } => self.declined = Some(*reason),
+            Fact::ClientBarred { .. } => self.is_barred = true,
+            _ => self.applied.see(fact),
+        }
+    }
+
+    pub(super) fn is_relay(&self) -> bool {
+        matches!(&self.part, Part::Aggregator(part) if !part.relay_of.is_empty())
+    }
+
+    /// The linked peers of a role.
+    pub(super) fn linked(&self, role: Role) -> BTreeSet<PeerId> {
+        self.links.iter().filter(|(_, linked)| **linked == role).map(|(peer, _)| *peer).collect()
+    }
+
+    /// Whether a peer is this process, or is linked with it and not a client.
+    pub(super) fn reaches(&self, peer: &PeerId) -> bool {
+        *peer == self.peer || self.links.get(peer).is_some_and(|role| *role != Role::Client)
+    }
+}
+
+impl Applied {
+    fn see(&mut self, fact: &Fact) {
+        match (fact, &mut self.round) {
+            (Fact::Restored { .. } | Fact::SnapshotInstalled { .. }, _) => *self = Self::default(),
+            (Fact::AggregatorRegistered { aggregator }, _) => self.aggregator = Some(*aggregator),
+            (Fact::ClientsChanged { clients, .. }, _) => self.clients = Some(*clients),
+            (Fact::ServerRegistered { server, .. }, _) => _ = self.standings.insert(*server, "registered"),
+            (Fact::ServerDeparted { server }, _) => _ = self.standings.insert(*server, "departed"),
+            (Fact::ServerLeaving { server }, _) => _ = self.standings.insert(*server, "leaving"),
+            (Fact::ServerRetired { server, .. }, _) => _ = self.standings.insert(*server, "retired"),
+            (Fact::RoundOpened { aggregator, .. }, round) => {
+                (*round, self.aggregator) = (Opening::of(fact), Some(*aggregator));
+            }
+            (Fact::RoundLive { .. }, Some(open)) => open.stage = Stage::Aggregate,
+            (Fact::AggregateApplied { .. }, Some(open)) => open.stage = Stage::Partials,
+            (Fact::PartialApplied { server, .. }, Some(open)) => _ = open.partials.insert(*server),
+            (Fact::RoundAbandoned { .. }, Some(open)) => {
+                self.abandoned = Some(open.clone());
+                open.stage = Stage::Nothing;
+            }
+            (Fact::RoundFinalized { end } | Fact::RoundApplied { end }, Some(open)) => {
+                open.stage = Stage::Nothing;
+                self.missed = [self.missed[1], open.clients.checked_sub(end.participants)];
+            }
+            _ => {}
+        }
+    }
+}

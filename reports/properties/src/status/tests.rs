@@ -1,0 +1,110 @@
+use zipnet_core::types::id::{Epoch, StoreId};
+use zipnet_facts::Stall;
+use zipnet_facts::variable::{COMMITTEE_SECRET, INSTANCE, SECRET};
+use zipnet_link::committee::members::ServerState;
+use zipnet_link::config::{Build, Config};
+
+use super::*;
+use crate::sample::{Judge, peer, subject};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// A node that is up, and linked with these nodes.
+fn started(name: &str, links: &[&str]) -> (Judge<Statuses>, View) {
+    let (Subject { peer: me, role, .. }, secret) = (subject(name), "00112233".repeat(8));
+    let mut env =
+        BTreeMap::from([(INSTANCE.to_owned(), "acme".to_owned()), (SECRET.to_owned(), secret.clone())]);
+    env.extend((role == Role::Server).then_some((COMMITTEE_SECRET.to_owned(), secret)));
+    let (config, _) = Config::from_env(role, &env, Build::CURRENT).unwrap();
+    let mut judge = Judge::new(Statuses::default());
+    judge.see(name, Seen::Configured(&config)).unwrap();
+    let (network, instance) = (String::new(), String::new());
+    judge.fact(name, Fact::Up { network, instance, peer: me, address: None, role }).unwrap();
+    for other in links {
+        judge.fact(name, Fact::Linked { peer: peer(other), role: subject(other).role }).unwrap();
+    }
+    judge.pass(2 * SECOND);
+    (judge, View { linked: links.iter().map(|it| peer(it)).collect(), ..View::lonely("acme", me, role) })
+}
+
+fn stalled(cause: &'static str) -> Fact {
+    Fact::Stalled { causes: vec![Stall { cause: cause.into(), peers: Vec::new(), text: String::new() }] }
+}
+
+fn assert_violates(result: Result<(), String>, words: &str) {
+    let violation = result.expect_err(words);
+    assert!(violation.contains(words), "{violation}");
+}
+
+#[test]
+fn a_status_lists_the_links_that_its_node_has() {
+    let (mut judge, view) = started("server-1", &["server-2"]);
+    assert!(judge.cannot_tell().is_some());
+    judge.see("server-1", Seen::Status(&view)).unwrap();
+    let unlinked = View { linked: BTreeSet::new(), ..view };
+    assert_violates(judge.see("server-1", Seen::Status(&unlinked)), "server-1 shows its links as {}");
+}
+
+#[test]
+fn a_leader_may_be_outdated_only_for_a_moment() {
+    let (mut judge, view) = started("server-1", &[]);
+    let leader =
+        Fact::Leader { leader: Some(peer("server-2")), store: Some(StoreId(2)), term: 1, local: false };
+    judge.fact("server-1", leader).unwrap();
+    judge.pass(SECOND);
+    judge.see("server-1", Seen::Status(&view)).unwrap();
+    judge.pass(CONSENSUS_LAG);
+    assert_violates(judge.see("server-1", Seen::Status(&view)), "shows the leader as None");
+}
+
+#[test]
+fn a_cause_must_apply() {
+    let (mut judge, view) = started("server-1", &[]);
+    judge.fact("server-1", Fact::ServerRegistered { server: view.me, epoch: Epoch(1) }).unwrap();
+    judge.pass(SECOND);
+    let servers = [(view.me, ServerState::Registered)].into();
+    let view = View { voters: [view.me].into(), servers, first_voters: 1, ..view };
+    judge.see("server-1", Seen::Status(&view)).unwrap();
+    let unlisted = View { unlisted_clients: Some(3), ..view };
+    assert_violates(judge.see("server-1", Seen::Status(&unlisted)), "the cause unlisted-clients");
+}
+
+#[test]
+fn a_logged_stall_has_the_cause_that_the_links_show() {
+    for (links, cause, violation) in [
+        (&[][..], "no-server", None),
+        (&[], "too-few-clients", Some("but not no-server")),
+        (&["server-1"], "no-server", Some("the cause no-server, which does not apply")),
+    ] {
+        let (mut judge, _) = started("aggregator", links);
+        judge.pass(20 * SECOND);
+        let result = judge.fact("aggregator", stalled(cause));
+        match violation {
+            Some(words) => assert_violates(result, words),
+            None => result.unwrap(),
+        }
+    }
+}
+
+#[test]
+fn a_note_follows_the_settings() {
+    let (mut judge, view) = started("client-1", &["aggregator"]);
+    let view = View { aggregator: Some(peer("aggregator")), ..view };
+    judge.see("client-1", Seen::Status(&View { unpinned: true, ..view.clone() })).unwrap();
+    assert_violates(judge.see("client-1", Seen::Status(&view)), "no-pins");
+}
+
+#[test]
+fn a_stall_is_logged_neither_early_nor_late() {
+    let (mut judge, _) = started("server-1", &[]);
+    assert_violates(judge.fact("server-1", stalled("no-rounds")), "logs a stall, but it started 2 s ago");
+
+    let (mut judge, _) = started("server-1", &[]);
+    judge.pass(20 * SECOND);
+    judge.see("server-2", Seen::HandsOver).unwrap();
+    judge.pass(15 * SECOND);
+    assert_violates(judge.see("server-2", Seen::HandsOver), "server-1 has logged no stall");
+    judge.see("server-1", Seen::Paused { over: false }).unwrap();
+    judge.pass(SECOND);
+    judge.see("server-2", Seen::HandsOver).expect("a frozen process logs nothing");
+}
