@@ -28,6 +28,8 @@ const SILENCE: Duration = Duration::from_secs(1);
 /// neither on attestation evidence nor on the manifest that the peer actually uses.
 #[derive(Debug, Default)]
 pub struct AdmittedImages {
+    /// The identities that have ever run as more than an honest reader.
+    members: BTreeSet<PeerId>,
     /// The image of each peer's latest process, or `None` if it runs no image that it could attest.
     runs: LiteMap<PeerId, Option<String>>,
     judges: LiteMap<PeerId, Judge>,
@@ -143,6 +145,20 @@ impl Property for AdmittedImages {
             Seen::Started(start) => {
                 self.ends(subject.peer);
                 self.readers.extend(start.reads.then_some(subject.peer));
+                self.members.extend((!start.reads).then_some(subject.peer));
+            }
+            Seen::Deviates | Seen::Tampers { .. } => _ = self.members.insert(subject.peer),
+            Seen::Fact(Fact::EvidenceRejected { peer, reason, .. })
+                if reason == "evidence-missing"
+                    && self.judges.get(&subject.peer).is_some_and(|judge| judge.exempts_readers)
+                    && self.readers.contains(peer)
+                    && !self.members.contains(peer) =>
+            {
+                return Err(format!(
+                    "{} requires evidence of the exempt reader {}",
+                    subject.name,
+                    peer.short()
+                ));
             }
             Seen::Exited { .. } | Seen::Killed => self.ends(subject.peer),
             Seen::ExemptsReaders => self.judges.entry(subject.peer).or_default().exempts_readers = true,

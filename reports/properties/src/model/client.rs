@@ -36,6 +36,8 @@ const ROUNDS_KEPT: usize = 32;
 /// In multiples of `resend`: the wait for disclaimers, and the longest pause between two requests for a record.
 const DISCLAIMERS_WAITED: u32 = 5;
 const ASKING_PAUSE: u32 = 8;
+/// How many such intervals without a header make it introduce itself to standbys, one of which may begin a new log.
+const SILENCE: u32 = 10;
 
 #[derive(Debug)]
 pub(super) struct Client {
@@ -90,6 +92,9 @@ struct Own {
     /// The peer to which the envelope is sent.
     recipient: PeerId,
     introduced_at: Time,
+    /// The linked aggregators that have its present bundle, and when it last trusted a header.
+    introduced: BTreeSet<PeerId>,
+    header_at: Time,
     asked_at: Option<Time>,
 }
 
@@ -235,6 +240,7 @@ impl Client {
             }
             Input::Common(machine::Input::Unlinked { peer }) => {
                 told.aggregators.remove(peer);
+                own.introduced.remove(peer);
                 told.delegations.remove(peer);
             }
             Input::Common(machine::Input::Done(done)) => self.finish(done, turn.now),
@@ -293,6 +299,7 @@ impl Client {
                     (own.key_drawn, own.is_key_due_soon) = (now, false);
                 }
                 (own.awaits_bundle, own.enrolled) = (false, false);
+                own.introduced.clear();
             }
             (Done::Sealed { slot, .. }, Some(current)) if own.is_needed => {
                 (current.slot, own.is_asked_for) = (Some(*slot), true);
@@ -405,7 +412,7 @@ impl Client {
             (self.told.headers, self.told.records) = Default::default();
         }
         keep(&mut self.told.headers, header.round, (header.clone(), digest));
-        (self.own.current, self.own.is_needed) = (None, false);
+        (self.own.current, self.own.is_needed, self.own.header_at) = (None, false, now);
         self.advance_series(header, digest, now);
         let patience = now.after(self.config.resend * DISCLAIMERS_WAITED);
         for envelope in self.letters.iter_mut().filter_map(|letter| letter.envelope.as_mut()) {
@@ -685,8 +692,14 @@ impl Client {
     fn judge_requests(&mut self, turn: &Turn<'_>) -> Verdict {
         let Self { config, told, own, letters, series, .. } = self;
         let is_linked = !told.aggregators.is_empty();
-        if turn.says(|sent| matches!(sent, Message::Bundle(_))) {
+        for (aggregator, _) in turn.sent.iter().filter(|(_, sent)| matches!(**sent, Message::Bundle(_))) {
+            own.introduced.insert(*aggregator);
             own.introduced_at = turn.now;
+        }
+        if let Some((header, _)) = told.headers.values().next_back().filter(|_| !own.awaits_bundle)
+            && told.aggregators.difference(&own.introduced).any(|other| *other != header.aggregator)
+        {
+            turn.by(own.header_at.after(config.resend * SILENCE), "introduce itself to a standby")?;
         }
         if is_linked && !own.enrolled && !own.awaits_bundle {
             turn.by(own.introduced_at.after(config.resend * PAUSE_MAX), "ask to be registered")?;

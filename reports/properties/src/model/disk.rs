@@ -16,6 +16,8 @@ use crate::Seen;
 
 /// How long an aggregator may take to store its trusted servers.
 const WRITTEN: Duration = Duration::from_secs(2);
+/// How long a server may take to purge what a snapshot covers. A leader first finishes sending those entries.
+const PURGED: Duration = Duration::from_secs(15);
 
 /// What a power failure would leave of a server's log. All fields but `term` are entry indexes.
 #[derive(Clone, Debug, Default)]
@@ -50,21 +52,42 @@ pub(super) struct Disk {
     believed: Option<(Vec<PeerId>, Time)>,
     instance: Option<UniqueId>,
     is_hindered: bool,
+    /// The trusted servers that this process has last logged.
+    logged: Option<Vec<PeerId>>,
+    /// How many entries that a snapshot covers may stay in the log: some always, and some for a slow follower.
+    kept_max: u64,
+    /// The snapshots that this process has stored without a fault, each with the time by which its entries are purged.
+    purges: Vec<(u64, Time)>,
 }
 
 impl Disk {
     pub(super) fn see(&mut self, now: Time, seen: Seen<'_>) -> Verdict {
         match seen {
+            Seen::Fact(fact @ Fact::ServersBelieved { servers }) => {
+                let is_change = self.logged.replace(servers.clone()).as_ref() != Some(servers);
+                need(is_change, "logs a change of its trusted servers, which are the same as before")?;
+                self.tell(now, fact);
+            }
             Seen::Fact(fact) => self.tell(now, fact),
+            Seen::Configured(config) => {
+                self.kept_max = config.tuning.keep_after_snapshot + config.tuning.snapshot_every;
+                (self.logged, self.purges) = Default::default();
+            }
             Seen::Acknowledges { term, index } => {
                 self.term = self.term.max(term);
                 self.acknowledged = self.acknowledged.max((term, index));
                 need(index <= self.reached, "acknowledges an entry that it has not stored")?;
             }
             Seen::Vouches { record } => self.signed = self.signed.max(self.records.get(&record).copied()),
-            Seen::Stored(stored) => self.compare(stored)?,
+            Seen::Stored(stored) => {
+                self.compare(stored)?;
+                let due = self.purges.extract_if(.., |(_, by)| *by <= now).map(|(index, _)| index).max();
+                let last = due.and_then(|snapshot| snapshot.checked_sub(self.kept_max));
+                need(stored.purged >= last, "keeps entries that a snapshot has long covered")?;
+            }
             Seen::Hindered { over } => {
                 self.is_hindered = !over;
+                self.purges.clear();
                 self.believed.take_if(|(_, written)| !over && now < *written);
             }
             Seen::DiskLost | Seen::FileFailed => self.believed = None,
@@ -89,7 +112,14 @@ impl Disk {
     fn tell(&mut self, now: Time, fact: &Fact) {
         self.cut = None;
         match fact {
-            Fact::Opened { last_log, .. } => *self = Self { reached: *last_log, ..Self::default() },
+            Fact::Opened { last_log, .. } => {
+                *self = Self {
+                    reached: *last_log,
+                    kept_max: self.kept_max,
+                    is_hindered: self.is_hindered,
+                    ..Self::default()
+                }
+            }
             Fact::Spawning { .. } => {
                 (self.term, self.acknowledged, self.snapshot, self.signed) = Default::default();
             }
@@ -99,6 +129,7 @@ impl Disk {
             Fact::SnapshotTaken { index } | Fact::SnapshotInstalled { index } => {
                 self.snapshot = self.snapshot.max(Some(*index));
                 self.reached = self.reached.max(self.snapshot);
+                self.purges.extend((!self.is_hindered).then_some((*index, now.after(PURGED))));
             }
             Fact::RoundFinalized { end } | Fact::RoundApplied { end } => {
                 self.records.insert(end.record, end.index);

@@ -1,5 +1,7 @@
 //! The reference model of a relay: what it puts into its sums, when it sends them, and which peers get its messages.
 
+mod clients;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::machine::Input;
@@ -10,6 +12,7 @@ use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::{Envelope, Header, Message};
 use zipnet_core::wire::relay::{Assignment, RelayMessage, Sum};
 
+use self::clients::Clients;
 use super::signatures::is_in_set;
 use super::turn::{Turn, Verdict, need};
 use super::words::delegates;
@@ -19,6 +22,7 @@ pub(super) struct Relay {
     config: Config,
     /// The linked clients that have asked for a relay.
     subscribers: BTreeSet<PeerId>,
+    clients: Clients,
     round: Option<Round>,
     stopped: bool,
 }
@@ -40,7 +44,13 @@ struct Round {
 
 impl Relay {
     pub(super) fn new(config: &Config) -> Self {
-        Self { config: config.clone(), subscribers: BTreeSet::new(), round: None, stopped: false }
+        Self {
+            config: config.clone(),
+            subscribers: BTreeSet::new(),
+            clients: Clients::default(),
+            round: None,
+            stopped: false,
+        }
     }
 
     pub(super) fn judge(&mut self, turn: &Turn<'_>) -> Verdict {
@@ -56,6 +66,7 @@ impl Relay {
             }
             _ => {}
         }
+        self.clients.judge(turn, &self.subscribers)?;
         if let (Some((from, RelayMessage::Assignment(assignment))), None) =
             (turn.relay_received(), turn.refusal())
         {
