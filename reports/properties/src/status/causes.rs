@@ -91,10 +91,11 @@ fn check_server(reading: &Reading<'_>, part: &ServerPart, shown: &Matters<'_>) -
     let has_quorum = 2 * unable.len() < voters.len();
     let registered = status.servers.iter().filter(|row| row.standing == "registered").count();
     let is_aggregator_away = view.aggregator.is_some_and(|aggregator| !own.reaches(&aggregator));
-    // The cause is what the open round waits for, or what the last abandoned one lacked.
+    // The cause is what the open round waits for, or what an abandoned one lacked. Before a round was finalized,
+    // that may be one whose opening the server has not logged.
     let rounds = || own.applied.round.iter().chain(&own.applied.abandoned);
     let was_awaited = |stage, peers: &BTreeSet<PeerId>| {
-        own.applied.abandoned.is_none()
+        own.applied.missed[1].is_none()
             || rounds().any(|it| it.stage == stage && peers.is_subset(&it.lacking()))
     };
     let hides_peers = shown.contains_key("evidence-refused");

@@ -64,9 +64,9 @@ pub(super) struct Applied {
     pub(super) clients: Option<u32>,
     /// The standing of each server, as a status spells it.
     pub(super) standings: BTreeMap<PeerId, &'static str>,
-    /// The last round that was opened, and the last one that was abandoned.
+    /// The last round that was opened, and those that were abandoned since one was finalized.
     pub(super) round: Option<Opening>,
-    pub(super) abandoned: Option<Opening>,
+    pub(super) abandoned: Vec<Opening>,
     /// How many registered clients each of the last two records lacks.
     pub(super) missed: [Option<u32>; 2],
 }
@@ -219,11 +219,12 @@ impl Applied {
             (Fact::AggregateApplied { .. }, Some(open)) => open.stage = Stage::Partials,
             (Fact::PartialApplied { server, .. }, Some(open)) => _ = open.partials.insert(*server),
             (Fact::RoundAbandoned { .. }, Some(open)) => {
-                self.abandoned = Some(open.clone());
+                self.abandoned.push(open.clone());
                 open.stage = Stage::Nothing;
             }
             (Fact::RoundFinalized { end } | Fact::RoundApplied { end }, Some(open)) => {
                 open.stage = Stage::Nothing;
+                self.abandoned.clear();
                 self.missed = [self.missed[1], open.clients.checked_sub(end.participants)];
             }
             _ => {}

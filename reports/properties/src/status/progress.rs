@@ -1,7 +1,6 @@
 //! The progress rule of the `status` property: a node logs a stall once rounds are overdue, and only then.
 
 use core::time::Duration;
-use std::collections::BTreeSet;
 
 use zipnet_core::types::id::Round;
 use zipnet_core::types::time::Time;
@@ -19,6 +18,8 @@ const LOGGED_WITHIN: Duration = Duration::from_secs(10);
 const STARTING: Duration = Duration::from_secs(5);
 /// A node reads its clock a moment before it reports an event.
 const SLACK: Duration = Duration::from_millis(100);
+/// By how many of its own rounds a client's record may be late, and still count.
+const OWN_ROUNDS: usize = 16;
 /// The causes that a node logs even while rounds are finalized.
 const DESPITE_ROUNDS: [&str; 3] = ["cover-only", "diverged", "unlisted-clients"];
 
@@ -45,8 +46,8 @@ pub(super) struct Progress {
 enum Source {
     /// A server applies them, also those whose roster lacks it.
     Log,
-    /// A client counts the records of these rounds, which it has sealed for or declined.
-    OwnRecords(BTreeSet<Round>),
+    /// A client counts the records of the last rounds that it has sealed for, and of those that it has declined.
+    OwnRecords([Vec<Round>; 2]),
     /// A reader counts every record.
     Records,
     /// An aggregator or a relay logs no record.
@@ -58,7 +59,7 @@ impl Progress {
         let (source, patience) = match &config.part {
             Part::Server(part) => (Source::Log, part.round_period + part.round_deadline),
             Part::Aggregator(_) => (Source::Unseen, PATIENCE_MIN),
-            Part::Client(_) => (Source::OwnRecords(BTreeSet::new()), PATIENCE_MIN),
+            Part::Client(_) => (Source::OwnRecords(Default::default()), PATIENCE_MIN),
             Part::Reader(_) => (Source::Records, PATIENCE_MIN),
         };
         Self {
@@ -81,12 +82,13 @@ impl Progress {
             (Seen::Fact(Fact::RoundFinalized { end } | Fact::RoundApplied { end }), Source::Log) => {
                 self.advance(now, end.round, end.participants);
             }
-            (
-                Seen::Fact(Fact::Sealed { round, .. } | Fact::HeaderUntrusted { round, .. }),
-                Source::OwnRecords(rounds),
-            ) => _ = rounds.insert(*round),
-            (Seen::Fact(Fact::RecordSeen { round, .. }), Source::OwnRecords(own)) if !own.contains(round) => {
+            (Seen::Fact(Fact::Sealed { round, .. }), Source::OwnRecords([own, _]))
+            | (Seen::Fact(Fact::HeaderUntrusted { round, .. }), Source::OwnRecords([_, own])) => {
+                own.insert(0, *round);
+                own.truncate(OWN_ROUNDS);
             }
+            (Seen::Fact(Fact::RecordSeen { round, .. }), Source::OwnRecords(own))
+                if own.iter().all(|rounds| !rounds.contains(round)) => {}
             (
                 Seen::Fact(Fact::RecordSeen { round, participants, .. }),
                 Source::OwnRecords(_) | Source::Records,
