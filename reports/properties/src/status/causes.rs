@@ -36,6 +36,10 @@ pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
         each_applies(&shown, |cause, _| !OF_STALLS.contains(&cause))
             .map_err(|text| format!("{text}: {}", own.progress.age(now)))?;
     }
+    if let (Part::Client(part), Some(_)) = (&own.part, own.contributed) {
+        let is_cover_only = part.min_participants > status.min_participants;
+        same("whether it sends only cover", &shown.contains_key("cover-only"), &is_cover_only)?;
+    }
     match &own.part {
         Part::Server(part) => check_server(reading, part, &shown),
         _ if status.ready && is_stalled == Some(true) => {
@@ -62,7 +66,6 @@ pub(super) fn check_links(own: &Process, shown: &Matters<'_>) -> Result<(), Stri
         "barred" => own.is_barred,
         "declines" => own.declined.is_some(),
         "maybe-unlisted" => own.is_barred || own.declined.is_some(),
-        "cover-only" => client.is_some_and(|part| part.min_participants > 1) && own.contributed.is_some(),
         "not-countersigned" => client.is_some_and(|part| part.requires_countersignatures),
         "evidence-refused" => !peers.is_empty() && peers.is_subset(&own.unattested),
         _ => true,
@@ -104,6 +107,7 @@ fn check_server(reading: &Reading<'_>, part: &ServerPart, shown: &Matters<'_>) -
         "no-quorum" => !has_quorum && (*peers == unable || hides_peers && peers.is_subset(&unable)),
         "majority-lost" => 2 * view.old_disks.len() >= voters.len(),
         "election" => view.leader.is_none() && has_quorum,
+        "link-cut" if now.since(own.relinked_at) < RELINKED => true,
         "link-cut" => {
             peers.is_subset(voters) && !(peers.contains(me) && peers.iter().all(|it| own.reaches(it)))
         }

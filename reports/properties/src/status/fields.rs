@@ -137,7 +137,8 @@ pub(super) fn check_consensus(Reading { now, view, own, all, .. }: &Reading<'_>)
     same("the voters and learners", &(&view.voters, &view.learners), &(&voters, &members.learners))?;
     let mut old_disks = BTreeSet::new();
     for (voter, store) in members.voters.iter().filter(|(voter, _)| own.reaches(voter)) {
-        let Some(other) = all.process_of(voter) else { return Ok(()) };
+        // The link may still be that of an earlier process.
+        let Some(other) = all.process_of(voter).filter(|it| it.reaches(&own.peer)) else { return Ok(()) };
         old_disks.extend((other.store != Some(*store)).then_some(*voter));
     }
     same("the voters with a new disk", &view.old_disks, &old_disks)?;
