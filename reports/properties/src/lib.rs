@@ -106,6 +106,7 @@ use zipnet_core::wire::broadcast::Contents;
 use zipnet_core::wire::message::Record;
 use zipnet_facts::Fact;
 use zipnet_link::config::Config;
+use zipnet_link::control::Fate;
 use zipnet_link::status::View;
 
 /// The node that an observation concerns. It stays the same across restarts, but not across a change of identity.
@@ -183,6 +184,13 @@ pub enum Seen<'a> {
     ExemptsReaders,
     /// The publisher's deadline for this message has passed.
     Expires(RequestId),
+    /// The publisher of an accepted message has got its receipt.
+    Receipt {
+        /// The message.
+        request: RequestId,
+        /// Its outcome and the number of participants, or `None` if the receipt says that the process has ended.
+        got: Option<(Fate, Option<u32>)>,
+    },
     /// A step of the node's state machine.
     Step(Step<'a>),
     /// Something passes the node's control channel.
@@ -326,6 +334,7 @@ impl<'a> Seen<'a> {
             | Self::Status(_)
             | Self::Configured(_)
             | Self::Approves(_)
+            | Self::Receipt { .. }
             | Self::HandsOver
             | Self::Misreports(_)
             | Self::Drifts { .. }

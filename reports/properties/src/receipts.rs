@@ -12,8 +12,11 @@ use zipnet_core::types::id::{Digest, LogId, PeerId, Role, Round};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::{Header, Record};
 use zipnet_facts::Fact;
+use zipnet_link::control::Fate;
 
 use super::{Property, Seen, Subject, hash, messages};
+
+mod publisher;
 
 /// How many headers and records are remembered. Clients report no outcomes for older rounds.
 const NEWEST: usize = 128;
@@ -53,6 +56,7 @@ struct Client {
     repeats: BTreeMap<RequestId, Vec<Digest>>,
     /// A message whose outcome is due at this moment, and the violation if the moment passes without it.
     overdue: Option<(Time, RequestId, String)>,
+    receipts: publisher::Owed,
 }
 
 /// The `NEWEST` most recently added values, by digest.
@@ -94,6 +98,8 @@ struct Sealed {
     payloads: BTreeMap<PeerId, Digest>,
     /// Hashes of what its record holds, if there is one.
     broadcast: Option<BTreeMap<Digest, u32>>,
+    /// The number of participants in that record.
+    participants: Option<u32>,
 }
 
 impl Receipts {
@@ -103,6 +109,7 @@ impl Receipts {
             header: mixed.header.clone(),
             payloads: BTreeMap::new(),
             broadcast: None,
+            participants: None,
         });
         sealed.payloads.entry(client).or_insert_with(|| hash(payload));
     }
@@ -110,6 +117,7 @@ impl Receipts {
     fn record(&mut self, record: &Record) {
         if let Some(sealed) = self.headers.get_mut(&record.header) {
             sealed.broadcast.get_or_insert_with(|| messages(&sealed.header.params, record));
+            sealed.participants.get_or_insert_with(|| record.participants.count_ones());
         }
     }
 
@@ -224,8 +232,15 @@ impl Receipts {
             ));
         }
         let repeats = client.repeats.remove(&request).unwrap_or_default();
-        match client.sealed.remove(&request) {
-            Some((first, _)) if !self.liars => self.judge_series(subject, first, &repeats, outcome, round),
+        let first = client.sealed.remove(&request).map(|(header, _)| header);
+        let mut rounds = repeats.iter().chain(&first).filter_map(|header| self.headers.get(header));
+        let size = rounds.find(|it| it.header.round == round && !self.liars).and_then(|it| it.participants);
+        client
+            .receipts
+            .logs(request, Fate { outcome, round }, size)
+            .map_err(|how| format!("{name} {how}"))?;
+        match first {
+            Some(first) if !self.liars => self.judge_series(subject, first, &repeats, outcome, round),
             Some(_) | None => Ok(()),
         }
     }
@@ -299,6 +314,10 @@ impl Property for Receipts {
             }
             Seen::Expires(request) => {
                 _ = self.clients.entry(subject.node).or_default().expired.insert(request)
+            }
+            Seen::Receipt { request, got } if !subject.liar => {
+                let owed = &mut self.clients.entry(subject.node).or_default().receipts;
+                return owed.gets(request, got).map_err(|how| format!("{} {how}", subject.name));
             }
             Seen::Sealed { request, header } => {
                 return self.sealed(now, subject, request, header);

@@ -71,6 +71,9 @@ impl Site for Machines {
     }
 
     fn hear(&mut self) -> Result<Vec<Heard>, Stop> {
+        for (client, receipt) in self.submissions.receipts() {
+            self.collector.look(client, self.simulation.now(), receipt);
+        }
         let mut told = self.collector.take().map_err(Stop::Breach)?;
         match &self.answers {
             Some(answers) if self.silent => told.extend(answers.replay_outcomes(self.now())),
@@ -348,7 +351,7 @@ impl Site for Machines {
             self.held_back += 1;
         } else {
             self.offer(node, request, &payload);
-            self.submissions.submit(handle, request, payload);
+            self.submissions.submit(node, handle, request, payload);
         }
     }
 
