@@ -1,4 +1,4 @@
-//! Tests that a fault or deviation is refused exactly if it cannot take effect.
+//! Tests that a fault, deviation or workload is refused exactly if it cannot take effect.
 
 use zipnet_scenarios::{Kind, read, read_recorded};
 
@@ -88,12 +88,17 @@ fn a_deviation_needs_its_role_its_layout_and_its_accomplices() {
 fn an_action_needs_a_node_that_it_can_affect_while_it_lasts() {
     let (silent, honest) = (lie("server-1", "say-nothing"), lie("server:all", "honest"));
     let (stop, wait) = ("stop = { node = \"server-1\" }", "wait = { for = \"1s\" }");
+    let (full, sound) =
+        ("disk = { node = 'server-1', state = 'full' }", "disk = { node = 'server:all', state = 'sound' }");
     let table: &[(&[&str], &str)] = &[
         (&[&silent, &honest], "while it lasts"),
         (&[&silent, wait, &honest], ""),
         (&[stop, &silent], "a node that runs"),
         (&[stop, &silent, "start = { node = \"server:all\" }"], ""),
         (&["partition = { node = \"server-1\" }", "heal = {}"], ""),
+        (&[full, sound], "while it lasts"),
+        (&[full, wait, sound], ""),
+        (&["delay-signatures = { node = \"server-1\", for = \"0s\" }"], "above zero"),
         (&["partition = { node = \"server-1\", from = \"server-1\" }"], "another node"),
         (&["partition = { node = \"server-1\", from = \"server-4\" }"], "another node"),
         (&["pause = { node = \"server-1\", for = \"0s\" }"], "above zero"),
@@ -101,7 +106,7 @@ fn an_action_needs_a_node_that_it_can_affect_while_it_lasts() {
         (&["crash = { node = \"server-4\" }"], "has been started"),
         (&[stop, "crash = { node = \"server-1\" }"], ""),
         (&["damage = { node = \"client-1\", how = \"bit-rot\" }"], "databases"),
-        (&["disk = { node = \"server-4\", state = \"full\" }"], "is started"),
+        (&["disk = { node = \"server-4\", state = \"full\" }"], "a node that runs"),
         (&["serve = { node = \"client-3\", state = \"down\" }"], "`archives`"),
     ];
     for (acts, needed) in table {
@@ -134,6 +139,24 @@ fn a_fault_needs_a_running_target_some_time_and_a_strength() {
              do.{verb} = {{ target = '{target}', mean_gap = '1s'{more} }}"
         );
         assert_needs(&scenario("", acts, &fault), needed);
+    }
+}
+
+#[test]
+fn a_strict_scenarios_workload_needs_a_running_client_that_writes_and_some_time() {
+    for (step, node, needed) in [
+        ("act", "client:all", ""),
+        ("act", "client-3", "a client that writes"),
+        ("look", "client:all", "time passes"),
+        ("only-hardened", "client:all", "skipped"),
+        ("last", "client-1", "the target runs"),
+    ] {
+        let workload = format!(
+            "[[workload]]\nid = 'w'\nsay = 's'\nduring = ['{step}']\ndo.publish = {{ node = '{node}', permille = 1 }}"
+        );
+        let text = scenario("", &["stop = { node = 'client-1' }"], &workload);
+        assert_needs(&text, "");
+        assert_needs(&format!("{text}\n[strict]"), needed);
     }
 }
 

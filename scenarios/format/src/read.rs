@@ -31,8 +31,8 @@ pub use effect::can_take_effect;
 use step::condition_fits;
 use tables::{act, calls, each, id, one, one_or_defaults, sentence};
 
-/// Reads a scenario, or returns all its errors in file order. Faults and deviations that cannot take effect are reported
-/// once the file has no other error.
+/// Reads a scenario, or returns all its errors in file order. Faults, deviations and workloads that cannot take effect are
+/// reported once the file has no other error.
 pub fn read(file: &str, text: &str) -> Result<Scenario, Vec<Diagnostic>> {
     let scenario = read_recorded(file, text)?;
     let mut reader = Reader::new(file, text);

@@ -1,4 +1,4 @@
-//! Finds the faults and deviations that take effect in no run. A scenario with one would pass without having tested it.
+//! Finds the faults, deviations and workloads that take effect in no run. A scenario with one would pass without having tested it.
 //!
 //! An action on several nodes is accepted if it can affect one of them.
 
@@ -7,19 +7,25 @@ use super::timeline::{Phase, candidates, executed, includes, phases};
 use crate::diagnostic::Kind;
 use crate::node::{NodeRef, Nodes, Role, Which};
 use crate::reader::Reader;
-use crate::scenario::{Fault, Scenario};
+use crate::scenario::{Fault, Scenario, StepId, Workload};
 use crate::value::{Span, Spread};
-use crate::verbs::{Do, FaultDo};
-use crate::words::Deviation;
+use crate::verbs::{Do, FaultDo, WorkloadDo};
+use crate::words::{Deviation, Disk};
 
 const RUNNING: &str = "a node that runs while it lasts";
 
-/// Reports every fault and action that cannot take effect.
+/// Reports every fault, workload and action that cannot take effect.
 pub(super) fn check(reader: &mut Reader<'_>, scenario: &Scenario) {
     for fault in &scenario.faults {
         if let Some(needed) = fault_lacks(scenario, fault) {
             let found = format!("`{}` on {}, which can have no effect", fault.act.verb(), fault.act.aim().0);
             reader.error(Kind::Unreachable, reader.word_at(fault.place), needed, found);
+        }
+    }
+    for workload in scenario.workloads.iter().filter(|_| scenario.strict.is_some()) {
+        if let Some(needed) = workload_lacks(scenario, workload) {
+            let found = format!("the workload {}, which can publish nothing", workload.id);
+            reader.error(Kind::Unreachable, reader.word_at(workload.place), needed, found);
         }
     }
     for act in executed(scenario).flat_map(|step| &step.acts) {
@@ -28,7 +34,7 @@ pub(super) fn check(reader: &mut Reader<'_>, scenario: &Scenario) {
                 Do::Lie { deviation, .. } => format!("\"{deviation}\""),
                 other => format!("`{}`", other.verb()),
             };
-            let nodes = Vec::from_iter(nodes.0.iter().map(ToString::to_string)).join(", ");
+            let nodes = Vec::from_iter(nodes.iter().map(ToString::to_string)).join(", ");
             let found = format!("{what} on {nodes}, which can have no effect");
             reader.error(Kind::Unreachable, reader.word_at(act.place), needed, found);
         }
@@ -47,18 +53,36 @@ fn fault_lacks(scenario: &Scenario, fault: &Fault) -> Option<&'static str> {
     if target.which == Which::Follower && scenario.deployment(target).servers == 1 {
         return Some("a second server to be the follower");
     }
-    let is_during = |id: &str| fault.during.is_empty() || fault.during.iter().any(|step| step.0 == id);
+    during_lacks(scenario, &fault.during, candidates(scenario, target)).or_else(|| argument_lacks(&fault.act))
+}
+
+/// The same for a workload.
+fn workload_lacks(scenario: &Scenario, workload: &Workload) -> Option<&'static str> {
+    let WorkloadDo::Publish { node: nodes, .. } = &workload.act;
+    let all = nodes.0.iter().flat_map(|reference| candidates(scenario, reference));
+    let writers =
+        Vec::from_iter(all.filter(|(node, number)| !scenario.deployment(node).reads(node.role, *number)));
+    if writers.is_empty() {
+        return Some("a client that writes");
+    }
+    during_lacks(scenario, &workload.during, writers.into_iter())
+}
+
+/// What is missing for one of these nodes to run while time passes in these steps, or in any if none is named.
+fn during_lacks(
+    scenario: &Scenario,
+    during: &[StepId],
+    mut nodes: impl Iterator<Item = (NodeRef, u32)>,
+) -> Option<&'static str> {
+    let is_during = |id: &str| during.is_empty() || during.iter().any(|step| step.0 == id);
     if !executed(scenario).any(|step| is_during(&step.id)) {
         return Some("a step in `during` that is not skipped because of its `hardened`");
     }
-    // Faults end with the last step, which may be a generated one.
-    let is_generated = fault.during.is_empty() && scenario.generated.is_some();
+    // Faults and workloads end with the last step, which may be a generated one.
+    let is_generated = during.is_empty() && scenario.generated.is_some();
     let is_on = |phase: &Phase<'_>| phase.step.map_or(is_generated, |step| is_during(&step.id));
-    let fires = |node| phases(scenario, &node).iter().any(|phase| is_on(phase) && phase.is_active());
-    if !candidates(scenario, target).any(fires) {
-        return Some("a step in which time passes while the target runs");
-    }
-    argument_lacks(&fault.act)
+    let runs = |node| phases(scenario, &node).iter().any(|phase| is_on(phase) && phase.is_active());
+    (!nodes.any(runs)).then_some("a step in which time passes while the target runs")
 }
 
 fn argument_lacks(act: &FaultDo) -> Option<&'static str> {
@@ -89,21 +113,22 @@ fn argument_lacks(act: &FaultDo) -> Option<&'static str> {
 }
 
 /// The nodes of an action that injects a fault, and what it would need in order to take effect, if it cannot.
-fn act_lacks<'a>(scenario: &Scenario, act: &'a Do) -> Option<(&'a Nodes, &'static str)> {
-    let (Do::Lie { node: nodes, .. }
-    | Do::Crash { node: nodes, .. }
-    | Do::Pause { node: nodes, .. }
-    | Do::Partition { node: nodes, .. }
-    | Do::Disk { node: nodes, .. }
-    | Do::Damage { node: nodes, .. }
-    | Do::Serve { node: nodes, .. }
-    | Do::Platform { node: nodes, .. }
-    | Do::Revoke { node: nodes }) = act
-    else {
-        return None;
+fn act_lacks<'a>(scenario: &Scenario, act: &'a Do) -> Option<(&'a [NodeRef], &'static str)> {
+    let nodes = match act {
+        Do::Lie { node, .. }
+        | Do::Crash { node, .. }
+        | Do::Pause { node, .. }
+        | Do::Partition { node, .. }
+        | Do::Disk { node, .. }
+        | Do::Damage { node, .. }
+        | Do::Serve { node, .. }
+        | Do::Platform { node, .. }
+        | Do::Revoke { node } => &node.0[..],
+        Do::DelaySignatures { node, .. } => core::slice::from_ref(node),
+        _ => return None,
     };
     let mut needed = None;
-    for node in nodes.0.iter().flat_map(|reference| candidates(scenario, reference)) {
+    for node in nodes.iter().flat_map(|reference| candidates(scenario, reference)) {
         let lacks = node_lacks(scenario, act, &node)?;
         needed.get_or_insert(lacks);
     }
@@ -116,22 +141,29 @@ fn node_lacks(scenario: &Scenario, act: &Do, node: &(NodeRef, u32)) -> Option<&'
     let all = phases(scenario, node);
     let now = all.iter().position(|phase| phase.act.is_some_and(|other| core::ptr::eq(other, act)))?;
     let has_run = all[..=now].iter().any(|phase| phase.runs);
+    let runs_until = |ends: &dyn Fn(&Do) -> bool| {
+        all[now + 1..].iter().take_while(|phase| !phase.act.is_some_and(ends)).any(Phase::is_active)
+    };
     let (is_effective, needed) = match act {
         Do::Lie { deviation: Deviation::Honest, .. } => return None,
         Do::Lie { deviation, .. } => {
             let is_replaced =
                 |later: &Do| matches!(later, Do::Lie { node: of, .. } if includes(&of.0, &node.0));
-            let mut while_it_lasts =
-                all[now + 1..].iter().take_while(|phase| !phase.act.is_some_and(is_replaced));
             // A key stays leaked, whatever its node does afterwards.
-            let acts =
-                while_it_lasts.any(Phase::is_active) || has_run && *deviation == Deviation::LeakIdentityKey;
+            let acts = runs_until(&is_replaced) || has_run && *deviation == Deviation::LeakIdentityKey;
             deviations::lacks(scenario, *deviation, node).map_or((acts, RUNNING), |needed| (false, needed))
         }
-        Do::Pause { r#for, .. } if r#for.0.greatest().millis() == 0 => (false, "a `for` above zero"),
+        Do::Pause { r#for, .. } | Do::DelaySignatures { r#for, .. } if r#for.0.greatest().millis() == 0 => {
+            (false, "a `for` above zero")
+        }
         Do::Pause { .. } => (all[now].runs, RUNNING),
         Do::Partition { from: Some(from), .. } if !has_other_running(scenario, from, &node.0) => {
             (false, "another node that runs in `from`")
+        }
+        Do::Disk { state, .. } if *state != Disk::Sound => {
+            let is_replaced =
+                |later: &Do| matches!(later, Do::Disk { node: of, .. } if includes(&of.0, &node.0));
+            (runs_until(&is_replaced), RUNNING)
         }
         Do::Damage { .. } if role == Role::Client => {
             (false, "a server or an aggregator, which has databases")
