@@ -148,6 +148,13 @@ impl Options {
         let (others, all): (Vec<_>, Vec<_>) =
             (others.clone().collect(), others.chain(&self.results).collect());
         all.iter().try_for_each(|file| output::prepare_file(file))?;
+        let mut replaced = all.iter().filter(|file| Some(**file) != self.save_baseline.as_ref());
+        if let Some(file) = replaced.find(|file| baselines::are_in(file)) {
+            return Err(fail(
+                Exit::Configuration,
+                format!("{} would be overwritten: it is a baseline", shown(file)),
+            ));
+        }
         let scenarios = tasks.iter().map(|task| Variant::split(Path::new(&task.scenario.path)).1);
         output::refuse_overlap(
             &all,

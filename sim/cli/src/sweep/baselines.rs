@@ -17,6 +17,11 @@ pub(crate) fn read(path: &Path) -> Result<Baselines, String> {
         .map_err(|reason| format!("failed to read {}: {reason}", shown(path)))
 }
 
+/// Whether this is a file with baselines.
+pub(super) fn are_in(path: &Path) -> bool {
+    path.is_file() && read(path).is_ok_and(|found| found != Baselines::default())
+}
+
 /// The baselines that are kept when a file is saved again; none if it does not exist yet.
 pub(super) fn saved(path: &Path) -> Result<Baselines, String> {
     if path.exists() { read(path) } else { Ok(Baselines::default()) }
