@@ -3,7 +3,9 @@
 
 use std::fs;
 
-use crate::support::{Said, has, has_all, json_runs, read_scenario, scratch, shipped, simulator};
+use crate::support::{
+    Said, has, has_all, json_runs, read_scenario, scratch, shipped, shipped_text, simulator,
+};
 
 const HEAD: &str = r#"
 schema = 1
@@ -72,6 +74,67 @@ fn an_outcome_from_before_the_last_action_proves_nothing() {
                 until.outcome = { node = 'client-1', equals = 'landed' }\n";
     has(&run("outcome", step, &[]).exits(0).out, "warning: early-evidence: the outcome came before");
     run("outcome", step, &["--strict"]).exits(3);
+}
+
+#[test]
+fn old_evidence_proves_nothing_in_the_next_step_or_on_a_selected_node() {
+    const NEXT: &str = "[[step]]\nid = 'next'\nsay = 'The next step.'\n";
+    let crash = "do.crash = { node = 'client-3' }\n";
+    let landed = "until.outcome = { node = 'client-1', equals = 'landed' }\n";
+    let publish = format!("do.publish = {{ node = 'client-1', payload = 'x' }}\n{landed}");
+    let restart = NEXT.replace("next", "restart") + "do.restart = { node = 'aggregator-1' }\n";
+    for (name, steps) in [
+        ("next-outcome", format!("{publish}{restart}{NEXT}{landed}")),
+        ("next-state", format!("{crash}{NEXT}until.readiness = {{ node = 'server:all', ready = true }}\n")),
+        ("selected", format!("{crash}until.readiness = {{ node = 'server:follower', ready = true }}\n")),
+    ] {
+        has(&run(name, &steps, &[]).exits(0).out, "warning: early-evidence");
+        run(name, &format!("{steps}[strict]\nleaves = ['stopped-node']\n"), &[]).exits(3);
+    }
+}
+
+#[test]
+fn a_run_without_an_executed_step_is_inconclusive() {
+    let path = scratch("ending").join("skipped.toml");
+    fs::write(&path, HEAD.replace("say = ", "hardened = true\nsay = ") + STOP_AGGREGATOR).unwrap();
+    has(&Said::of(simulator().arg("run").arg(path).arg("--seed=0")).exits(3).out, "every step is skipped");
+}
+
+#[test]
+fn an_unfinished_upgrade_is_left_behind() {
+    let upgrade = |node| {
+        format!("do = [{{ upgrade = {{ node = '{node}' }} }}, {{ restart = {{ node = '{node}' }} }}]\n")
+    };
+    let said = run("half", &upgrade("server-2"), &["--strict"]).exits(6).out;
+    has_all(&said, &["differing-binaries: the binary of server-2 differs", "name it in `leaves`"]);
+    run("whole", &upgrade("server:all"), &["--strict"]).exits(0);
+}
+
+#[test]
+fn lost_messages_and_the_cause_of_any_client_are_left_behind() {
+    let step = "do = [{ set-env = { node = 'client-9', env = { ZIPNET_MIN_PARTICIPANTS = '50' } } }, \
+                { restart = { node = 'client-9' } }, { wait = { for = '12s' } }]\n\
+                [[workload]]\nid = 'w'\nsay = 'Messages expire.'\ndo.publish = { permille = 1000, deadline = '1ms' }\n";
+    let path = scratch("ending").join("lost.toml");
+    fs::write(&path, HEAD.replace("clients = 3", "clients = 9").replace("choices = []\n", "") + step)
+        .unwrap();
+    let said = Said::of(simulator().arg("run").arg(path).args(["--seed=0", "--format=json"])).exits(0);
+    let warnings = &json_runs(&said.out)[0]["warnings"];
+    has(warnings["lost-messages"].as_str().unwrap(), "none landed");
+    has(warnings["cover-only"].as_str().unwrap(), "client-9");
+}
+
+#[test]
+fn no_other_output_replaces_a_baseline() {
+    let (path, text) = (scratch("ending").join("baseline.jsonl"), shipped_text("baseline.jsonl"));
+    fs::write(&path, &text).unwrap();
+    for flag in ["--results", "--junit"] {
+        has(
+            &run("kept", STOP_AGGREGATOR, &[flag, path.to_str().unwrap()]).exits(78).err,
+            "would be overwritten",
+        );
+    }
+    assert_eq!(fs::read_to_string(path).unwrap(), text);
 }
 
 #[test]

@@ -731,6 +731,8 @@ words! {
         NotRestarted = "not-restarted",
         /// Nodes of one role have different values of a variable.
         DifferingSettings = "differing-settings",
+        /// Steps have upgraded only some servers or aggregators, or have given them different binaries.
+        DifferingBinaries = "differing-binaries",
         /// A step has set a duration that is far from its default, or a deadline that rounds keep missing.
         UnusualDuration = "unusual-duration",
         /// Two nodes have the same identity.
@@ -757,6 +759,8 @@ words! {
         ArchiveOutage = "archive-outage",
         /// A step's partition has not been healed.
         Partition = "partition",
+        /// Many messages were lost during the procedure, and none landed.
+        LostMessages = "lost-messages",
     }
 }
 

@@ -355,7 +355,9 @@ impl<S: Site> Run<'_, S> {
         }
         for node in nodes {
             let built = self.site.cast_mut().images.install(*node, image, upgrade);
-            let installed = self.site.install(*node, built.as_ref().map_or(&upgrade, |(_, binary)| binary));
+            let binary = built.as_ref().map_or(upgrade, |(_, binary)| *binary);
+            self.machines.binaries.insert(*node, binary);
+            let installed = self.site.install(*node, &binary);
             installed.map_err(|refusal| self.impossible(act.verb(), line, refusal))?;
             self.machines.unbooted.insert(*node, act.verb());
             let Some((built, _)) = built else { continue };

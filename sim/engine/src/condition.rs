@@ -50,6 +50,15 @@ impl Wait {
         self.condition.verb()
     }
 
+    pub(super) fn is_for(&self, condition: &Condition) -> bool {
+        self.condition == *condition
+    }
+
+    /// The clients whose outcomes are awaited, if that is the condition.
+    pub(super) fn publishers(&self) -> Option<&[NodeId]> {
+        matches!(self.condition, Condition::Outcome { .. }).then_some(&self.nodes)
+    }
+
     /// This wait counted from an earlier mark, if it is for something that an earlier action may cause just once.
     pub(super) fn counted_from(&self, mark: &Mark) -> Option<Self> {
         let is_single = match &self.condition {
@@ -455,7 +464,7 @@ impl<S: Site> Run<'_, S> {
         }
     }
 
-    fn fate(&self, node: NodeId) -> Option<Fate> {
+    pub(super) fn fate(&self, node: NodeId) -> Option<Fate> {
         let (process, request) = self.requests.get(&node)?;
         self.witness.of(node).outcome(*process, *request)
     }

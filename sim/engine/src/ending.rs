@@ -8,19 +8,21 @@ use zipnet_reports_format::{Class, Verdict};
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::Strict;
 use zipnet_scenarios_format::value::Span;
-use zipnet_scenarios_format::words::Word as _;
+use zipnet_scenarios_format::words::{Leftover, Word as _};
 
+use super::oversights::Note;
 use super::story::Causes;
 use super::{Found, Going, Run};
 use crate::site::cast::NodeId;
 use crate::site::effective::Effective;
 use crate::site::{Site, Submission};
 
-/// The names of the two checks, and their statements.
+/// The name of the check that the instance delivers a message.
 const DELIVERS: &str = "ends-healthy";
 const DELIVERS_SENTENCE: &str =
     "When the procedure and its faults are over, the instance delivers a new message.";
-const TIDY: &str = "nothing-left-behind";
+/// The name of the check for what a procedure leaves behind.
+pub const NOTHING_LEFT_BEHIND: &str = "nothing-left-behind";
 const TIDY_SENTENCE: &str = "The procedure leaves nothing behind that `[strict]` does not declare.";
 
 /// A message has this time to land before another client is given one as well.
@@ -29,6 +31,9 @@ const ATTEMPT: Patience = Patience { least: Duration::from_secs(10), periods: 3 
 const DELIVERY: Patience = Patience { least: Duration::from_secs(120), periods: 40 };
 /// A stall cause lasts if a node reports it throughout this time. A client that missed a repeat may be out for 29 rounds.
 const LASTING: Patience = Patience { least: Duration::from_secs(60), periods: 32 };
+
+/// Collisions and faults do not explain the loss of this many messages, if none lands.
+const LOST_MANY: u64 = 20;
 
 /// How often nodes are asked whether they still report a cause.
 const STATUS_INTERVAL: Duration = Duration::from_secs(2);
@@ -56,6 +61,7 @@ impl<S: Site> Run<'_, S> {
             return Ok(());
         }
         self.site.note("final checks");
+        let losses = self.losses();
         let mut is_stalled = false;
         for home in self.instances_in_service() {
             let Err(how) = self.deliver(home).await? else { continue };
@@ -70,7 +76,14 @@ impl<S: Site> Run<'_, S> {
         }
         // Without rounds, nearly every node has a cause.
         let causes = if is_stalled { Causes::new() } else { self.lasting_causes(&declared).await? };
-        self.report_leftovers(&declared, &causes)
+        self.report_leftovers(&declared, losses, &causes)
+    }
+
+    /// The messages so far, if many were lost and none has landed.
+    fn losses(&self) -> Option<Note> {
+        let totals = self.witness.totals();
+        (totals.landed == 0 && totals.lost >= LOST_MANY)
+            .then(|| (Leftover::LostMessages, format!("{} messages were lost, and none landed", totals.lost)))
     }
 
     /// The instances in which a server and a publisher are running, or else the main one.
@@ -149,10 +162,11 @@ impl<S: Site> Run<'_, S> {
         Ok(lasting)
     }
 
-    fn report_leftovers(&mut self, declared: &Strict, causes: &Causes) -> Going {
+    fn report_leftovers(&mut self, declared: &Strict, losses: Option<Note>, causes: &Causes) -> Going {
         let notes = self.left_undone().into_iter().chain(self.inconsistencies()).chain(self.open_partition());
-        let notes = notes.filter(|(kind, _)| !declared.leaves.contains(kind));
+        let notes = notes.chain(losses).filter(|(kind, _)| !declared.leaves.contains(kind));
         let notes = notes.map(|(kind, text)| (kind.name().to_owned(), text));
+        let lasting = causes.len();
         let causes = causes.iter().map(|(name, (nodes, text))| {
             (name.clone(), format!("{}: {}", self.names(nodes), self.named(text)))
         });
@@ -164,10 +178,20 @@ impl<S: Site> Run<'_, S> {
         if left.is_empty() {
             return Ok(());
         }
-        let lines = Vec::from_iter(left.iter().map(|(kind, text)| format!("{kind}: {text}")));
-        let found =
-            Found::new(Verdict::NotConverged, TIDY, TIDY_SENTENCE, lines.join("\n") + &self.timeline());
-        let class = Class { causes: left.into_iter().map(|(kind, _)| kind).collect(), ..Class::of(TIDY) };
+        let mut lines = Vec::from_iter(left.iter().map(|(kind, text)| format!("{kind}: {text}")));
+        let keys = [("`leaves`", left.len() > lasting), ("`causes`", lasting > 0)];
+        let keys = Vec::from_iter(keys.into_iter().filter_map(|(key, applies)| applies.then_some(key)));
+        lines.push(format!("note: if this is intended, name it in {} of `[strict]`", keys.join(" or ")));
+        let found = Found::new(
+            Verdict::NotConverged,
+            NOTHING_LEFT_BEHIND,
+            TIDY_SENTENCE,
+            lines.join("\n") + &self.timeline(),
+        );
+        let class = Class {
+            causes: left.into_iter().map(|(kind, _)| kind).collect(),
+            ..Class::of(NOTHING_LEFT_BEHIND)
+        };
         Err(Found { class, ..found }.into())
     }
 

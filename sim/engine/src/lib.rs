@@ -41,6 +41,7 @@ use crate::site::{Breach, Heard, Outcome, Site, Stop};
 mod act;
 mod condition;
 mod ending;
+mod evidence;
 mod examine;
 mod fault;
 mod firing;
@@ -58,6 +59,7 @@ mod witness;
 mod workload;
 
 use condition::Wait;
+pub use ending::NOTHING_LEFT_BEHIND;
 use fault::Faults;
 use idle::Idle;
 use story::Action;
@@ -204,6 +206,8 @@ struct Run<'a, S> {
     is_migrated: bool,
     /// The last message that a step gave to each client, as the process number and the request ID.
     requests: LiteMap<NodeId, (u64, RequestId)>,
+    /// Those of them that had their outcomes before the last action other than `publish`.
+    settled: BTreeSet<(NodeId, RequestId)>,
     /// The `eventually` expectations that are awaited in the background.
     pending: Vec<Pending>,
     sometimes: BTreeMap<String, bool>,
@@ -273,6 +277,7 @@ impl<'a, S: Site> Run<'a, S> {
             disks_replaced: 0,
             is_migrated: false,
             requests: LiteMap::new(),
+            settled: BTreeSet::new(),
             pending: Vec::new(),
             sometimes: BTreeMap::new(),
             situations: BTreeSet::new(),

@@ -12,9 +12,9 @@ use zipnet_scenarios_format::words::{Disk, Hosting, Leftover, Platform, Word as 
 
 use super::examine::shown;
 use super::{Run, usage};
-use crate::site::Site;
 use crate::site::cast::{Cast, NodeId};
 use crate::site::effective::Effective;
+use crate::site::{Site, Upgrade};
 
 /// How many nodes a list names.
 const NAMED_MAX: usize = 3;
@@ -39,6 +39,7 @@ pub(super) struct Machines {
     pub(super) disks: LiteMap<NodeId, Disk>,
     pub(super) platforms: LiteMap<NodeId, Platform>,
     pub(super) images: LiteMap<NodeId, Image>,
+    pub(super) binaries: LiteMap<NodeId, Upgrade>,
     /// By server: the aggregator that its operator approved last.
     pub(super) approvals: LiteMap<NodeId, NodeId>,
     /// Pairs of a client and a server whose operator refuses it.
@@ -132,6 +133,7 @@ impl<S: Site> Run<'_, S> {
         };
         for peers in grouped(nodes.iter().map(kind)).values() {
             found.extend(of_kind(Leftover::DifferingSettings, self.differing_settings(peers)));
+            found.extend(of_kind(Leftover::DifferingBinaries, self.differing_binaries(peers)));
         }
         found
     }
@@ -323,6 +325,18 @@ impl<S: Site> Run<'_, S> {
                     .then(|| format!("{name} differs: {}", Vec::from_iter(described).join("; ")))
             })
             .collect()
+    }
+
+    /// The nodes of one role whose binary differs from that of the first. Members upgrade their clients at their own pace,
+    /// and a rolling upgrade may not have reached a node yet.
+    fn differing_binaries(&self, nodes: &[NodeId]) -> Option<String> {
+        let binary = |node: &NodeId| self.machines.binaries.get(node).filter(|it| !it.is_original);
+        let (same, others): (Vec<_>, Vec<_>) =
+            nodes.iter().partition(|node| binary(node) == binary(&nodes[0]));
+        (!others.is_empty() && self.each.is_none() && self.site.cast().get(nodes[0]).role != Role::Client)
+            .then(|| {
+                format!("the binary of {} differs from that of {}", self.names(&others), self.names(&same))
+            })
     }
 
     /// The first few names, and how many more there are.

@@ -2,18 +2,14 @@
 
 use zipnet_facts::ExitCode;
 use zipnet_reports_format::{Class, Seconds, Step, StepOutcome, Verdict};
-use zipnet_scenarios_format::node::{NodeRef, Which};
 use zipnet_scenarios_format::scenario::{self, Expectation, ForEach, Placed, StepId, Until};
 use zipnet_scenarios_format::verbs::{Check as Examined, Condition, Do};
 
 use super::condition::Wait;
+use super::evidence::{EARLY, EARLY_EVIDENCE};
 use super::{End, Found, Going, Mark, Pending, Run};
 use crate::site::cast::NodeId;
 use crate::site::{Judged, Site};
-
-/// The kind of the warning about a wait that an earlier action has satisfied, and the end of its text.
-const EARLY_EVIDENCE: &str = "early-evidence";
-const EARLY: &str = "so it says nothing about that action";
 
 /// The last action of a step other than `wait`. The step's conditions count only what follows it.
 struct LastAction {
@@ -47,7 +43,16 @@ impl<S: Site> Run<'_, S> {
             next = end;
         }
         self.step = None;
+        if let Some(first) = steps.first().filter(|_| !steps.iter().any(|step| self.is_executed(step))) {
+            let why = "every step is skipped because of its `hardened`".to_owned();
+            self.not_judged(&first.id, &first.say, first.place.line, why);
+        }
         Ok(())
+    }
+
+    /// Whether a step runs in the scenario's configuration.
+    pub(super) fn is_executed(&self, step: &scenario::Step) -> bool {
+        step.hardened.is_none_or(|hardened| hardened == self.scenario.hardened)
     }
 
     /// The nodes that a `for_each` group iterates over.
@@ -60,7 +65,7 @@ impl<S: Site> Run<'_, S> {
 
     async fn carry_out_step(&mut self, place: usize) -> Going {
         let step = &self.scenario.steps[place];
-        if step.hardened.is_some_and(|hardened| hardened != self.scenario.hardened) {
+        if !self.is_executed(step) {
             return Ok(());
         }
         let turn = self.each.map(|node| format!("[{}]", self.name(node))).unwrap_or_default();
@@ -117,7 +122,8 @@ impl<S: Site> Run<'_, S> {
 
     async fn do_and_see(&mut self, place: usize) -> Going {
         let step = &self.scenario.steps[place];
-        let last = self.do_actions(step).await?;
+        let last = self.do_actions(place).await?;
+        let mut waits = Vec::new();
         for until in &step.untils {
             self.verb = until.condition.verb();
             // An action causes its log events while it lasts, but only later rounds show that it did no harm.
@@ -125,7 +131,9 @@ impl<S: Site> Run<'_, S> {
             let mark = if is_for_rounds { last.ended.clone() } else { last.began.clone() };
             let wait = self.begin_wait(&until.condition, mark).await?;
             self.wait_until(step, until, &wait).await?;
+            waits.push(wait);
         }
+        self.judge_outcomes(step, &waits);
         for check in &step.checks {
             self.verb = check.verb.verb();
             self.look()?;
@@ -145,21 +153,21 @@ impl<S: Site> Run<'_, S> {
     }
 
     /// Carries out the actions of a step.
-    async fn do_actions(&mut self, step: &scenario::Step) -> Going<LastAction> {
+    async fn do_actions(&mut self, place: usize) -> Going<LastAction> {
+        let step = &self.scenario.steps[place];
         let changes = |act: &Placed<Do>| !matches!(act.verb, Do::Wait { .. });
         let first = step.acts.iter().position(changes).unwrap_or(0);
         let mut last = LastAction { began: self.mark.clone(), ended: self.mark.clone() };
-        let (mut already, mut has_early_outcomes) = (Vec::new(), false);
-        for (place, act) in step.acts.iter().enumerate() {
-            if changes(act) && place > 0 {
+        let mut held = None;
+        for (index, act) in step.acts.iter().enumerate() {
+            if changes(act) && index > 0 {
                 last.began = self.mark_now()?;
             }
-            if place == first {
-                already = self.already(&step.untils, &last.began).await;
+            if index == first {
+                held = self.held_before(place, &last.began).await;
             }
-            if changes(act) && place > first {
-                has_early_outcomes =
-                    !matches!(act.verb, Do::Publish { .. }) && self.has_only_outcomes(step).await;
+            if changes(act) && !matches!(act.verb, Do::Publish { .. }) {
+                self.settle_outcomes();
             }
             self.verb = act.verb.verb();
             self.record_act(&act.verb);
@@ -168,34 +176,10 @@ impl<S: Site> Run<'_, S> {
                 last.ended = self.mark_now()?;
             }
         }
-        // A wait that already held is acceptable as a guard, provided that another wait of the step did not hold.
-        let mut is_vacuous = already.len() == step.untils.len();
-        for (until, wait) in &already {
-            is_vacuous = is_vacuous && self.is_met(wait, until.place.line).await?;
-        }
-        if let Some((until, _)) = already.first().filter(|_| is_vacuous) {
-            let why = format!(
-                "{} was already true before the `do` of this step and is still true right after it, so \
-                 waiting for it proves nothing; use `check`, or wait for something that the `do` changes",
-                until.condition.verb()
-            );
-            self.not_judged(&step.id, &step.say, until.place.line, why);
-        }
-        if let Some(until) = step.untils.first().filter(|_| has_early_outcomes) {
-            let why = format!("the outcome came before the last action of the step {}, {EARLY}", step.id);
-            if self.scenario.strict.is_some() {
-                self.not_judged(&step.id, &step.say, until.place.line, why);
-            } else {
-                self.warn(EARLY_EVIDENCE, why);
-            }
+        if let Some(held) = held {
+            self.judge_held(step, held).await?;
         }
         Ok(last)
-    }
-
-    /// Whether a step waits for nothing but outcomes that are known already. Unlike a state, an outcome never changes.
-    async fn has_only_outcomes(&mut self, step: &scenario::Step) -> bool {
-        step.untils.iter().all(|until| matches!(until.condition, Condition::Outcome { .. }))
-            && self.already(&step.untils, &self.mark.clone()).await.len() == step.untils.len()
     }
 
     /// A mark behind everything that the nodes have reported so far.
@@ -231,19 +215,6 @@ impl<S: Site> Run<'_, S> {
             }
             self.pass_for(S::LOOK).await?;
         }
-    }
-
-    /// The waits of a step that already hold before it acts. Waits that would draw a node are skipped.
-    async fn already<'u>(&mut self, untils: &'u [Until], mark: &Mark) -> Vec<(&'u Until, Wait)> {
-        let mut already = Vec::new();
-        for until in untils.iter().filter(|until| is_fixed(&until.condition)) {
-            // Nodes that have not started yet cannot be examined.
-            let Ok(wait) = self.begin_wait(&until.condition, mark.clone()).await else { continue };
-            if self.is_met(&wait, until.place.line).await.unwrap_or(false) {
-                already.push((until, wait));
-            }
-        }
-        already
     }
 
     /// The exit codes that a step expects from its nodes.
@@ -317,29 +288,5 @@ impl<S: Site> Run<'_, S> {
         }
         self.pending = open;
         Ok(())
-    }
-}
-
-/// Whether a condition selects the same nodes before and after a step's actions.
-fn is_fixed(condition: &Condition) -> bool {
-    let fixed = |node: &NodeRef| match node.which {
-        Which::Number(_) | Which::All | Which::Each => true,
-        Which::Any | Which::Rest | Which::Leader | Which::Follower | Which::Target => false,
-    };
-    match condition {
-        Condition::RoundsFinalized { node, .. }
-        | Condition::LogEvent { node, .. }
-        | Condition::Exited { node, .. }
-        | Condition::Refused { node, .. }
-        | Condition::Metric { node, .. }
-        | Condition::Readiness { node, .. }
-        | Condition::CaughtUp { node, .. }
-        | Condition::Outcome { node, .. } => node.0.iter().all(fixed),
-        Condition::Status { node, names, .. } => node.0.iter().chain(names).all(fixed),
-        Condition::Voters { includes, excludes, .. } => {
-            let nodes = [includes, excludes].into_iter().flatten();
-            nodes.flat_map(|nodes| &nodes.0).all(fixed)
-        }
-        Condition::Leader {} | Condition::Registered { .. } | Condition::Stalled { .. } => true,
     }
 }

@@ -24,9 +24,6 @@ use crate::site::cast::NodeId;
 const EARLIER_MAX: usize = 4;
 const SINCE_MAX: usize = 8;
 
-/// How many clients are asked for their status.
-const CLIENTS_MAX: usize = 8;
-
 /// Causes that usually follow from another one. They are listed last.
 const SYMPTOMS: [&str; 14] = [
     "aggregator-away",
@@ -252,12 +249,7 @@ impl<S: Site> Run<'_, S> {
 
     async fn reports(&self, ignored: &[&str]) -> Reports {
         let mut reports = Reports::default();
-        let mut clients = 0;
-        for (node, member) in self.site.cast().all().filter(|(node, _)| self.site.is_up(*node)) {
-            clients += usize::from(member.role == Role::Client);
-            if member.role == Role::Client && clients > CLIENTS_MAX {
-                continue;
-            }
+        for (node, _) in self.site.cast().all().filter(|(node, _)| self.site.is_up(*node)) {
             let mut matters: Vec<_> = match self.site.status(node).await {
                 None => vec![("no-answer".to_owned(), "the node does not answer".to_owned())],
                 Some(status) => {

@@ -252,7 +252,7 @@ fn introduce(trace: &Trace) {
 
 fn conclude(result: &RunResult) {
     let RunResult { verdict, simulated_s, events, .. } = result;
-    to_stdout(&format!("{verdict} after {simulated_s} s and {events} events{}", gloss(*verdict)));
+    to_stdout(&format!("{verdict} after {simulated_s} s and {events} events{}", gloss(result)));
     if result.failure.is_some() {
         to_stdout(&describe(result));
     }

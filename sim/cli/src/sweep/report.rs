@@ -206,7 +206,7 @@ impl<'o> Reporter<'o> {
         }
         if self.options.format == Format::Human {
             let lead = self.layout.paint(result.exit(), &format!("{:>7} {}", "---", result.verdict)) + " ";
-            let title = format!("{} seed {}{}", task.scenario.name, result.seed, gloss(result.verdict));
+            let title = format!("{} seed {}{}", task.scenario.name, result.seed, gloss(result));
             let mut lines = vec![terminal::wrap_to(self.layout.width, &lead, &title), describe(result)];
             lines.extend(trace.map(|it| verbatim(&format!("zipnet-sim show {}", one::quoted_path(&it)))));
             self.line(&(lines.join("\n") + "\n"));

@@ -140,7 +140,9 @@ impl Committee {
             return;
         }
         if !self.archives.is_empty() {
-            let body = format!("do.serve = {{ node = {}, state = \"sound\" }}", names(&self.archives));
+            // The readers may have caught up already, which the `wait` makes acceptable.
+            let repair = format!("serve = {{ node = {}, state = \"sound\" }}", names(&self.archives));
+            let body = format!("do = [{{ {repair} }}, {{ wait = {{ for = \"0s\" }} }}]");
             self.step("serve", "The web servers are repaired.", &body);
         }
         let body = format!("until.caught-up = {{ node = {}, within = \"10m\" }}", names(&self.readers));

@@ -2,6 +2,7 @@
 
 use zipnet_reports::words::{one_line, printable};
 use zipnet_reports::{RunResult, Verdict};
+use zipnet_sim_engine::NOTHING_LEFT_BEHIND;
 
 use super::lines::{INDENT, verbatim};
 use crate::sweep::process::Broken;
@@ -18,9 +19,14 @@ pub(crate) fn describe(result: &RunResult) -> String {
 }
 
 /// Explains the name of a verdict, behind which it is printed. Empty if the name is clear.
-pub(crate) const fn gloss(verdict: Verdict) -> &'static str {
-    match verdict {
+pub(crate) fn gloss(result: &RunResult) -> &'static str {
+    match result.verdict {
         Verdict::Held => " (passed)",
+        Verdict::NotConverged
+            if result.failure.as_ref().is_some_and(|it| it.property == NOTHING_LEFT_BEHIND) =>
+        {
+            " (unfinished)"
+        }
         Verdict::NotConverged => " (timed out)",
         Verdict::Diverged => " (a repetition had other events)",
         Verdict::Violated | Verdict::Inconclusive => "",
