@@ -24,6 +24,7 @@ use zipnet_link::drivers::reader::Consumer as _;
 use zipnet_link::host::lock;
 
 use super::*;
+use crate::trust::Trust;
 
 const INSTANCE: &str = "acme.test";
 const PINNED: u8 = 1;
@@ -531,4 +532,38 @@ fn a_missed_log_is_named_with_the_archive_that_lacks_it() {
         world.read(&[after.position()], &[&live], &[&old, &missed]);
         assert_eq!(world.warnings.contains("has ended, but was not read"), is_named, "{}", world.warnings);
     }
+}
+
+/// The next statement of the one operator, in which it resigns.
+fn resignation() -> Statement {
+    Declaration { instance: INSTANCE.to_owned(), sequence: 1, ..Declaration::default() }.sign(&key(100))
+}
+
+#[test]
+fn suspended_pins_anchor_no_record() {
+    let local = [key(3).peer()].into();
+    let mut trust = Trust { local, operators: Some(operators(&[])), ..Trust::default() };
+    assert_eq!(trust.anchors().len(), 2);
+    trust.operators.as_mut().unwrap().update(resignation(), &Strict).unwrap();
+    assert_eq!(trust.anchors().len(), 0);
+}
+
+#[test]
+fn a_former_statement_excuses_no_signer_unless_its_servers_have_signed() {
+    let unsigned = SignedRecord::new(pinned(1, [1]).remove(0).record);
+    let former = vec![resignation(), statement(RETIRED, &[])];
+    let trust = Trust { operators: Some(operators(&[])), former, ..Trust::default() };
+    assert_eq!(trust.missing_signers(&unsigned), [key(PINNED).peer()]);
+}
+
+#[test]
+fn a_log_has_not_ended_until_all_operators_name_its_end() {
+    let [one, other] = [1, 2].map(|log| pinned(log, [1]).remove(0));
+    let ended_logs = |end: &Delivered| {
+        let statements = vec![statement(PINNED, &[&one]), statement(3, &[end]).declares.sign(&key(101))];
+        let operators = Operators::new(Instance::new(INSTANCE).unwrap(), statements, None, &Strict).unwrap();
+        Trust { operators: Some(operators), ..Trust::default() }.ended_logs()
+    };
+    assert_eq!(ended_logs(&one), [one.record.log]);
+    assert_eq!(ended_logs(&other).len(), 0);
 }

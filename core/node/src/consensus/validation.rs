@@ -504,6 +504,7 @@ mod tests {
             (id(11), Err(Refusal::Retired), Err(Refusal::Retired)),
             (id(12), Err(Refusal::NotMember), Err(Refusal::NotMember)),
             (old_disk, Err(Refusal::NotMember), Err(Refusal::NotMember)),
+            (raft(1, 2), Err(Refusal::NotMember), Err(Refusal::NotMember)),
         ];
         for (from, leads, stands) in table {
             assert_eq!(may_send(SenderRole::Leader, from, known), leads, "{from}");
@@ -518,6 +519,14 @@ mod tests {
             Request::Transfer { from: Vote::new_committed(1, NodeId(id(2))), to: id(1), last: None };
         assert_eq!(check_transfer(&transfer, known), Ok(()));
         assert_eq!(check_transfer(&transfer, fresh), Err(Refusal::Misdirected));
+    }
+
+    #[test]
+    fn no_request_comes_from_this_node() {
+        let vote = Vote::new_committed(1, NodeId(id(2)));
+        let request = Request::Append { vote, prev: None, entries: vec![], commit: None };
+        assert_eq!(check_sender(id(1), id(2), &request), Ok(()));
+        assert_eq!(check_sender(id(2), id(2), &request), Err(Refusal::Impersonation));
     }
 
     #[test]
@@ -681,6 +690,15 @@ mod tests {
     }
 
     #[test]
+    fn the_committed_membership_is_not_replaced_even_if_the_commit_index_lags() {
+        let found = with_log(None, |local| {
+            let lagging = LocalLog { committed: Some(place(4, 20)), ..*local };
+            validate_append(&lagging, 5, Some(&place(4, 21)), &[blank(5, 22)], None)
+        });
+        assert_eq!(found, Err(Refusal::Contradiction));
+    }
+
+    #[test]
     fn a_leader_does_not_contradict_itself() {
         let accepted = Some(place(4, 28));
         let table = [
@@ -746,6 +764,25 @@ mod tests {
         assert_eq!(found(accepted, place(4, 40)), Err(Refusal::Contradiction));
         assert_eq!(found(accepted, place(5, 40)), Ok(Installation::Replace));
         assert_eq!(found(Some(place(4, 28)), place(5, 28)), Err(Refusal::Contradiction));
+    }
+
+    #[test]
+    fn a_snapshot_truncates_no_entry_of_its_leaders_term() {
+        // The uncommitted entries are of term 6, and the snapshot ends after them in term 5.
+        let entry = |index: u64| (index <= 29).then(|| place(if index <= 24 { 4 } else { 6 }, index));
+        let meta = SnapshotMeta {
+            last_log_id: Some(place(5, 40)),
+            last_membership: StoredMembership::new(Some(place(4, 22)), members(&[&[1, 2]], &[])),
+        };
+        for (term, expected) in [(6, Err(Refusal::Contradiction)), (7, Ok(Installation::TruncateAndReplace))]
+        {
+            let vote = Vote::new_committed(term, NodeId(id(2)));
+            let found = with_log(None, |local| {
+                let later = LocalLog { last: Some(place(6, 29)), entry: &entry, ..*local };
+                validate_snapshot(&later, &vote, &meta)
+            });
+            assert_eq!(found, expected, "term {term}");
+        }
     }
 
     #[test]

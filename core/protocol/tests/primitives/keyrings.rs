@@ -7,6 +7,7 @@ use zipnet_core::crypto::key::{PublicKey, RoundSecret};
 use zipnet_core::crypto::pad::PadParty;
 use zipnet_core::crypto::tree::Tree;
 use zipnet_core::keyring::{Begun, Keyring, Share};
+use zipnet_core::layout::coded::{Code, LotRange};
 use zipnet_core::layout::fold::{Fold, xor_into};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::layout::partial::finalise;
@@ -16,6 +17,7 @@ use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::types::id::{Counter, Digest, Epoch, GroupId, LogId, PeerId, Role, Round, UniqueId};
 use zipnet_core::wire::message::{AnnouncedState, Bundle, Envelope, Floors, Header, Partial, RosterServer};
 use zipnet_core::wire::registry::ClientRegistry;
+use zipnet_core::wire::series::Repeat;
 
 use super::sample::{self, ROUND};
 use super::signatures::{is_signed, is_signed_by};
@@ -211,6 +213,7 @@ fn a_round_key_keeps_its_promises() {
     let next = later(&header, 1);
     promised(server, 1, &next);
     assert_eq!(promise(server, 1, &header), withheld(&header), "the newest promise only");
+    assert_eq!(disclaim(server, 1, &header), withheld(&header), "nor is an older one disclaimed");
     assert!(matches!(disclaim(server, 1, &next), Done::Disclaimed(_)));
     assert!(matches!(disclaim(server, 1, &next), Done::Disclaimed(_)), "said again, it is the same");
     assert_eq!(partial(server, 1, &next, &clients), withheld(&next), "it was disclaimed");
@@ -219,6 +222,7 @@ fn a_round_key_keeps_its_promises() {
     let last = later(&header, 2);
     promised(server, 1, &last);
     announce(server, 2, true);
+    assert_eq!(promise(server, 1, &last), withheld(&last), "the key before promises nothing");
     for epoch in [1, 2] {
         assert_eq!(
             partial(server, epoch, &last, &clients),
@@ -499,4 +503,20 @@ fn no_partial_includes_a_client_that_the_header_signature_excluded() {
     shifted.apply(&[Bundle { peer: PeerId::default(), ..registry.bundles()[0].clone() }], &[], Counter(2));
     assert_eq!(partial(&all, &shifted), withheld(&header));
     assert!(matches!(partial(&all[1..], &registry), Done::PartialMade(_)));
+}
+
+#[test]
+fn no_partial_is_made_for_a_repeat_of_another_first_round() {
+    let Story { mut servers, registry, header, .. } = story();
+    let (server, clients) = (&mut servers[0], ends(&registry));
+    let coded = Arc::new(changed(&*header, |it| it.params = RoundParams::coded(Code::DEFAULT)));
+    signed_partial(server, &coded, &clients);
+    let repeat = |rounds: u64, first: Digest| {
+        let repeat = Some(Repeat { first, lots: LotRange::ALL });
+        Arc::new(changed(&*later(&coded, rounds), |it| it.repeat = repeat))
+    };
+    let foreign = repeat(1, Digest([9; 32]));
+    promised(server, 1, &foreign);
+    assert_eq!(partial(server, 1, &foreign, &clients), withheld(&foreign));
+    signed_partial(server, &repeat(2, coded.digest()), &clients);
 }

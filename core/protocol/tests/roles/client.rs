@@ -392,6 +392,9 @@ fn record_that_does_not_fit_its_header_is_refused() {
     // A record of an unseen round, signed by an unknown server.
     let unseen = Record { round: Round(9), servers: vec![play.cast.server(3)], ..good };
     assert_eq!(refusals(&hear_record(&mut play, &unseen, &[3])), [Refused::WrongRoster]);
+    // One that lists a known server twice.
+    let twice = Record { servers: [0, 1, 2, 2].map(|index| play.cast.server(index)).to_vec(), ..unseen };
+    assert_eq!(refusals(&hear_record(&mut play, &twice, &[0, 1, 2])), [Refused::WrongRoster]);
 }
 
 #[test]
@@ -911,4 +914,15 @@ fn round_below_the_clients_floor_gets_cover() {
         assert_eq!(envelopes_for(&mut play, &Plan::round(round)), 1);
         assert_eq!(play.machine.backlog(), backlog);
     }
+}
+
+#[test]
+fn a_client_seals_in_no_more_logs_than_it_can_remember() {
+    let mut play = plain();
+    let first_round = |number: u8| Plan { log: LogId([number; 32]), ..Plan::round(1) };
+    for number in 100..164 {
+        assert_eq!(envelopes_for(&mut play, &first_round(number)), 1, "log {number}");
+    }
+    let (_, effects) = join(&mut play, &first_round(164));
+    assert_eq!((bodies(&effects).len(), untrusted(&effects)), (0, vec![Refused::TooMany]));
 }

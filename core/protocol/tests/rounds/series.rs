@@ -147,6 +147,9 @@ fn the_log_accepts_only_the_scheduled_repeat_and_a_snapshot_keeps_the_series() {
         Err(Refused::WrongRoster)
     );
     assert_eq!(open(Header { min_participants: 3, ..next.clone() }), Err(Refused::WrongRoster));
+    let mut more_clients = next.clone();
+    more_clients.clients.count += 1;
+    assert_eq!(open(more_clients), Err(Refused::WrongRegistry));
     assert_eq!(open(next), Ok(()));
     let longer = [&snapshot[..], &[0]].concat();
     assert_eq!(empty.examine(&longer, &world.peer(0)).err(), Some(BadSnapshot::Malformed));

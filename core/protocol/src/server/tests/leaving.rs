@@ -69,6 +69,23 @@ fn a_stopping_server_signs_no_header() {
 }
 
 #[test]
+fn a_server_that_stops_before_it_has_begun_to_sign_no_longer_wants_to() {
+    // The signature waits for the verdicts on the clients.
+    let mut play = Play::new();
+    play.server.config.gates_clients = true;
+    play.go(Step::Enrolled);
+    play.open_next();
+    let wants = |play: &Play| {
+        let mut wanted = Vec::new();
+        play.server.want_for_round(&play.open(), &mut wanted);
+        wanted.len()
+    };
+    assert_eq!(wants(&play), 1);
+    play.feed(machine::Input::Stop);
+    assert_eq!(wants(&play), 0);
+}
+
+#[test]
 fn a_server_retires_by_its_own_word_and_serves_until_it_stops() {
     let mut play = Play::at(Step::Enrolled);
     assert_eq!(kinds(&play.feed(Input::Retire)), ["retire-server"]);

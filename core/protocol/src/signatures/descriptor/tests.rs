@@ -124,3 +124,13 @@ fn a_log_has_ended_once_all_active_operators_agree_where() {
     assert_eq!(after(declaration(4, &[]).sign(&key(3))), Some(end));
     assert_eq!(after(declaration(4, &[]).sign(&key(2))), None);
 }
+
+#[test]
+fn a_statement_beyond_the_limits_is_rejected() {
+    let with_address = |len: usize| {
+        let addresses = [(server(1), "a".repeat(len))].into();
+        Declaration { addresses, ..declaration(1, &[server(1)]) }.sign(&key(1))
+    };
+    assert_eq!(with_address(ADDRESS_LEN_MAX).verify(&Strict), Ok(()));
+    assert_eq!(with_address(ADDRESS_LEN_MAX + 1).verify(&Strict), Err(Invalid::TooLarge));
+}
