@@ -21,10 +21,13 @@ class Place:
     function: str = ""
     code: str = ""
     outcome: str = ""
+    # The code is the whole condition, not a part of it.
+    whole: bool = False
 
     def has(self, site: Site, slot: Slot) -> bool:
-        is_there = site.file.startswith(self.path) and self.function in ("", site.function) and self.code in site.code
-        return is_there and self.outcome in ("", slot.outcome)
+        is_there = site.file.startswith(self.path) and self.function in ("", site.function)
+        has_code = self.code == site.code if self.whole else self.code in site.code
+        return is_there and has_code and self.outcome in ("", slot.outcome)
 
     def __str__(self) -> str:
         return " ".join(filter(None, (self.path, self.function, self.code and f"`{self.code}`", self.outcome)))
@@ -57,9 +60,8 @@ def read_guarantees(text: str) -> tuple[list[Place], list[Place]]:
     exceptions = []
     for entry in table.get("exception", []):
         if not entry.pop("reason", "") or "path" not in entry or entry.keys() - Place.__annotations__.keys():
-            raise Failure(
-                f"an exception has `path` and `reason`, and may have `function`, `code` and `outcome`: {entry}"
-            )
+            optional = "`function`, `code`, `whole` and `outcome`"
+            raise Failure(f"an exception has `path` and `reason`, and may have {optional}: {entry}")
         exceptions.append(Place(**entry))
     return places([line for lines in table["decisions"].values() for line in lines]), exceptions
 
