@@ -109,7 +109,13 @@ fn check_server(reading: &Reading<'_>, part: &ServerPart, shown: &Matters<'_>) -
         "election" => view.leader.is_none() && has_quorum,
         "link-cut" if now.since(own.relinked_at) < RELINKED => true,
         "link-cut" => {
-            peers.is_subset(voters) && !(peers.contains(me) && peers.iter().all(|it| own.reaches(it)))
+            // A link that only one end has accepted is still cut.
+            let is_linked = |peer: &PeerId| {
+                let is_mutual =
+                    |other: &Process| other.reaches(me) && now.since(other.relinked_at) >= RELINKED;
+                own.reaches(peer) && reading.all.process_of(peer).is_none_or(is_mutual)
+            };
+            peers.is_subset(voters) && !(peers.contains(me) && peers.iter().all(is_linked))
         }
         "vote-of-old-disk" => view.old_disks.contains(me),
         "catching-up" => !voters.contains(me),

@@ -205,7 +205,10 @@ impl Process {
 impl Applied {
     fn see(&mut self, fact: &Fact) {
         match (fact, &mut self.round) {
-            (Fact::Restored { .. } | Fact::SnapshotInstalled { .. }, _) => *self = Self::default(),
+            (Fact::Restored { clients, .. }, _) => {
+                *self = Self { clients: Some(*clients), ..Self::default() }
+            }
+            (Fact::SnapshotInstalled { .. }, _) => *self = Self::default(),
             (Fact::AggregatorRegistered { aggregator }, _) => self.aggregator = Some(*aggregator),
             (Fact::ClientsChanged { clients, .. }, _) => self.clients = Some(*clients),
             (Fact::ServerRegistered { server, .. }, _) => _ = self.standings.insert(*server, "registered"),
