@@ -11,7 +11,7 @@ use zipnet_scenarios_format::node::{NodeRef, Role, Which};
 use zipnet_scenarios_format::scenario::{Deployment, Expectation, Fault, Latency, Placed, Step, StepId};
 use zipnet_scenarios_format::value::{Draw, Drawn, Int, Span};
 use zipnet_scenarios_format::verbs::{Check, Condition, Do, FaultDo, WorkloadDo};
-use zipnet_scenarios_format::words::{DiskFate, Layout, Since, Word as _};
+use zipnet_scenarios_format::words::{DiskFate, Layout, Leftover, Since, Word as _};
 use zipnet_scenarios_format::{Scenario, can_take_effect};
 use zipnet_sim_world::random::Random;
 
@@ -70,6 +70,13 @@ fn in_any_size(scenario: &Scenario, seed: u64) -> Scenario {
         // A scenario that starts some clients later depends on the client count.
         None if (1..=before).any(|number| !main.starts(Role::Client, number)) => {}
         None => main.clients = before.max(clients),
+    }
+    // So many clients may collide in every round.
+    if let Some(strict) =
+        scenario.strict.as_mut().filter(|_| u64::from(main.clients) > 2 * main.params.num_slots)
+        && !strict.leaves.contains(&Leftover::LostMessages)
+    {
+        strict.leaves.push(Leftover::LostMessages);
     }
     for until in scenario.steps.iter_mut().flat_map(|step| &mut step.untils) {
         if let Condition::Registered { servers: counted, clients } = &mut until.condition {
