@@ -11,11 +11,13 @@ use zipnet_node::node::Handle;
 use zipnet_properties::Seen;
 use zipnet_sim_engine::site::cast::NodeId;
 
+type Publisher = (NodeId, LocalBoxFuture<'static, Option<Seen<'static>>>);
+
 /// Publishers that wait for their receipts. They have no tasks: these would change the order of the others, which has to be the
 /// same whether clients write or not.
 #[derive(Default)]
 pub(super) struct Submissions {
-    waiting: Vec<(NodeId, LocalBoxFuture<'static, Option<Seen<'static>>>)>,
+    waiting: Vec<Publisher>,
     receipts: Vec<(NodeId, Seen<'static>)>,
 }
 
@@ -26,24 +28,26 @@ impl Submissions {
             let got = poll_fn(|context| receipt.poll_with_participants(context)).await;
             Some(Seen::Receipt { request, got })
         };
-        self.waiting.push((client, publisher.boxed_local()));
-        self.poll();
+        let mut waiting = (client, publisher.boxed_local());
+        if is_waiting(&mut waiting, &mut self.receipts) {
+            self.waiting.push(waiting);
+        }
     }
 
     /// The receipts that have arrived since the last call.
     pub(super) fn receipts(&mut self) -> Vec<(NodeId, Seen<'static>)> {
-        self.poll();
+        self.waiting.retain_mut(|publisher| is_waiting(publisher, &mut self.receipts));
         core::mem::take(&mut self.receipts)
     }
+}
 
-    fn poll(&mut self) {
-        let mut context = Context::from_waker(Waker::noop());
-        self.waiting.retain_mut(|(client, publisher)| {
-            let Poll::Ready(receipt) = publisher.poll_unpin(&mut context) else { return true };
-            self.receipts.extend(receipt.map(|receipt| (*client, receipt)));
-            false
-        });
-    }
+/// Polls a publisher, and adds its receipt if it has one.
+fn is_waiting((client, future): &mut Publisher, receipts: &mut Vec<(NodeId, Seen<'static>)>) -> bool {
+    let Poll::Ready(receipt) = future.poll_unpin(&mut Context::from_waker(Waker::noop())) else {
+        return true;
+    };
+    receipts.extend(receipt.map(|receipt| (*client, receipt)));
+    false
 }
 
 impl fmt::Debug for Submissions {
