@@ -2,6 +2,7 @@
 
 import contextlib
 import io
+import json
 import shlex
 import subprocess
 import tempfile
@@ -144,6 +145,23 @@ class Choices(Quiet):
         self.assertFalse(is_limited)
         self.assertEqual([test.arguments[0] for test in chosen[:2]], ["b", "a"])
         self.assertEqual({test.arguments[0] for test in chosen}, {"a", "b"})
+
+    def test_a_sweep_follows_two_runs_with_the_same_outlier(self) -> None:
+        baseline = self.folder / "baseline.jsonl"
+        ranges = {"per_run": {"warned": [1, 1], "dialed": [4, 6]}, "per_minute": {"sent": [100, 110]}}
+        baseline.write_text(json.dumps({"scenario": "faults/a", "activity": ranges}))
+        sweep = Test(["scenarios/faults/a.toml", "--baseline", str(baseline)], [run(0, 1), run(1), run(2, 1)])
+        first, second = (trial.single(sweep.arguments, sweep.runs[seed]) for seed in (0, 2))
+
+        def follows(*changes: dict[str, int]) -> list[Test]:
+            follower, usual = trial.Follower(Tests([], [sweep], ""), 1), {"warned": 1, "dialed": 8, "sent": 230}
+            lines = [{"activity": usual | change, "simulated_s": 120} for change in changes]
+            return [follower.after(test, [line]) for test, line in zip((first, second), lines, strict=False)][-1]
+
+        self.assertEqual(follows({}), [])
+        self.assertEqual(follows({"warned": 0}), [second])
+        self.assertEqual(follows({"warned": 0}, {"sent": 300}), [])
+        self.assertEqual(follows({"new": 1, "dialed": 9}, {"new": 2}), [sweep])
 
     def test_a_sample_has_only_reached_mutants_that_are_not_harmless(self) -> None:
         mutants = score.mutants_of(sites_of("fn a() { b(); c(); d(); e(); }"))

@@ -3,14 +3,15 @@
 import json
 import re
 import shlex
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass, field
 from functools import reduce
 from itertools import islice
 from operator import or_
+from typing import Any
 
-from . import WORK, Failure, digest, write
+from . import WORK, Failure, digest, leads, write
 from .build import Build
 from .suites import Ended, Run, Sweep, simulate, simulator
 
@@ -125,6 +126,30 @@ def by_novelty(tests: list[Test]) -> Iterator[Test]:
         yield best
 
 
+class Follower:
+    """Adds the tests that follow from a single run whose activity is outside the baseline."""
+
+    def __init__(self, tests: Tests, slot: int) -> None:
+        self.sweeps = {id(run): sweep for sweep in tests.long for run in sweep.runs}
+        self.slot = slot
+        # By sweep: the counts that were outside in each of its single runs so far.
+        self.outliers: dict[int, set[str]] = {}
+
+    def after(self, test: Test, lines: list[Any]) -> list[Test]:
+        """Another seed if this was the scenario's first, and its sweep if a count was outside in both."""
+        sweep = self.sweeps.get(id(test.runs[0]))
+        if sweep is None or sweep is test:
+            return []
+        earlier, outliers = self.outliers.get(id(sweep)), leads.outliers(sweep.arguments, lines[0])
+        self.outliers[id(sweep)] = outliers if earlier is None else outliers & earlier
+        if not self.outliers[id(sweep)]:
+            return []
+        if earlier is not None:
+            return [sweep]
+        others = [run for run in sweep.runs if run is not test.runs[0] and run.slots >> self.slot & 1]
+        return [single(sweep.arguments, run) for run in others[:1]]
+
+
 def attempt(name: str, slot: int, tests: Tests, limit: int, reuse: bool) -> Verdict:
     """Continues from the mutant's saved verdict. With `reuse`, a mutant that any build has found stays found."""
     path = WORK / "verdicts" / name
@@ -134,11 +159,16 @@ def attempt(name: str, slot: int, tests: Tests, limit: int, reuse: bool) -> Verd
     if verdict.tests != tests.identity:
         verdict = Verdict(tests.identity)
     chosen, verdict.is_limited = plan(tests, slot, limit)
+    waiting, follower = deque(chosen), Follower(tests, slot)
     with simulator(slot) as binary:
-        for test in chosen:
+        while waiting:
+            test = waiting.popleft()
             command = shlex.join(test.arguments)
             if command in verdict.passed:
                 continue
+            if verdict.runs >= limit:
+                verdict.is_limited = True
+                break
             # A run that takes far longer than it did is taken to hang.
             cpu_s = int(20 + 10 * max(run.cpu_s for run in test.runs))
             ended = simulate(binary, [*test.arguments, "--fail-fast"], cpu_s)
@@ -148,6 +178,7 @@ def attempt(name: str, slot: int, tests: Tests, limit: int, reuse: bool) -> Verd
             if ended.code == 0:
                 verdict.passed.append(command)
                 verdict.changed += len({run["chain"] for run in runs} - {run.chain for run in test.runs})
+                waiting.extendleft(follower.after(test, runs))
             else:
                 confirm(test, cpu_s)
                 verdict.failure, verdict.command = failure_of(ended), command
