@@ -25,6 +25,6 @@ stage_faults() {
 
 stage_large() { sweep large .ci/large/25-servers.toml --seeds 1 --check-determinism 0; }
 
-stage_misuse() { sweep misuse --builtin misuse --control --seeds 3; }
+stage_misuse() { sweep misuse --builtin misuse --control --seeds 5 "${baseline[@]}"; }
 
 stage_canaries() { sweep canaries --builtin canaries; }

@@ -82,6 +82,7 @@ const FIXTURES: &[(Format<'_>, u32, &str)] = &[
     (formats::BASELINE, 1, "sim/tests/fixtures/07d5a64b/baseline.jsonl"),
     (formats::TRACE, 2, "sim/tests/fixtures/07d5a64b/failing.trace"),
     (formats::BASELINE, 2, "sim/tests/fixtures/baseline-2.jsonl"),
+    (formats::BASELINE, 3, "sim/tests/fixtures/baseline-3.jsonl"),
 ];
 
 /// The format that a top-level key of a file of test vectors belongs to.

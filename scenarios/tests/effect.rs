@@ -106,6 +106,9 @@ fn an_action_needs_a_node_that_it_can_affect_while_it_lasts() {
         (&["crash = { node = \"server-4\" }"], "has been started"),
         (&[stop, "crash = { node = \"server-1\" }"], ""),
         (&["damage = { node = \"client-1\", how = \"bit-rot\" }"], "databases"),
+        (&[stop, "change-address = { node = \"server-1\" }"], ""),
+        (&["change-address = { node = \"server-4\" }"], "has been started"),
+        (&["change-address = { node = \"client-1\" }"], "has an address"),
         (&["disk = { node = \"server-4\", state = \"full\" }"], "a node that runs"),
         (&["serve = { node = \"client-3\", state = \"down\" }"], "`archives`"),
     ];

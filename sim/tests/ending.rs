@@ -83,8 +83,10 @@ fn old_evidence_proves_nothing_in_the_next_step_or_on_a_selected_node() {
     let landed = "until.outcome = { node = 'client-1', equals = 'landed' }\n";
     let publish = format!("do.publish = {{ node = 'client-1', payload = 'x' }}\n{landed}");
     let restart = NEXT.replace("next", "restart") + "do.restart = { node = 'aggregator-1' }\n";
+    let other = NEXT.replace("next", "other") + "do.publish = { node = 'client-2', payload = 'y' }\n";
     for (name, steps) in [
         ("next-outcome", format!("{publish}{restart}{NEXT}{landed}")),
+        ("other-outcome", format!("{publish}{other}{NEXT}{landed}")),
         ("next-state", format!("{crash}{NEXT}until.readiness = {{ node = 'server:all', ready = true }}\n")),
         ("selected", format!("{crash}until.readiness = {{ node = 'server:follower', ready = true }}\n")),
     ] {

@@ -131,9 +131,10 @@ fn the_trace_of_a_release_is_replayed_with_its_choices() {
 }
 
 #[test]
-fn a_baseline_with_titles_reads_back() {
-    let text = fixtures(".").read("baseline-2.jsonl");
-    assert_eq!(zipnet_reports::baseline::Baselines::read(&text).unwrap().to_text(), text);
+fn baselines_with_titles_and_with_activity_read_back() {
+    for text in ["baseline-2.jsonl", "baseline-3.jsonl"].map(|name| fixtures(".").read(name)) {
+        assert_eq!(zipnet_reports::baseline::Baselines::read(&text).unwrap().to_text(), text);
+    }
 }
 
 #[test]

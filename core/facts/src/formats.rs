@@ -76,8 +76,9 @@ pub const SCENARIO: Format<'static> = Format::new("scenario", 1);
 pub const TRACE: Format<'static> = Format::new("trace", 2).reads_from(1);
 /// Result lines of `zipnet-sim run --format json`.
 pub const RESULTS: Format<'static> = Format::new("results", 1);
-/// Files of `zipnet-sim run --save-baseline`. They do not contain their version; entries of version 2 have a title.
-pub const BASELINE: Format<'static> = Format::new("baseline", 2).reads_from(1);
+/// Files of `zipnet-sim run --save-baseline`. They do not contain their version; entries have a title from
+/// version 2 on, and the nodes' activity from version 3 on.
+pub const BASELINE: Format<'static> = Format::new("baseline", 3).reads_from(1);
 
 /// What nodes send to each other. Two nodes can talk only if all of these are equal.
 pub const NETWORK: &[Format<'static>] = &[LINK, FRAME, GOSSIP, WIRE, MACHINE, CONSENSUS];

@@ -3,17 +3,19 @@
 //! A bug that violates no property often still has a cost: a message is resent many times, a file is never synced, or
 //! rounds take longer. The right rates are not known in advance, so a sweep is compared with a recorded one.
 //!
-//! A baseline file has one line of JSON for each scenario. The module `rate` compares one rate, and `landed` the share of
-//! messages that land.
+//! A baseline file has one line of JSON for each scenario. The module `rate` compares one rate, `landed` the share of
+//! messages that land, and `activity` what the nodes of each role do.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use self::activity::Activity;
 pub use self::landed::Landed;
 use self::rate::Rate;
 use crate::{Counts, RunResult};
 
+mod activity;
 mod landed;
 mod rate;
 
@@ -35,6 +37,9 @@ pub struct Baseline {
     /// The number of runs that were measured.
     runs: u32,
     rates: BTreeMap<String, Rate>,
+    /// Missing before version 3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    activity: Option<Activity>,
 }
 
 impl Baseline {
@@ -46,7 +51,8 @@ impl Baseline {
         let rates = names.into_iter().map(|name| (name.clone(), Rate::of(&values(&runs, name)))).collect();
         let title = results.first().map(|result| result.title.clone());
         let runs = u32::try_from(runs.len()).unwrap_or(u32::MAX);
-        (runs > 0).then(|| Self { scenario: scenario.to_owned(), title, runs, rates })
+        let activity = Some(Activity::of(&timed(results)));
+        (runs > 0).then(|| Self { scenario: scenario.to_owned(), title, runs, rates, activity })
     }
 
     /// Describes each rate whose mean differs significantly in `now`. [`Self::compare`] knows each run, and finds more.
@@ -62,8 +68,8 @@ impl Baseline {
         self.names(now.rates.keys()).into_iter().filter_map(change).collect()
     }
 
-    /// Describes a fall in the share of messages that land, each rate that has changed, and each that is far off in some
-    /// of these runs.
+    /// Describes a fall in the share of messages that land, each rate that has changed, each that is far off in some of
+    /// these runs, and each count of the nodes' activity that has left its range.
     #[must_use]
     pub fn compare(&self, results: &[&RunResult]) -> Vec<String> {
         let runs = rates_by_seed(results);
@@ -74,7 +80,9 @@ impl Baseline {
         };
         let landed = Landed::of(self, results).filter(Landed::has_fallen).map(|landed| landed.to_string());
         let names = self.names(runs.iter().flat_map(|(_, rates)| rates.keys()));
-        landed.into_iter().chain(names.into_iter().filter(|_| !runs.is_empty()).filter_map(change)).collect()
+        let rates = names.into_iter().filter(|_| !runs.is_empty()).filter_map(change);
+        let activity = self.activity.iter().flat_map(|it| it.changes(self.runs, &timed(results)));
+        landed.into_iter().chain(rates).chain(activity).collect()
     }
 
     /// A kind of message that this entry lacks was never sent. Any other count that it lacks is newer than the entry.
@@ -90,6 +98,9 @@ impl Baseline {
     fn flaw(&self) -> Option<String> {
         if (self.runs as usize) < RUNS_MIN {
             return Some(format!("it has {} runs, but needs {RUNS_MIN}", self.runs));
+        }
+        if let Some(name) = self.activity.as_ref().and_then(Activity::impossible) {
+            return Some(format!("the range of {name:?} ends before it begins"));
         }
         let impossible = self.rates.iter().find(|(_, rate)| !rate.is_possible(self.runs));
         impossible.map(|(name, _)| format!("no runs have the mean and deviation of {name:?}"))
@@ -120,10 +131,19 @@ fn rates(result: &RunResult) -> Option<Rates> {
     Some(counts.chain(sent).map(rate).collect())
 }
 
-/// The time until the end of the last step, unless it is zero.
+/// The runs in which time passed.
+fn timed<'a>(results: &[&'a RunResult]) -> Vec<&'a RunResult> {
+    results.iter().copied().filter(|result| millis(result) > 0).collect()
+}
+
+/// The time until the end of the last step.
+fn millis(result: &RunResult) -> u64 {
+    result.simulated_s.millis().saturating_sub(result.lingered_s.millis())
+}
+
+/// The same in minutes, unless it is zero.
 fn minutes(result: &RunResult) -> Option<f64> {
-    let millis = result.simulated_s.millis().saturating_sub(result.lingered_s.millis());
-    (millis > 0).then(|| number(millis) / 60_000.0)
+    Some(millis(result)).filter(|millis| *millis > 0).map(|millis| number(millis) / 60_000.0)
 }
 
 /// The standard error of the difference between the means of so many runs, for a standard deviation of one.
@@ -304,6 +324,7 @@ mod tests {
             (text.repeat(2), "line 2 is a second entry for faults/a"),
             (text.replace("\"runs\":20", "\"runs\":0"), "it has 0 runs, but needs 5"),
             (text.replace("\"mean\":60.0", "\"mean\":-60.0"), "mean and deviation of \"sent append\""),
+            (text.replace("[3,3]", "[3,2]"), "the range of \"server logged leader\" ends before it begins"),
             (text.replace("60.0,\"deviation\":0.0", "60.0,\"deviation\":900"), "of \"sent append\""),
         ] {
             let said = Baselines::read(&changed).unwrap_err();

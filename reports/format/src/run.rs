@@ -69,6 +69,11 @@ pub struct RunResult {
     /// The part of `sent` that was sent in idle time.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub idle_sent: BTreeMap<String, u64>,
+    /// How often the simulated nodes of each role have logged, sent or done each thing, such as `client sent envelope to
+    /// aggregator`. Names that begin with `ms` are durations, and those with `bytes per` are mean sizes. Like `counts`, it
+    /// is as of the end of the last step.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub activity: BTreeMap<String, u64>,
     /// How often each fault of the scenario fired, by its id. A fault that never fired has the count zero.
     #[serde(default)]
     pub faults: BTreeMap<String, u64>,

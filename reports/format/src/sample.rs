@@ -35,6 +35,7 @@ pub(crate) fn run() -> RunResult {
         warnings: BTreeMap::new(),
         sent: [("append".into(), 5)].into(),
         idle_sent: [].into(),
+        activity: [("server logged leader".into(), 3)].into(),
         counts: Counts { elections: 1, syncs: 2, messages: 3, drops: 4, ..Counts::default() },
         faults: [("lossy".into(), 0)].into(),
         situations: ["crash leader after round-opened".into()].into(),

@@ -450,6 +450,12 @@ impl Resolved {
 }
 
 impl Scenario {
+    /// Whether a step runs in the scenario's configuration.
+    #[must_use]
+    pub fn executes(&self, step: &Step) -> bool {
+        step.hardened.is_none_or(|hardened| hardened == self.hardened)
+    }
+
     /// The deployment of `[topology]`.
     #[must_use]
     pub fn main(&self) -> &Deployment {

@@ -236,6 +236,11 @@ verbs! {
             /// The nodes.
             node: Nodes,
         }
+        /// Moves servers or aggregators that are down to new addresses. Nothing answers at the old ones.
+        ChangeAddress = "change-address" {
+            /// The nodes.
+            node: Nodes,
+        }
         /// Requests the retirement of a server, after the admin tool's safety checks.
         Retire = "retire" {
             /// The server that leaves the committee permanently.

@@ -14,7 +14,7 @@ use zipnet_scenarios_format::words::{Aspect, Disk, DiskFate, Platform, Reason, S
 
 use super::fault::{ARMED_MAX, Faults, READER_ARMED, READER_ARMED_MAX};
 use super::select::Purpose;
-use super::{End, Going, Run};
+use super::{End, Going, Request, Run};
 use crate::site::cast::{Hint, NodeId};
 use crate::site::{Later, Order, PlatformChange, Refusal, Retired, Site, Submission, Upgrade};
 
@@ -92,11 +92,15 @@ impl<S: Site> Run<'_, S> {
             }
             Do::Wipe { node } => {
                 for node in self.choose(node, Purpose::Install).await? {
-                    if self.site.is_up(node) {
-                        let detail = format!("{} is running and cannot be wiped", self.name(node));
-                        return Err(self.failed_on(Verdict::NotConverged, line, Some(node), detail));
-                    }
+                    self.require_down(node, "be wiped", line)?;
                     self.wipe_by_step(node)?;
+                }
+                Ok(())
+            }
+            Do::ChangeAddress { node } => {
+                for node in self.choose(node, Purpose::Install).await? {
+                    self.require_down(node, "change its address", line)?;
+                    self.site.change_address(node).map_err(|why| self.impossible(act.verb(), line, why))?;
                 }
                 Ok(())
             }
@@ -331,6 +335,15 @@ impl<S: Site> Run<'_, S> {
                 Ok(())
             }
         }
+    }
+
+    /// Fails the step if a node is running, and so cannot do `what`.
+    fn require_down(&self, node: NodeId, what: &str, line: u32) -> Going {
+        if self.site.is_up(node) {
+            let detail = format!("{} is running and cannot {what}", self.name(node));
+            return Err(self.failed_on(Verdict::NotConverged, line, Some(node), detail));
+        }
+        Ok(())
     }
 
     /// The nodes, up or down, of an argument that may be left out.
@@ -651,7 +664,8 @@ impl<S: Site> Run<'_, S> {
         loop {
             match self.site.publish(node, message.clone()).await {
                 Ok(request) => {
-                    self.requests.insert(node, (self.witness.of(node).process(), request));
+                    let process = self.witness.of(node).process();
+                    self.requests.insert(node, Request { process, id: request, is_settled: false });
                     return Ok(());
                 }
                 Err(refusal) if self.now() >= end => {

@@ -465,8 +465,8 @@ impl<S: Site> Run<'_, S> {
     }
 
     pub(super) fn fate(&self, node: NodeId) -> Option<Fate> {
-        let (process, request) = self.requests.get(&node)?;
-        self.witness.of(node).outcome(*process, *request)
+        let request = self.requests.get(&node)?;
+        self.witness.of(node).outcome(request.process, request.id)
     }
 }
 

@@ -43,7 +43,7 @@ impl<'a, S: Site> Run<'a, S> {
         if !step.untils.is_empty() {
             return Some(step);
         }
-        let mut later = self.scenario.steps[place + 1..].iter().filter(|next| self.is_executed(next));
+        let mut later = self.scenario.steps[place + 1..].iter().filter(|next| self.scenario.executes(next));
         // After a `wait`, a state that still holds is evidence. So is one that has survived a fault.
         let is_evidence = !self.scenario.faults.is_empty()
             || step.acts.iter().any(|act| matches!(act.verb, Do::Wait { .. }));
@@ -70,7 +70,7 @@ impl<'a, S: Site> Run<'a, S> {
         );
         if is_own && waits.iter().all(|(until, wait)| wait.is_for(&until.condition)) {
             self.not_judged(&step.id, &step.say, until.place.line, why);
-        } else if waits.iter().any(|(_, wait)| wait.publishers().is_none()) {
+        } else if !waits.iter().all(|(_, wait)| self.is_for_settled(wait)) {
             // `judge_outcomes` reports the others.
             self.object(step, until, why);
         }
@@ -79,18 +79,23 @@ impl<'a, S: Site> Run<'a, S> {
 
     /// Records which messages have their outcomes, before an action other than `publish`.
     pub(super) fn settle_outcomes(&mut self) {
-        let known = self.requests.iter().filter(|(node, _)| self.fate(**node).is_some());
-        self.settled = known.map(|(node, (_, request))| (*node, *request)).collect();
+        for (node, request) in self.requests.iter_mut() {
+            request.is_settled = self.witness.of(*node).outcome(request.process, request.id).is_some();
+        }
+    }
+
+    /// Whether a wait is only for such messages.
+    fn is_for_settled(&self, wait: &Wait) -> bool {
+        let is_settled = |node: &NodeId| self.requests.get(node).is_some_and(|request| request.is_settled);
+        wait.publishers().is_some_and(|nodes| nodes.iter().all(is_settled))
     }
 
     /// Objects to a step that has waited for nothing but outcomes from before the last action. Unlike a state, an outcome
     /// never changes.
     pub(super) fn judge_outcomes(&mut self, step: &Step, waits: &[Wait]) {
-        let is_settled = |node: &NodeId| {
-            self.requests.get(node).is_some_and(|(_, it)| self.settled.contains(&(*node, *it)))
-        };
-        let is_early = |wait: &Wait| wait.publishers().is_some_and(|nodes| nodes.iter().all(is_settled));
-        if let Some(until) = step.untils.first().filter(|_| waits.iter().all(is_early)) {
+        if let Some(until) =
+            step.untils.first().filter(|_| waits.iter().all(|wait| self.is_for_settled(wait)))
+        {
             let why =
                 format!("the outcome came before the last action that the step {} follows, {EARLY}", step.id);
             self.object(step, until, why);

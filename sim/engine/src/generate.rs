@@ -27,6 +27,7 @@ mod hardened;
 mod layout;
 mod maintenance;
 mod mistakes;
+mod moving;
 mod overlap;
 mod readers;
 mod restarts;
@@ -79,6 +80,7 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
             committee.act();
         }
         committee.maintain();
+        committee.perhaps_move(left);
         committee.disturb_readers(left == 0);
     }
     if !is_pinned {
@@ -779,6 +781,7 @@ mod tests {
             "meanwhile",
             "after-change",
             "stray",
+            "move",
         ];
         for kind in kinds {
             assert!(ids.contains(kind), "{kind} is in none: {ids:?}");

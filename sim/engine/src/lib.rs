@@ -204,10 +204,8 @@ struct Run<'a, S> {
     damaged: BTreeSet<NodeId>,
     disks_replaced: u64,
     is_migrated: bool,
-    /// The last message that a step gave to each client, as the process number and the request ID.
-    requests: LiteMap<NodeId, (u64, RequestId)>,
-    /// Those of them that had their outcomes before the last action other than `publish`.
-    settled: BTreeSet<(NodeId, RequestId)>,
+    /// The last message that a step gave to each client.
+    requests: LiteMap<NodeId, Request>,
     /// The `eventually` expectations that are awaited in the background.
     pending: Vec<Pending>,
     sometimes: BTreeMap<String, bool>,
@@ -239,7 +237,23 @@ enum Phase {
 }
 
 /// The counters at the end of the procedure, and the time of that end.
-type Counted = (Counts, BTreeMap<String, u64>, Time);
+#[derive(Clone, Debug)]
+struct Counted {
+    counts: Counts,
+    sent: BTreeMap<String, u64>,
+    activity: BTreeMap<String, u64>,
+    at: Time,
+}
+
+/// A message that a step gave to a client.
+#[derive(Clone, Copy, Debug)]
+struct Request {
+    /// The number of the client's process.
+    process: u64,
+    id: RequestId,
+    /// Whether it had its outcome before the last action other than `publish`.
+    is_settled: bool,
+}
 
 /// An `eventually` whose timeout has started.
 #[derive(Clone, Debug)]
@@ -277,7 +291,6 @@ impl<'a, S: Site> Run<'a, S> {
             disks_replaced: 0,
             is_migrated: false,
             requests: LiteMap::new(),
-            settled: BTreeSet::new(),
             pending: Vec::new(),
             sometimes: BTreeMap::new(),
             situations: BTreeSet::new(),
@@ -368,7 +381,14 @@ impl<'a, S: Site> Run<'a, S> {
             messages_lost: totals.lost,
             ..counts
         };
-        (counts, sent, self.now())
+        let mut activity = self.site.activity();
+        // The steps of real processes take other times, and no baseline is made of them.
+        if !activity.is_empty() {
+            let millis = |step: &Step| Some(step.ended_s?.millis() - step.started_s.millis());
+            let durations = self.steps.iter().filter_map(|step| Some((&step.id, millis(step)?)));
+            activity.extend(durations.map(|(id, millis)| (format!("ms in step {id}"), millis)));
+        }
+        Counted { counts, sent, activity, at: self.now() }
     }
 
     /// Enables the write history of the disks that a check will scan for keys.
@@ -665,7 +685,7 @@ impl<'a, S: Site> Run<'a, S> {
         let now = self.now();
         let verdict = found.as_ref().map_or(Verdict::Held, |found| found.verdict);
         let failure = found.map(|found| self.failure(found));
-        let (mut counts, sent, counted_at) = match &self.phase {
+        let Counted { mut counts, sent, activity, at: counted_at } = match &self.phase {
             Phase::Procedure => self.count(),
             Phase::Lingering(counted) | Phase::Ending(counted) => counted.clone(),
         };
@@ -714,6 +734,7 @@ impl<'a, S: Site> Run<'a, S> {
             counts,
             sent,
             idle_sent,
+            activity,
             lingered_s: Seconds::from_nanos(now.since(counted_at).as_nanos().try_into().unwrap_or(u64::MAX)),
             faults: self.faults.counts(),
             situations: self.situations.clone(),

@@ -43,16 +43,12 @@ impl<S: Site> Run<'_, S> {
             next = end;
         }
         self.step = None;
-        if let Some(first) = steps.first().filter(|_| !steps.iter().any(|step| self.is_executed(step))) {
+        if let Some(first) = steps.first().filter(|_| !steps.iter().any(|step| self.scenario.executes(step)))
+        {
             let why = "every step is skipped because of its `hardened`".to_owned();
             self.not_judged(&first.id, &first.say, first.place.line, why);
         }
         Ok(())
-    }
-
-    /// Whether a step runs in the scenario's configuration.
-    pub(super) fn is_executed(&self, step: &scenario::Step) -> bool {
-        step.hardened.is_none_or(|hardened| hardened == self.scenario.hardened)
     }
 
     /// The nodes that a `for_each` group iterates over.
@@ -65,7 +61,7 @@ impl<S: Site> Run<'_, S> {
 
     async fn carry_out_step(&mut self, place: usize) -> Going {
         let step = &self.scenario.steps[place];
-        if !self.is_executed(step) {
+        if !self.scenario.executes(step) {
             return Ok(());
         }
         let turn = self.each.map(|node| format!("[{}]", self.name(node))).unwrap_or_default();

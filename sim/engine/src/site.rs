@@ -172,6 +172,14 @@ pub trait Site {
         Err(Refusal("only a simulation can start a node from state format 1".to_owned()))
     }
 
+    /// Gives a machine on which nothing runs an address that it has not listened on before.
+    ///
+    /// # Errors
+    /// Why that is not possible here.
+    fn change_address(&mut self, _: NodeId) -> Result<(), Refusal> {
+        Err(Refusal("only a simulation can change the address of a node".to_owned()))
+    }
+
     /// Changes how the web server of an archive answers.
     ///
     /// # Errors
@@ -332,6 +340,11 @@ pub trait Site {
 
     /// How often things happened so far, beside rounds and elections, and how many messages of each kind nodes have sent.
     fn counted(&self) -> (Counts, BTreeMap<String, u64>);
+
+    /// How often the nodes of each role have done each thing so far. Only a simulation counts that.
+    fn activity(&self) -> BTreeMap<String, u64> {
+        BTreeMap::new()
+    }
 
     /// Whether the round with this header is known to be a repeat. Only a simulation sees headers.
     fn is_repeat(&self, _: &Digest) -> bool {

@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use zipnet_core::committee::Transition;
 use zipnet_core::crypto::key::PublicKey;
 use zipnet_core::machine::Report;
+use zipnet_core::step::Step;
 use zipnet_core::types::id::{Digest, GroupId, PeerId};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
@@ -32,6 +33,7 @@ use zipnet_sim_world::runtime::{current_node, now};
 use zipnet_sim_world::util::count;
 use zipnet_sim_world::util::lock;
 
+use super::activity::Activity;
 use super::ledger::Ledger;
 use super::remains::Remains;
 
@@ -59,6 +61,7 @@ struct State {
     watch: Watch,
     history: History,
     ledger: Ledger,
+    activity: Activity,
     /// Whether durable state is read from the disks. Only the `model` property needs it.
     reads_disks: bool,
     nodes: Vec<Known>,
@@ -88,6 +91,7 @@ impl Collector {
             watch: Watch::new(named),
             history: History::default(),
             ledger: Ledger::default(),
+            activity: Activity::default(),
             reads_disks: true,
             nodes: Vec::new(),
             told: Vec::new(),
@@ -119,6 +123,7 @@ impl Collector {
         known.metrics = Some(Metrics::new(now, start.instance, peer, &start.build, start.floor));
         let Start { group, key_age_max, reads, server_floor, .. } = start;
         let start = properties::Start { group, key_age_max: Some(key_age_max), server_floor, reads };
+        state.activity.started(node, now, peer);
         state.judge(node, now, Seen::Started(start));
     }
 
@@ -304,6 +309,11 @@ impl Collector {
         with(&mut self.state().ledger)
     }
 
+    /// Reads or updates the counts of the nodes' activity.
+    pub(super) fn activity<T>(&self, with: impl FnOnce(&mut Activity) -> T) -> T {
+        with(&mut self.state().activity)
+    }
+
     /// The round keys that a peer has drawn.
     pub(super) fn announced(&self, peer: PeerId) -> BTreeSet<PublicKey> {
         self.state().announced.get(&peer).cloned().unwrap_or_default()
@@ -360,6 +370,12 @@ impl State {
         let Some(known) = self.nodes.get_mut(node) else { return };
         let stored = if self.reads_disks { known.remains.after(seen) } else { None };
         let founder = known.remains.founder(&known.subject.peer, seen);
+        match seen {
+            Seen::Fact(fact) => self.activity.logged(node, now, fact),
+            Seen::Step(Step::Took { effects, .. }) => self.activity.computed(node, effects),
+            Seen::Status(view) => self.activity.showed(node, view),
+            _ => {}
+        }
         // The event itself was recorded before it was shown.
         let event = self.recorder.events().saturating_sub(1);
         self.history.add(event, now, &known.subject, seen);

@@ -6,6 +6,7 @@
 //! - `run`: one run of a scenario; `site`: what the engine does to the machines
 //! - `start`: a new process and its settings
 //! - `collector`: the nodes' events
+//! - `activity`: what the nodes of each role do, for baselines
 //! - `monitoring`: the operators' periodic queries
 //! - `ledger`: the verdicts of coded rounds, and the fate of messages
 //! - `platforms`: attestation evidence and its verification
@@ -14,7 +15,7 @@
 //! - `late_signatures`: a server whose signatures of records are delayed
 //! - `impostor`: what can be guessed without the memory of a client
 //! - `inspector`, `remains`: what a server acknowledges as durable, and what is on its disk
-//! - `traffic`: control frames, in runs with forgeries
+//! - `traffic`: the messages that nodes send, and control frames in runs with forgeries
 //! - `key_scan`: round keys that can be recovered from a disk
 //! - `submissions`: the messages of workloads
 //! - `answers`: what clients tell the steps that publish, which a silent run replays
@@ -57,6 +58,7 @@ use zipnet_sim_world::disk::Crash;
 use zipnet_sim_world::runtime::{SimRuntime, now};
 use zipnet_sim_world::{Host, Process, Simulation, WALL_CLOCK_START};
 
+mod activity;
 mod answers;
 mod archive;
 mod checkpoints;
@@ -81,6 +83,7 @@ mod submissions;
 mod traffic;
 mod verification;
 
+use activity::Activity;
 use answers::Answers;
 use archive::Archive;
 use collector::Collector;
@@ -187,9 +190,9 @@ impl Machines {
         // On such a network every node delays the others, even without a fault.
         let slow = wires::model(scenario);
         let slow = slow.bandwidth.is_some() || slow.latency.median() > Duration::from_millis(300);
+        collector.activity(|activity| *activity = Activity::new(&cast));
         for (node, member) in cast.all() {
-            let mut host =
-                simulation.host(&member.name, Address(format!("{}:7000", member.name)), member.peer);
+            let mut host = simulation.host(&member.name, Address(first_address(&cast, node)), member.peer);
             let heard = overheard.get(member.home).cloned().unwrap_or_default();
             let follower = collector.clone();
             host.set_follower(Arc::new(move |step| follower.look(node, now(), Seen::Step(step))));
@@ -352,6 +355,11 @@ impl Machines {
         self.collector.shows(node, self.simulation.now(), &view);
         Some(view)
     }
+}
+
+/// Where a node listens unless a step has moved it.
+fn first_address(cast: &Cast, node: NodeId) -> String {
+    format!("{}:7000", cast.name(node))
 }
 
 /// Wakes a client as a submission or a deadline would. Clients ignore this command.

@@ -12,6 +12,7 @@ use zipnet_core::types::time::Time;
 use zipnet_node::node::Exit;
 use zipnet_node::server::plan::{Plan, Step};
 use zipnet_node::status::Status;
+use zipnet_node::world::Address;
 use zipnet_properties::Seen;
 use zipnet_reports_format::{Checkpoint, Counts};
 use zipnet_scenarios_format::node::Role;
@@ -236,6 +237,12 @@ impl Site for Machines {
         migration::migrate(machine.host.platter(), machine.committee.clone(), &self.secrets)
             .map_err(|error| Refusal(format!("the state cannot be migrated: {error}")))?;
         self.collector.disk_lost(node, self.simulation.now());
+        Ok(())
+    }
+
+    fn change_address(&mut self, node: NodeId) -> Result<(), Refusal> {
+        let address = format!("{}-moved-{}:7000", self.cast.name(node), self.get(node).host.incarnation());
+        self.get_mut(node).host.set_address(Address(address));
         Ok(())
     }
 
@@ -538,6 +545,10 @@ impl Site for Machines {
             ..Counts::default()
         };
         (counts, self.simulation.network().sent())
+    }
+
+    fn activity(&self) -> BTreeMap<String, u64> {
+        self.activity_so_far()
     }
 
     /// Measures the memory of a process as the amount that ending it frees.

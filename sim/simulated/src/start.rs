@@ -29,7 +29,7 @@ use crate::impostor::Impostor;
 use crate::inspector::Inspector;
 use crate::late_signatures::Withholding;
 use crate::traffic::Observed;
-use crate::{Machines, checkpoints};
+use crate::{Machines, checkpoints, first_address};
 
 impl Machines {
     pub(super) fn start_process(&mut self, node: NodeId, hint: &Hint) -> Started {
@@ -156,7 +156,8 @@ impl Machines {
         let mut env = self.cast.variables(node, hint, &|node| self.address(node));
         self.cast.images.boot(node, &mut env);
         env.insert("ZIPNET_LISTEN".to_owned(), self.address(node));
-        let mut files = self.cast.files(node, &env, self.get(node).build.params, &|node| self.address(node));
+        let as_published = |node| first_address(&self.cast, node);
+        let mut files = self.cast.files(node, &env, self.get(node).build.params, &as_published);
         if self.is_hardened {
             for (file, variable) in [(SECRET_FILE, SECRET), (COMMITTEE_SECRET_FILE, COMMITTEE_SECRET)] {
                 let secret = env.remove(variable).filter(|secret| !secret.is_empty());

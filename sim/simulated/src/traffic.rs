@@ -1,4 +1,4 @@
-//! Shows the properties what passes a node's control channel, once a node of the run forges.
+//! Counts what a node sends, and shows the properties what passes its control channel once a node of the run forges.
 
 use std::sync::Arc;
 
@@ -35,6 +35,7 @@ impl Observed {
 
 impl Tap for Observed {
     fn sends(&self, to: PeerId, channel: Channel, message: Bytes) -> Vec<(Channel, Bytes)> {
+        self.collector.activity(|activity| activity.sent(self.node, &to, channel, &message));
         if self.is_shown(channel) {
             self.show(Traffic::Sends(&message));
             let newest = match Frame::decode(&message) {

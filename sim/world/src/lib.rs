@@ -329,6 +329,12 @@ impl Host {
         &self.address
     }
 
+    /// Sets where the next process listens. Nothing answers at the earlier address, as if its machine were gone.
+    pub fn set_address(&mut self, address: Address) {
+        self.note(&format!("{} moves to {address}", self.name));
+        self.simulation.network.unbind(&core::mem::replace(&mut self.address, address));
+    }
+
     /// The identity that the process authenticates as.
     #[must_use]
     pub const fn peer(&self) -> PeerId {

@@ -94,6 +94,11 @@ impl Network {
         SimLink::new(self.clone(), node, incarnation, peer, address)
     }
 
+    /// Leaves an address without a machine, so that dials to it time out.
+    pub(crate) fn unbind(&self, address: &Address) {
+        self.act(|state, _| state.unbind(address));
+    }
+
     /// A process crashed without closing its connections: its peers notice by the idle timeout.
     pub fn kill(&self, node: NodeIndex) {
         self.act(|state, effects| state.kill(node, effects));

@@ -25,6 +25,7 @@ struct State {
     /// When the tasks that have woken up will be done, in virtual time.
     busy_until: Duration,
     drift: Option<Drift>,
+    timers: u64,
 }
 
 /// A clock whose speed has changed.
@@ -53,6 +54,16 @@ impl Processor {
     pub fn clock(&self, now: Time) -> Time {
         let Some(Drift { since, showed, speed }) = self.state().drift else { return now };
         Time(showed.0 + (now.0 - since.0).saturating_mul(speed) / RIGHT)
+    }
+
+    /// How many timers have expired in the machine's processes.
+    #[must_use]
+    pub fn timers(&self) -> u64 {
+        self.state().timers
+    }
+
+    pub(crate) fn count_timer(&self) {
+        self.state().timers += 1;
     }
 
     /// The virtual time to wait before checking whether the clock has advanced this much. A slow one may recover meanwhile.

@@ -254,6 +254,7 @@ impl Future for Sleep {
             if !self.done {
                 self.done = true;
                 let _: Option<()> = with_local(|local| {
+                    local.processor.count_timer();
                     local.recorder.record(now(), local.node, Kind::Timer, &[], String::new);
                 });
             }

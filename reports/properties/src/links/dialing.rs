@@ -41,6 +41,8 @@ pub(super) struct Dialing {
     refused: BTreeSet<[PeerId; 2]>,
     /// The aggregator of the newest round. Servers pass on its address.
     aggregator: Option<PeerId>,
+    /// Where each node listens, and since when.
+    addresses: BTreeMap<PeerId, (String, Time)>,
     /// The time that the network may take for [`TRIPS`] messages.
     handshake: Duration,
 }
@@ -57,11 +59,13 @@ struct Dialer {
     uses_relays: bool,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 struct Outage {
     since: Time,
     /// Until when the node has the peer's address without asking others.
     address_until: Time,
+    /// When the lost link was made, and so when that address was right.
+    linked_at: Time,
 }
 
 fn pair(one: PeerId, other: PeerId) -> [PeerId; 2] {
@@ -84,12 +88,17 @@ impl Dialing {
             self.refused.insert(pair(subject.peer, *peer));
         };
         match fact {
+            Fact::Up { peer, address: Some(address), .. }
+                if self.addresses.get(peer).is_none_or(|(known, _)| known != address) =>
+            {
+                self.addresses.insert(*peer, (address.clone(), now));
+            }
             Fact::MembersChanged { voters, .. } => {
                 let since = |voter| dialer.voters.get(voter).copied().unwrap_or(now);
                 dialer.voters = voters.iter().map(|voter| (*voter, since(voter))).collect();
                 dialer.lacking.retain(|peer, _| voters.contains(peer));
                 // Its dials may have failed since its start.
-                let outage = Outage { since: Time::default(), address_until: Time::default() };
+                let outage = Outage::default();
                 for voter in
                     voters.iter().filter(|it| **it != subject.peer && !dialer.linked.contains_key(*it))
                 {
@@ -106,7 +115,7 @@ impl Dialing {
                 self.refused.remove(&pair(subject.peer, *peer));
             }
             Fact::Unlinked { peer, role, reason } => {
-                dialer.linked.remove(peer);
+                let linked_at = dialer.linked.remove(peer).map_or(now, |(_, since)| since);
                 self.parted.insert(pair(subject.peer, *peer), now);
                 let is_relay = nodes.relays.contains(&subject.peer);
                 // A node that says goodbye may have withdrawn its address. A relay has it in its settings.
@@ -116,7 +125,7 @@ impl Dialing {
                     None => now.after(ADDRESS_KEPT),
                 };
                 if dialer.needs((subject.role, is_relay), peer, *role) {
-                    dialer.lacking.insert(*peer, Outage { since: now, address_until });
+                    dialer.lacking.insert(*peer, Outage { since: now, address_until, linked_at });
                 }
             }
             Fact::PeerRefused { peer, .. }
@@ -177,7 +186,8 @@ impl Dialing {
             return None;
         }
         let ready = nodes.ready_since(own).max(nodes.ready_since(other));
-        if now < outage.address_until {
+        let has_moved = self.addresses.get(&other.peer).is_some_and(|(_, since)| *since > outage.linked_at);
+        if now < outage.address_until && !has_moved {
             return Some(ready);
         }
         let is_passed_on = other.role == Role::Server || self.aggregator == Some(other.peer);

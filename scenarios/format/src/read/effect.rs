@@ -112,9 +112,9 @@ fn argument_lacks(act: &FaultDo) -> Option<&'static str> {
     }
 }
 
-/// The nodes of an action that injects a fault, and what it would need in order to take effect, if it cannot.
-fn act_lacks<'a>(scenario: &Scenario, act: &'a Do) -> Option<(&'a [NodeRef], &'static str)> {
-    let nodes = match act {
+/// The nodes of an action, if it injects a fault.
+fn affected(act: &Do) -> Option<&[NodeRef]> {
+    match act {
         Do::Lie { node, .. }
         | Do::Crash { node, .. }
         | Do::Pause { node, .. }
@@ -123,10 +123,16 @@ fn act_lacks<'a>(scenario: &Scenario, act: &'a Do) -> Option<(&'a [NodeRef], &'s
         | Do::Damage { node, .. }
         | Do::Serve { node, .. }
         | Do::Platform { node, .. }
-        | Do::Revoke { node } => &node.0[..],
-        Do::DelaySignatures { node, .. } => core::slice::from_ref(node),
-        _ => return None,
-    };
+        | Do::ChangeAddress { node }
+        | Do::Revoke { node } => Some(&node.0),
+        Do::DelaySignatures { node, .. } => Some(core::slice::from_ref(node)),
+        _ => None,
+    }
+}
+
+/// The nodes of such an action, and what it would need in order to take effect, if it cannot.
+fn act_lacks<'a>(scenario: &Scenario, act: &'a Do) -> Option<(&'a [NodeRef], &'static str)> {
+    let nodes = affected(act)?;
     let mut needed = None;
     for node in nodes.iter().flat_map(|reference| candidates(scenario, reference)) {
         let lacks = node_lacks(scenario, act, &node)?;
@@ -141,16 +147,16 @@ fn node_lacks(scenario: &Scenario, act: &Do, node: &(NodeRef, u32)) -> Option<&'
     let all = phases(scenario, node);
     let now = all.iter().position(|phase| phase.act.is_some_and(|other| core::ptr::eq(other, act)))?;
     let has_run = all[..=now].iter().any(|phase| phase.runs);
-    let runs_until = |ends: &dyn Fn(&Do) -> bool| {
-        all[now + 1..].iter().take_while(|phase| !phase.act.is_some_and(ends)).any(Phase::is_active)
+    let replaces = |later: &Do| {
+        later.verb() == act.verb() && affected(later).is_some_and(|nodes| includes(nodes, &node.0))
     };
+    let runs_until_replaced =
+        || all[now + 1..].iter().take_while(|phase| !phase.act.is_some_and(replaces)).any(Phase::is_active);
     let (is_effective, needed) = match act {
         Do::Lie { deviation: Deviation::Honest, .. } => return None,
         Do::Lie { deviation, .. } => {
-            let is_replaced =
-                |later: &Do| matches!(later, Do::Lie { node: of, .. } if includes(&of.0, &node.0));
             // A key stays leaked, whatever its node does afterwards.
-            let acts = runs_until(&is_replaced) || has_run && *deviation == Deviation::LeakIdentityKey;
+            let acts = runs_until_replaced() || has_run && *deviation == Deviation::LeakIdentityKey;
             deviations::lacks(scenario, *deviation, node).map_or((acts, RUNNING), |needed| (false, needed))
         }
         Do::Pause { r#for, .. } | Do::DelaySignatures { r#for, .. } if r#for.0.greatest().millis() == 0 => {
@@ -160,15 +166,16 @@ fn node_lacks(scenario: &Scenario, act: &Do, node: &(NodeRef, u32)) -> Option<&'
         Do::Partition { from: Some(from), .. } if !has_other_running(scenario, from, &node.0) => {
             (false, "another node that runs in `from`")
         }
-        Do::Disk { state, .. } if *state != Disk::Sound => {
-            let is_replaced =
-                |later: &Do| matches!(later, Do::Disk { node: of, .. } if includes(&of.0, &node.0));
-            (runs_until(&is_replaced), RUNNING)
+        Do::Disk { state, .. } if *state != Disk::Sound => (runs_until_replaced(), RUNNING),
+        Do::ChangeAddress { .. } if role == Role::Client => {
+            (false, "a server or an aggregator, which has an address")
         }
         Do::Damage { .. } if role == Role::Client => {
             (false, "a server or an aggregator, which has databases")
         }
-        Do::Crash { .. } | Do::Damage { .. } => (has_run, "a node that has been started"),
+        Do::Crash { .. } | Do::Damage { .. } | Do::ChangeAddress { .. } => {
+            (has_run, "a node that has been started")
+        }
         Do::Serve { .. } => (deployment.is_archive(role, number), "one of the `archives`"),
         Do::Platform { .. } | Do::Revoke { .. } => {
             (deployment.image(role, number).is_some(), "one of the `guests`")

@@ -351,6 +351,7 @@ fn act_fits(reader: &mut Reader<'_>, call: &Value<'_>, act: &Do) {
         | Do::Pause { .. }
         | Do::SetEnv { .. }
         | Do::Wipe { .. }
+        | Do::ChangeAddress { .. }
         | Do::Partition { .. }
         | Do::Heal { .. }
         | Do::Upgrade { .. }

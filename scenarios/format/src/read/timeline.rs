@@ -23,7 +23,7 @@ impl Phase<'_> {
 
 /// The steps that run in the scenario's configuration.
 pub(super) fn executed(scenario: &Scenario) -> impl Iterator<Item = &Step> {
-    scenario.steps.iter().filter(|step| step.hardened.is_none_or(|hardened| hardened == scenario.hardened))
+    scenario.steps.iter().filter(|step| scenario.executes(step))
 }
 
 /// Every node that a reference can mean, each by its number.
@@ -85,6 +85,7 @@ fn takes_time(act: &Do) -> bool {
         Do::Start { .. }
         | Do::SetEnv { .. }
         | Do::Wipe { .. }
+        | Do::ChangeAddress { .. }
         | Do::Partition { .. }
         | Do::Heal { .. }
         | Do::Disk { .. }

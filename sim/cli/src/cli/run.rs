@@ -70,8 +70,8 @@ pub(super) struct RunFlags {
     /// resolved; repeat for several files.
     #[arg(long, value_name = "FILE", help_heading = "Earlier sweeps")]
     previous: Vec<PathBuf>,
-    /// Compare the share of messages that land, and each scenario's per-minute rates (traffic, writes, syncs, dials and
-    /// rounds), with the baseline that an earlier sweep saved in this file.
+    /// Compare the share of messages that land, each scenario's per-minute rates, and what its nodes log and send, with
+    /// the baseline that an earlier sweep saved in this file.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["live", "strike", "swarm", "defect", "seed"], help_heading = "Earlier sweeps")]
     baseline: Option<PathBuf>,
     /// Save a baseline if the sweep passes with at least five seeds. Entries of scenarios that were not run are kept.

@@ -264,7 +264,7 @@ fn changed(before: &Before, results: &[&RunResult]) -> Option<Finding> {
         }
         Before::Known(before) => (Verdict::Violated, before.compare(results).join("; ")),
     };
-    let sentence = "The per-minute rates of nodes match the baseline.";
+    let sentence = "The rates and the activity of nodes match the baseline.";
     (!detail.is_empty()).then(|| finding(verdict, BASELINE, sentence, detail))
 }
 

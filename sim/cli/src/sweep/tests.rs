@@ -77,6 +77,7 @@ pub(crate) fn result(seed: u64, verdict: Verdict) -> RunResult {
         warnings: BTreeMap::new(),
         sent: BTreeMap::new(),
         idle_sent: BTreeMap::new(),
+        activity: BTreeMap::new(),
         counts: Counts::default(),
         faults: [].into(),
         sometimes: [].into(),

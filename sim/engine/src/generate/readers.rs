@@ -6,7 +6,7 @@ use zipnet_scenarios_format::tuning::{KEEP_ROUNDS, READER_QUEUE, ROUNDS_PER_FILE
 use zipnet_scenarios_format::words::{Corruption, Hosting, Word as _};
 use zipnet_sim_world::random::Random;
 
-use super::{Committee, name, names};
+use super::{Committee, ROUNDS_CONTINUE, name, names};
 use crate::site::tuning;
 
 /// Draws the tuning of a procedure to which readers were added, with small files, retention and queues. Readers that a file
@@ -140,10 +140,12 @@ impl Committee {
             return;
         }
         if !self.archives.is_empty() {
-            // The readers may have caught up already, which the `wait` makes acceptable.
-            let repair = format!("serve = {{ node = {}, state = \"sound\" }}", names(&self.archives));
-            let body = format!("do = [{{ {repair} }}, {{ wait = {{ for = \"0s\" }} }}]");
-            self.step("serve", "The web servers are repaired.", &body);
+            let repair = format!("do.serve = {{ node = {}, state = \"sound\" }}", names(&self.archives));
+            self.step(
+                "serve",
+                "The web servers are repaired: rounds continue.",
+                &format!("{repair}\n{ROUNDS_CONTINUE}"),
+            );
         }
         let body = format!("until.caught-up = {{ node = {}, within = \"10m\" }}", names(&self.readers));
         self.step("caught-up", "Every reader catches up.", &body);

@@ -297,6 +297,10 @@ impl State {
         self.listeners.insert(address.clone(), listener);
     }
 
+    pub(super) fn unbind(&mut self, address: &Address) {
+        self.listeners.remove(address);
+    }
+
     pub(super) fn kill(&mut self, node: NodeIndex, effects: &mut Effects) {
         self.forget_process(node);
         for id in self.connections_of(node) {
