@@ -9,7 +9,7 @@ from pathlib import Path
 from . import ROOT, Failure, digest, say
 from .sites import Site, Slot
 from .suites import Sweep
-from .trial import Tests, Verdict, attempt
+from .trial import BY_BASELINE, Tests, Verdict, attempt
 
 HARMLESS = ROOT / ".ci/harmless-mutants.toml"
 
@@ -70,23 +70,26 @@ def draw(mutants: list[Mutant], sweeps: list[Sweep], excused: set[str], seed: in
 def measure(sample: list[Mutant], tests: Tests, pool: ThreadPoolExecutor, limit: int, reuse: bool) -> int:
     """Prints each verdict, then the survivors and the score. Returns the number of mutants found."""
     verdicts = pool.map(lambda mutant: attempt(mutant.name, mutant.number, tests, limit, reuse), sample)
-    survivors = []
+    survivors, failures = [], []
     for mutant, verdict in zip(sample, verdicts, strict=True):
         site = mutant.site
         say(f"{mutant.name} {site.file}:{site.line} {mutant.slot.change}")
         if verdict.failure:
             earlier = "" if verdict.tests == tests.identity else " of an earlier build"
             say(f"found in run {verdict.runs}{earlier} ({verdict.failure}): {verdict.command}", "  ")
+            failures.append(verdict.failure)
         else:
             say(f"SURVIVED {verdict.runs} runs", "  ")
             survivors.append((mutant, verdict))
     for mutant, verdict in survivors:
         describe(mutant, verdict, tests)
     print()
-    say(f"The simulations found {len(sample) - len(survivors)} of {len(sample)} mutants.")
+    say(f"The simulations found {len(failures)} of {len(sample)} mutants.")
+    if by_baseline := sum(failure.startswith(BY_BASELINE) for failure in failures):
+        say(f"The baseline was the first to find {by_baseline} of them.")
     if limited := sum(verdict.is_limited for _, verdict in survivors):
         say(f"That is a lower bound: {limited} of the survivors stopped at the limit of {limit} runs.")
-    return len(sample) - len(survivors)
+    return len(failures)
 
 
 def describe(mutant: Mutant, verdict: Verdict, tests: Tests) -> None:

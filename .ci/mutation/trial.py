@@ -9,6 +9,7 @@ from dataclasses import asdict, dataclass, field
 from functools import reduce
 from itertools import islice
 from operator import or_
+from pathlib import Path
 from typing import Any
 
 from . import WORK, Failure, digest, leads, write
@@ -17,6 +18,9 @@ from .suites import Ended, Run, Sweep, simulate, simulator
 
 # The flags of a sweep that do not apply to one of its runs, and how many values each has.
 SWEEP_FLAGS = {"--seeds": 1, "--baseline": 1, "--check-determinism": 1, "--control": 0}
+BY_BASELINE = "across seeds: baseline"
+# The first of the seeds with which a failed baseline is compared again.
+OTHER_SEEDS = 1000
 
 
 @dataclass
@@ -175,7 +179,7 @@ def attempt(name: str, slot: int, tests: Tests, limit: int, reuse: bool) -> Verd
             runs = [line for line in ended.lines if line["kind"] == "run"]
             verdict.runs += len(runs) or 1
             verdict.cpu_s += sum(run["cpu_s"] for run in runs)
-            if ended.code == 0:
+            if ended.code == 0 or is_chance(ended, binary, test, cpu_s):
                 verdict.passed.append(command)
                 verdict.changed += len({run["chain"] for run in runs} - {run.chain for run in test.runs})
                 waiting.extendleft(follower.after(test, runs))
@@ -186,6 +190,19 @@ def attempt(name: str, slot: int, tests: Tests, limit: int, reuse: bool) -> Verd
             if verdict.failure:
                 break
     return verdict
+
+
+def is_chance(ended: Ended, binary: Path, test: Test, cpu_s: int) -> bool:
+    """Whether only the baseline has failed, and does not fail again with other seeds.
+
+    A mutant may change nothing but the random choices of a run, and other choices fail a small baseline now and then.
+    """
+    if not failure_of(ended).startswith(BY_BASELINE):
+        return False
+    arguments = [word for word in test.arguments if word != "--control"]
+    count = int(arguments[arguments.index("--seeds") + 1])
+    arguments[arguments.index("--seeds") + 1] = f"{OTHER_SEEDS}..{OTHER_SEEDS + count - 1}"
+    return not failure_of(simulate(binary, arguments, cpu_s)).startswith(BY_BASELINE)
 
 
 def confirm(test: Test, cpu_s: int) -> None:
@@ -203,6 +220,8 @@ def failure_of(ended: Ended) -> str:
         return "a hang" if signal[0] == "SIGXCPU" else f"a crash with {signal[0]}"
     for line in ended.lines:
         for finding in line.get("findings", []):
+            if finding["property"] == "baseline":
+                return f"{BY_BASELINE}: {finding['detail'].partition(';')[0]}"
             if finding["property"] != "completeness":
                 return f"across seeds: {finding['property']}"
     return f"exit code {ended.code}"
