@@ -91,8 +91,12 @@ impl<H: Host> Startup<H> {
         let keyring =
             Keyring::with_checks(checks, &secret, role, own.instance, group, floors, host.entropy());
         let mut known = remembered::load(host).await;
-        // The operator's addresses override saved ones.
-        known.retain(|peer, _| *peer != me && !bootstrap.iter().any(|named| named.peer == *peer));
+        // A saved address may be newer than the operator's, so both are dialed if they differ.
+        known.retain(|peer, address| {
+            let is_same =
+                |named: &PeerAddress| named.peer == *peer && named.address.as_ref() == Some(address);
+            *peer != me && !bootstrap.iter().any(is_same)
+        });
         let (host, inbox) = (host.clone(), Inbox::new(count(config.tuning.arrivals_max)));
         Self {
             own,
