@@ -28,7 +28,7 @@ impl Machines {
             return;
         }
         self.gauged_at = self.simulation.now();
-        for node in self.cast.of_role(0, Role::Server) {
+        for (node, _) in self.cast.all().filter(|(_, member)| member.role == Role::Server) {
             let (Some(handle), collector) = (self.get(node).handle.clone(), self.collector.clone()) else {
                 continue;
             };
