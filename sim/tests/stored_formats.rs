@@ -183,8 +183,9 @@ fn a_sweep_is_compared_with_a_baseline_of_format_2() {
     folder.write("baseline.jsonl", format!("{entry}\n"));
     let mut run = fixtures("3998179a")
         .command("run scenarios/short-coded.toml --seeds 6 --check-determinism 0 --format json --baseline");
-    let said = Said::of(run.arg(folder.0.join("baseline.jsonl"))).exits(1).out;
-    has_all(&said, &["bytes sent: ", "before 12.5"]);
+    let said = Said::of(run.arg(folder.0.join("baseline.jsonl"))).exits(1);
+    has_all(&said.out, &["bytes sent: ", "before 12.5"]);
+    has_all(&said.err, &["warning: only rates are compared for 1 scenario"]);
 }
 
 #[test]

@@ -85,6 +85,12 @@ impl Baseline {
         landed.into_iter().chain(rates).chain(activity).collect()
     }
 
+    /// Whether the entry has the nodes' activity, which those of versions 1 and 2 lack.
+    #[must_use]
+    pub const fn has_activity(&self) -> bool {
+        self.activity.is_some()
+    }
+
     /// A kind of message that this entry lacks was never sent. Any other count that it lacks is newer than the entry.
     fn names<'a>(&'a self, now: impl Iterator<Item = &'a String>) -> BTreeSet<&'a String> {
         self.rates.keys().chain(now.filter(|name| name.starts_with("sent "))).collect()

@@ -180,6 +180,7 @@ pub(crate) fn run(scenarios: Vec<Selected>, options: &Options) -> Result<Exit, E
         return Err(fail(Exit::NothingSelected, "nothing was selected: there is no seed to run"));
     }
     options.prepare_outputs(&tasks)?;
+    baselines::warn_of_old_entries(&tasks);
     options.save_baseline.as_deref().map(baselines::saved).transpose().map_err(misconfigured)?;
 
     let fence = Arc::new(Fence::default());

@@ -30,8 +30,8 @@ fn a_baseline_entry_belongs_to_its_file() {
     // This setting changes no rate. It only removes one warning from each server's start.
     let named = west.read("smoke.toml").replace("\"1s\"\n", "\"1s\"\nZIPNET_AGGREGATOR = \"aggregator-1\"\n");
     west.write("smoke.toml", named);
-    let said = west.exits(&format!("run smoke.toml {FIVE} --baseline ../../base.jsonl --format json"), 1);
-    has(&said.out, "server logged warning ZIPNET_AGGREGATOR is not set the first: 0, before 3");
+    let said = west.exits(&format!("run smoke.toml {FIVE} --baseline ../../base.jsonl"), 1);
+    has(&said.out, "  server logged warning ZIPNET_AGGREGATOR is not set the first: 0, before 3\n");
 }
 
 #[test]

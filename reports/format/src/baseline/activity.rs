@@ -16,8 +16,6 @@ const PERCENT: u64 = 15;
 const FREQUENT: u64 = 20;
 /// A change in only some of the runs counts if an unchanged build has at most this chance of showing it.
 const CHANCE_MAX: f64 = 1e-6;
-/// How many changes are described. One cause often changes dozens of counts.
-const DESCRIBED_MAX: usize = 6;
 
 /// The least and the greatest value in any run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,7 +74,8 @@ impl Activity {
         activity
     }
 
-    /// Describes the counts that these runs have outside their ranges, which come from `saved` runs.
+    /// Describes the counts that these runs have outside their ranges, which come from `saved` runs. What has appeared
+    /// or disappeared is first, because it often causes the other changes.
     pub(super) fn changes(&self, saved: u32, runs: &[&RunResult]) -> Vec<String> {
         let mut all = names(runs);
         all.extend(self.per_run.keys().chain(self.per_minute.keys()));
@@ -89,17 +88,15 @@ impl Activity {
             let sides = [Range::is_exceeded_by, Range::is_missed_by]
                 .map(|is_beyond| Vec::from_iter(values.iter().copied().filter(|it| is_beyond(range, *it))));
             let outliers = sides.into_iter().find(|outliers| outliers.len() >= needed)?;
-            let (now, before) = (Range::of(&outliers).text(), range.text());
+            let now = Range::of(&outliers);
+            let (is_gradual, now, before) = (now.1.min(range.1) > 0, now.text(), range.text());
             let (some, all) = (outliers.len(), values.len());
             let within = if some < all { format!(" in {some} of {all} runs") } else { String::new() };
-            Some(format!("{name}: {now}{unit}{within}, before {before}"))
+            Some((is_gradual, format!("{name}: {now}{unit}{within}, before {before}")))
         };
         let mut changes = Vec::from_iter(all.into_iter().filter_map(change));
-        if changes.len() > DESCRIBED_MAX + 1 {
-            let others = changes.drain(DESCRIBED_MAX..).count();
-            changes.push(format!("and {others} more counts"));
-        }
-        changes
+        changes.sort_by_key(|(is_gradual, _)| *is_gradual);
+        changes.into_iter().map(|(_, text)| text).collect()
     }
 
     /// The name of a range that no runs can have.
@@ -198,10 +195,13 @@ mod tests {
     }
 
     #[test]
-    fn many_changes_are_counted_instead_of_listed() {
-        let activity = (0..20).map(|number| (format!("server sent kind-{number}"), 1)).collect();
-        let run = RunResult { activity, ..crate::sample::run() };
-        let found = Activity::default().changes(5, &[&run; 5]);
-        assert_eq!((found.len(), found[DESCRIBED_MAX].as_str()), (DESCRIBED_MAX + 1, "and 14 more counts"));
+    fn what_has_appeared_or_disappeared_is_described_first() {
+        let run = |counts: [(&str, u64); 2]| RunResult {
+            activity: counts.map(|(name, count)| (name.to_owned(), count)).into(),
+            ..crate::sample::run()
+        };
+        let (before, now) = (run([("a", 1), ("b", 1)]), run([("a", 2), ("c", 1)]));
+        let found = Activity::of(&[&before; 5]).changes(5, &[&now; 5]);
+        assert_eq!(found, ["b: 0, before 1", "c: 1, before 0", "a: 2, before 1"]);
     }
 }

@@ -3,12 +3,17 @@
 use std::path::Path;
 
 use zipnet_reports::baseline::{Baseline, Baselines, RUNS_MIN};
-use zipnet_reports::input;
+use zipnet_reports::words::counted_len;
+use zipnet_reports::{Finding, input};
 
 use super::selection::Selected;
-use super::task::Task;
+use super::task::{Before, Task};
 use crate::ui::streams::{shown, to_stderr};
 use crate::ui::{output, terminal};
+
+/// Stands between the changes in the detail of a finding.
+pub(super) const CHANGE_SEPARATOR: &str = "; ";
+const CHANGES_SHOWN: usize = 10;
 
 /// Reads a file of baselines.
 pub(crate) fn read(path: &Path) -> Result<Baselines, String> {
@@ -43,6 +48,32 @@ pub(super) fn refuse_ambiguous(scenarios: &[Selected]) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+/// Warns if entries of an earlier release leave part of the comparison out.
+pub(super) fn warn_of_old_entries(tasks: &[Task]) {
+    let is_old = |task: &&Task| matches!(&task.before, Before::Known(entry) if !entry.has_activity());
+    let old = tasks.iter().filter(is_old).count();
+    if old > 0 {
+        let text = format!(
+            "only rates are compared for {}, because an earlier release saved the baseline; save it again to compare the \
+             activity of nodes too",
+            counted_len(old, "scenario")
+        );
+        to_stderr(&terminal::wrap("warning: ", &text));
+    }
+}
+
+/// The lines of text for a finding about a baseline. One cause often changes dozens of values.
+pub(super) fn describe(finding: &Finding, is_verbose: bool) -> Vec<String> {
+    let mut changes = finding.detail.split(CHANGE_SEPARATOR).map(|change| format!("  {change}"));
+    let mut lines =
+        vec![format!("{}: {}: these values differ from the baseline:", finding.verdict, finding.property)];
+    lines.extend(changes.by_ref().take(if is_verbose { usize::MAX } else { CHANGES_SHOWN }));
+    let others = changes.count();
+    lines.extend((others > 0).then(|| format!("  and {others} more, which --verbose shows")));
+    lines.push("note: if this is intended, save the baseline again with --save-baseline".to_owned());
+    lines
 }
 
 /// Saves the rates of these scenarios. Other entries of the file are kept.

@@ -8,6 +8,7 @@ use zipnet_scenarios_format::scenario::Threshold;
 use zipnet_scenarios_format::words::{Stat, Word as _};
 use zipnet_sim_world::util::count;
 
+use super::baselines::CHANGE_SEPARATOR;
 use super::choice::HUNT_SEEDS_MIN;
 use super::selection::{Demand, Selected, bound};
 use super::task::{Before, Hunt, Task};
@@ -257,12 +258,12 @@ fn changed(before: &Before, results: &[&RunResult]) -> Option<Finding> {
         Before::Unasked => return None,
         Before::Missing => (
             Verdict::Inconclusive,
-            "the baseline has no entry with the name and title of this scenario".to_owned(),
+            "the baseline has no entry with the name, title and mode of this scenario".to_owned(),
         ),
         Before::Known(_) if runs < RUNS_MIN => {
             (Verdict::Inconclusive, format!("a comparison needs {RUNS_MIN} runs, but there are {runs}"))
         }
-        Before::Known(before) => (Verdict::Violated, before.compare(results).join("; ")),
+        Before::Known(before) => (Verdict::Violated, before.compare(results).join(CHANGE_SEPARATOR)),
     };
     let sentence = "The rates and the activity of nodes match the baseline.";
     (!detail.is_empty()).then(|| finding(verdict, BASELINE, sentence, detail))

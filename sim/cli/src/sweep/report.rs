@@ -18,11 +18,11 @@ use zipnet_reports::{
 };
 use zipnet_sim_world::util::count;
 
-use super::judge::{DEFECT_IS_FOUND, Judgement, judge, judge_together, skipped_checks};
+use super::judge::{BASELINE, DEFECT_IS_FOUND, Judgement, judge, judge_together, skipped_checks};
 use super::process::{Job, Outcome, Part};
 use super::task::Task;
 use super::variant::Variant;
-use super::{INTERRUPTED, Options, memory};
+use super::{INTERRUPTED, Options, baselines, memory};
 use crate::about;
 use crate::stopwatch::Stopwatch;
 use crate::sweep::one;
@@ -490,7 +490,12 @@ impl<'o> Reporter<'o> {
         let mut lines: Vec<_> = prose.iter().map(|line| self.layout.detail(line)).collect();
         // If it is unfinished, the first finding says so, as the scenario's line and the summary do.
         for finding in judgement.findings.iter().skip(usize::from(!task.is_finished())) {
-            lines.push(self.layout.detail(&finding.to_string()));
+            if (finding.verdict, &*finding.property) == (Verdict::Violated, BASELINE) {
+                let changes = baselines::describe(finding, self.options.verbose);
+                lines.extend(changes.iter().map(|line| self.layout.detail(line)));
+            } else {
+                lines.push(self.layout.detail(&finding.to_string()));
+            }
             lines.push(verbatim(&format!("{}:{}", task.scenario.path, finding.line)));
             lines.extend(repeat_hunt(task, finding).as_deref().map(verbatim));
         }
