@@ -83,12 +83,9 @@ fn check_log(Reading { view, status, own, .. }: &Reading<'_>) -> Result<(), Stri
     if own.applied.aggregator.is_some() {
         same("the aggregator", &view.aggregator, &own.applied.aggregator)?;
     }
-    // A header does not tell, because a repeat lists the registry of its first round.
-    if let Some(clients) = &own.applied.clients {
-        same("the number of clients", &status.clients, clients)?;
-    }
     let Some(opening) = &own.applied.round else { return Ok(()) };
     same("its log", &view.log, &Some(opening.log))?;
+    same("the number of clients", &status.clients, &own.applied.clients.unwrap_or(opening.clients))?;
     let shown = view.open.as_ref().map(|open| match &open.awaits {
         Awaits::HeaderSignatures(_) => (open.round, Stage::Signatures),
         Awaits::Aggregate | Awaits::Servers(_) => (open.round, Stage::Aggregate),
