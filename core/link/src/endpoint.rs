@@ -180,6 +180,7 @@ impl<H: Host> Endpoint<H> {
         let mut alarm: Option<Alarm<H>> = None;
         loop {
             let now = self.host.now();
+            let is_housekeeping = self.housekeeping_at <= now;
             self.tick(driver, now);
             self.run_effects(driver);
             self.follow_counterparts(driver, now);
@@ -194,6 +195,9 @@ impl<H: Host> Endpoint<H> {
             }
             self.check(now);
             driver.check(self, now);
+            if H::FOLLOWS && is_housekeeping {
+                self.check_state(driver, now);
+            }
             let due = driver.deadline().min(self.due());
             // A timer that fires early is harmless, and cheaper than a new one for every input.
             let now = self.host.now();

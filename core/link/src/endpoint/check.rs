@@ -2,7 +2,7 @@
 
 use zipnet_core::types::time::Time;
 
-use super::{Endpoint, QUIET_HOUSEKEEPING};
+use super::{Driver, Endpoint, QUIET_HOUSEKEEPING};
 use crate::host::Host;
 
 impl<H: Host> Endpoint<H> {
@@ -19,6 +19,13 @@ impl<H: Host> Endpoint<H> {
         assert!(self.started <= now, "the start time is in the future");
         assert!(!self.members.contains(&self.own.peer), "the node reserves room for itself");
         self.links.check();
+    }
+
+    /// Called after housekeeping, and only in the simulator, so it may visit the whole state.
+    pub(super) fn check_state(&self, driver: &dyn Driver<H>, now: Time) {
+        self.check_state_of_peers(driver, now);
+        self.check_state_of_admission(driver, now);
+        driver.check_state(self, now);
     }
 }
 

@@ -80,6 +80,10 @@ pub trait Driver<H: Host>: Handshake<H> + Peers<H> + Counterparts<H> + Status<H>
     /// Asserts the driver's invariants, after everything that was due at `ticked` has been done.
     fn check(&self, endpoint: &Endpoint<H>, ticked: Time);
 
+    /// Asserts the invariants that are too costly for production, or that a node can survive without. Called after
+    /// housekeeping, and only if the host [follows](Host::FOLLOWS) the node.
+    fn check_state(&self, _: &Endpoint<H>, _: Time) {}
+
     /// The reason that peers are given when the event loop ends.
     fn close_reason(&self) -> Farewell {
         Farewell::Departing

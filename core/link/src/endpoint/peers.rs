@@ -55,6 +55,8 @@ const _: () =
 const _: () = assert!(MEMBERS_BURST < TRUSTED_BURST, "trusted peers have the larger budget");
 
 impl<H: Host> Endpoint<H> {
+    pub(super) fn check_state_of_peers(&self, _: &dyn Driver<H>, _: Time) {}
+
     /// The peers that the operator named: bootstrap peers, uplinks, pins, a descriptor's servers and a server's
     /// aggregator.
     fn named(&self) -> impl Iterator<Item = PeerId> + '_ {
