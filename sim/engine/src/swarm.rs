@@ -71,9 +71,9 @@ fn in_any_size(scenario: &Scenario, seed: u64) -> Scenario {
         None if (1..=before).any(|number| !main.starts(Role::Client, number)) => {}
         None => main.clients = before.max(clients),
     }
-    // So many clients may collide in every round.
-    if let Some(strict) =
-        scenario.strict.as_mut().filter(|_| u64::from(main.clients) > 2 * main.params.num_slots)
+    // If half of so many clients write, most rounds deliver nothing. A single slot needs exactly one writer.
+    let crowd = if main.params.num_slots == 1 { 2 } else { 8 * main.params.num_slots };
+    if let Some(strict) = scenario.strict.as_mut().filter(|_| u64::from(main.clients) > crowd)
         && !strict.leaves.contains(&Leftover::LostMessages)
     {
         strict.leaves.push(Leftover::LostMessages);
