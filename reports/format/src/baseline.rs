@@ -137,8 +137,9 @@ fn rates(result: &RunResult) -> Option<Rates> {
     Some(counts.chain(sent).map(rate).collect())
 }
 
-/// The runs in which time passed.
-fn timed<'a>(results: &[&'a RunResult]) -> Vec<&'a RunResult> {
+/// The runs in which time passed. Only they have rates.
+#[must_use]
+pub fn timed<'a>(results: &[&'a RunResult]) -> Vec<&'a RunResult> {
     results.iter().copied().filter(|result| millis(result) > 0).collect()
 }
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use zipnet_reports::baseline::{Baseline, Baselines, RUNS_MIN};
+use zipnet_reports::baseline::{Baseline, Baselines, RUNS_MIN, timed};
 use zipnet_reports::words::counted_len;
 use zipnet_reports::{Finding, input};
 
@@ -82,7 +82,7 @@ pub(super) fn save(path: &Path, tasks: &[Task]) -> Result<(), String> {
     let mut all = saved(path)?;
     for task in tasks {
         let Selected { name, stored_names, .. } = &task.scenario;
-        let results: Vec<_> = task.sweep.results().filter(|run| run.simulated_s > run.lingered_s).collect();
+        let results = timed(&Vec::from_iter(task.sweep.results()));
         match Baseline::of(&stored_names[0], &results).filter(|_| results.len() >= RUNS_MIN) {
             Some(entry) => all.put(stored_names, entry),
             None => {

@@ -1,6 +1,6 @@
 //! Evaluates a scenario over all its runs: `sometimes` expectations, faults, thresholds, baselines and planted defects.
 
-use zipnet_reports::baseline::{Landed, RUNS_MIN};
+use zipnet_reports::baseline::{Landed, RUNS_MIN, timed};
 use zipnet_reports::coverage::Coverage;
 use zipnet_reports::words::{counted, counted_len};
 use zipnet_reports::{Exit, Finding, Measured, RunResult, Seen, Verdict};
@@ -252,8 +252,7 @@ fn exceeded(measured: &Measured, is_shard: bool) -> Option<Finding> {
 
 /// A finding if the rates differ from the baseline.
 fn changed(before: &Before, results: &[&RunResult]) -> Option<Finding> {
-    // A run in which no time passed has no rates.
-    let runs = results.iter().filter(|run| run.simulated_s > run.lingered_s).count();
+    let runs = timed(results).len();
     let (verdict, detail) = match before {
         Before::Unasked => return None,
         Before::Missing => (
