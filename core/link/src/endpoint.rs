@@ -3,7 +3,7 @@
 //! Everything that happens to a node passes through one queue. Decisions are made by a state machine of [`zipnet_core`]
 //! or by a pure rule of [`crate::connection::admit`]. Role-specific behavior is delegated to a [`Driver`].
 //!
-//! - `start`: construction; `inbox`: the queues; `check`: invariants
+//! - `start`: construction; `inbox`: the queues; `check`, `invariants`: what holds between events
 //! - `handshake`, `links`: from a connection to a link; `frames`: incoming messages; `records`: compact records
 //! - `evidence`, `counterparts`: attestation of linked peers, and of the nodes that share pads with this one
 //! - `readers`: the limits on readers that are exempt from attestation
@@ -19,6 +19,7 @@ mod evidence;
 mod frames;
 mod handshake;
 mod inbox;
+mod invariants;
 mod last_seen;
 mod links;
 mod lists;

@@ -74,6 +74,26 @@ impl FailureDetector for Gossip {
     fn deadline(&self) -> Time {
         self.deadline()
     }
+
+    fn check_state(&self, now: Time, members: &BTreeSet<PeerId>, contacts: &BTreeSet<PeerId>) {
+        assert!(!self.left && self.deadline() > now, "gossip has ended or is overdue");
+        assert_eq!(self.precious, *members, "gossip prefers other peers than the members");
+        assert!(self.contacts.is_subset(contacts), "an unlinked peer is still a contact");
+        // A peer that has found no room stays out when others leave.
+        assert!(contacts.len() > PEERS_MAX / 2 || self.contacts == *contacts, "a linked peer is no contact");
+        let active = self.foca.iter_members().map(|member| member.id().peer).filter(|peer| *peer != self.own);
+        assert_eq!(
+            self.alive,
+            BTreeSet::from_iter(active),
+            "other peers are reported alive than foca has found"
+        );
+        let mut tracked = self.foca.iter_membership_state();
+        assert!(tracked.all(|member| self.known.contains(&member.id().peer)), "a peer escapes the limit");
+        let is_soon = self.announce_at <= now.after(ANNOUNCE_AGAIN);
+        assert!(is_soon || self.announce_at == Time::NEVER, "an announcement is repeated too late");
+        let is_unanswered = self.known.len() == 1 && !self.contacts.is_empty();
+        assert!(is_soon || !is_unanswered, "an unanswered announcement is not repeated");
+    }
 }
 
 impl Gossip {

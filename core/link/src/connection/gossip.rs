@@ -19,6 +19,9 @@ pub trait FailureDetector: Send {
     fn handle(&mut self, now: Time, input: Input, out: &mut Vec<Effect>);
     /// When [`Input::Tick`] is due.
     fn deadline(&self) -> Time;
+    /// Asserts the invariants after a tick, given the members and the peers that were announced and not forgotten. Only
+    /// the simulator calls it.
+    fn check_state(&self, _now: Time, _members: &BTreeSet<PeerId>, _contacts: &BTreeSet<PeerId>) {}
 }
 
 /// An input to the failure detector.

@@ -280,6 +280,57 @@ impl ConnectionLimits {
         assert!(self.origins.len() <= strangers, "an origin without an unregistered peer is counted");
     }
 
+    /// `inbound` has every inbound connection, with the class that its peer is entitled to once it is admitted.
+    pub(crate) fn check_state(
+        &self,
+        inbound: impl Iterator<Item = (ConnectionId, PeerId, Option<ConnectionClass>)>,
+    ) {
+        let (mut peers, mut origins, mut pending_origins) =
+            (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        let (mut pending, mut strangers, mut newcomers, mut clients) =
+            (Vec::new(), Vec::new(), Vec::new(), 0);
+        let has_room = self.clients + self.strangers.len() < OUTSIDERS_MAX;
+        for (id, peer, class) in inbound {
+            assert_eq!(self.held.get(&id).map(|held| held.peer), Some(peer), "a connection is not counted");
+            let Held { origin, standing, .. } = self.held[&id];
+            // A peer keeps its class when it leaves the log, and a client's connection is never promoted.
+            let is_placed = match (class, standing) {
+                (None, _) | (_, Some(ConnectionClass::Member | ConnectionClass::Client)) => true,
+                (Some(class), Some(standing)) => {
+                    standing <= class || class == ConnectionClass::Client && !has_room
+                }
+                (Some(_), None) => false,
+            };
+            assert!(is_placed, "a peer has too low a class");
+            *peers.entry(peer).or_insert(0) += 1;
+            match standing {
+                None => {
+                    pending.push(id.0);
+                    origin.iter().for_each(|origin| *pending_origins.entry(*origin).or_insert(0) += 1);
+                }
+                Some(ConnectionClass::Member) => {}
+                Some(ConnectionClass::Newcomer) => newcomers.push(id),
+                Some(ConnectionClass::Client) => clients += 1,
+                Some(ConnectionClass::Stranger) => {
+                    strangers.push(id);
+                    origin.iter().for_each(|origin| *origins.entry(*origin).or_insert(0) += 1);
+                }
+            }
+        }
+        assert_eq!(self.held.len(), peers.values().sum::<usize>(), "a closed connection is counted");
+        assert!(self.pending.waiting.keys().eq(&pending), "the pending handshakes are miscounted");
+        assert!(self.newcomers.iter().eq(&newcomers), "the newcomers are miscounted");
+        assert!(self.strangers.iter().eq(&strangers), "the unregistered peers are miscounted");
+        assert_eq!(self.clients, clients, "the clients are miscounted");
+        assert_eq!(
+            (&self.origins, &self.pending.origins),
+            (&origins, &pending_origins),
+            "an origin is miscounted"
+        );
+        assert_eq!(self.peers, peers, "the connections of a peer are miscounted");
+        assert!(peers.values().all(|count| *count <= PEER_MAX), "a peer has too many connections");
+    }
+
     /// Counts a connection in its class, if there is room.
     fn place(
         &mut self,

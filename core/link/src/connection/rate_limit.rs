@@ -78,6 +78,13 @@ impl RateLimiter {
         true
     }
 
+    /// Called after [`Self::expire`].
+    pub(crate) fn check_state(&self, now: Time) {
+        for bucket in self.0.values() {
+            assert!(bucket.count > 0 && now < bucket.full_at, "a full bucket is kept");
+        }
+    }
+
     /// Drops the buckets that are full again.
     pub fn expire(&mut self, now: Time) {
         self.0.retain(|_, bucket| bucket.full_at > now);

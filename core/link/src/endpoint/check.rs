@@ -23,8 +23,12 @@ impl<H: Host> Endpoint<H> {
 
     /// Called after housekeeping, and only in the simulator, so it may visit the whole state.
     pub(super) fn check_state(&self, driver: &dyn Driver<H>, now: Time) {
+        self.check_state_of_connections(driver, now);
+        self.check_state_of_refusals(now);
         self.check_state_of_peers(driver, now);
-        self.check_state_of_admission(driver, now);
+        self.check_state_of_addresses(now);
+        self.check_state_of_statements(now);
+        self.check_state_of_evidence(driver, now);
         driver.check_state(self, now);
     }
 }

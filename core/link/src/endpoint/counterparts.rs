@@ -73,11 +73,18 @@ impl<H: Host> Endpoint<H> {
         quote: Vec<u8>,
     ) {
         let Some(is_new) = self.counterparts.answered(&source, &owner, quote) else { return };
+        self.check_state_after_answer(&source, &owner);
         if is_new {
             self.attesting.queue.enter(Subject::Counterpart(owner));
             self.judge_next();
         }
         self.ask_for_quotes(driver, self.host.now());
+    }
+
+    fn check_state_after_answer(&self, source: &PeerId, owner: &PeerId) {
+        if H::FOLLOWS {
+            self.counterparts.check_state_after_answer(source, owner);
+        }
     }
 
     pub(super) fn counterpart_judged(

@@ -57,6 +57,12 @@ impl Dial {
         self.failures > 0
     }
 
+    pub(super) fn check_state(&self, now: Time, may_stay: bool) {
+        assert!(self.is_running || self.next > Time::default(), "a dial has ended without a pause");
+        assert!(self.is_running || self.next > now || may_stay, "the dial of a forgotten address is kept");
+        assert!(self.next.since(now) <= BACKOFF_MAX + Duration::from_secs(1), "a dial waits too long");
+    }
+
     /// Whether a dial or a backoff is in progress, so that this state must be kept.
     pub(super) fn is_active(&self, now: Time) -> bool {
         self.is_running || self.next > now

@@ -1,5 +1,7 @@
 //! Attestation at the endpoint: producing this node's quotes and verifying those of its peers.
 
+mod invariants;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
@@ -503,6 +505,7 @@ impl<H: Host> Endpoint<H> {
                 ends.entry((at, why.reason)).or_insert(ending).add(peer, is_named, why);
             }
         }
+        let current = Vec::from_iter(ends.keys().copied());
         let (mut ending, mut ending_nodes, mut news) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
         for (end, nodes) in ends {
             *ending_nodes.entry(end.1).or_insert(0) += nodes.count();
@@ -512,7 +515,8 @@ impl<H: Host> Endpoint<H> {
             }
             ending.push(text);
         }
-        self.attesting.announced.retain(|(at, _)| *at > wall);
+        // This node's own result is kept beyond its expiry, until the next quote is verified.
+        self.attesting.announced.retain(|end| end.0 > wall || current.contains(end));
         self.attesting.announced.extend(news.keys());
         self.attesting.ending = ending;
         for text in news.into_values() {

@@ -32,8 +32,6 @@ const MISMATCH_PAUSE: Duration = Duration::from_secs(60);
 const MISMATCHES_MAX: usize = 8;
 
 impl<H: Host> Endpoint<H> {
-    pub(super) fn check_state_of_admission(&self, _: &dyn Driver<H>, _: zipnet_core::types::time::Time) {}
-
     /// The address that this node announces, if it takes part in gossip.
     pub fn address(&self) -> Option<&Address> {
         self.listener.as_ref().map(|listener| &listener.address)

@@ -17,7 +17,7 @@ pub(super) struct Remembered {
     pub(super) known: BTreeMap<PeerId, Address>,
     /// The last addresses seen in the address book. Entries expire during a long outage, and the bootstrap peers may be
     /// gone by then.
-    seen: Vec<Sighting>,
+    pub(super) seen: Vec<Sighting>,
     /// The addresses saved for the next process.
     pub(super) file: Written<BTreeMap<PeerId, Address>>,
     /// When to check whether the file needs an update.
@@ -43,14 +43,60 @@ impl Remembered {
         }
     }
 
+    /// Compares the sightings with those `before` [`Self::see`], if they are known.
+    pub(super) fn check_state(
+        &self,
+        before: Option<&[Sighting]>,
+        listed: &BTreeMap<PeerId, Address>,
+        is_linked: impl Fn(&PeerId) -> bool,
+    ) {
+        let Some(before) = before else { return };
+        assert!(
+            self.known.is_empty() || !before.is_empty(),
+            "the saved addresses are not among the last ones"
+        );
+        assert!(self.seen.len() <= SEEN_MAX, "too many addresses are remembered");
+        assert!(
+            self.seen.is_sorted_by_key(|seen| !seen.was_linked),
+            "a linked peer would be forgotten first"
+        );
+        let was_linked = |peer: PeerId| before.iter().any(|old| old.peer == peer && old.was_linked);
+        let is_taken = |peer: PeerId, address: &Address| {
+            listed.iter().any(|(other, place)| *other != peer && place == address && is_linked(other))
+        };
+        for (place, seen) in self.seen.iter().enumerate() {
+            assert!(self.seen[..place].iter().all(|it| it.peer != seen.peer), "a peer is remembered twice");
+            assert!(!seen.was_linked || is_linked(&seen.peer) || was_linked(seen.peer), "a link is made up");
+            match listed.get(&seen.peer) {
+                Some(address) => {
+                    assert_eq!(seen.address, *address, "an outdated address is remembered");
+                    assert!(seen.was_linked || !is_linked(&seen.peer), "a link is not remembered");
+                }
+                None => assert!(!is_taken(seen.peer, &seen.address), "another peer's address is remembered"),
+            }
+        }
+        if before.iter().filter(|old| !listed.contains_key(&old.peer)).count() + listed.len() > SEEN_MAX {
+            return;
+        }
+        let find = |peer: PeerId| self.seen.iter().find(|seen| seen.peer == peer);
+        for (peer, _) in listed.iter().filter(|(peer, address)| !is_taken(**peer, address)) {
+            assert!(find(*peer).is_some(), "a listed address is not remembered");
+        }
+        for old in before.iter().filter(|old| !is_taken(old.peer, &old.address)) {
+            let has_moved = listed.get(&old.peer).is_some_and(|address| *address != old.address);
+            let is_kept = find(old.peer).is_some_and(|seen| seen.was_linked || !old.was_linked);
+            assert!(is_kept || has_moved, "a peer or its link is forgotten although there is room");
+        }
+    }
+
     pub(super) fn last_addresses(&self) -> impl Iterator<Item = (PeerId, &Address)> {
         self.seen.iter().map(|seen| (seen.peer, &seen.address))
     }
 }
 
 /// The last known address of a peer.
-#[derive(Debug)]
-struct Sighting {
+#[derive(Clone, Debug)]
+pub(super) struct Sighting {
     peer: PeerId,
     address: Address,
     /// Whether this node has been linked with the peer.

@@ -211,6 +211,23 @@ impl<N: Connection> Links<N> {
         );
     }
 
+    pub(super) fn check_state(&self, now: Time) {
+        for entry in self.entries.values() {
+            let stage = entry.stage();
+            match entry.hello() {
+                Some(hello) => assert!(hello.attestation.is_none(), "evidence is kept with a hello"),
+                None => assert!(now.since(entry.opened) < HELLO_TIMEOUT, "an overdue handshake goes on"),
+            }
+            assert!(stage != Stage::Linked || entry.welcomed, "a link lacks the peer's welcome");
+            assert!(stage != Stage::Used || !entry.welcomed, "a connection that both ends use is no link");
+            assert!(
+                stage == Stage::Refused || entry.other_params.is_none(),
+                "other parameters are not refused"
+            );
+        }
+        assert_eq!(self.linked_entries().count(), self.links.len(), "a link has not finished its handshake");
+    }
+
     /// Allocates a connection id.
     pub(super) fn number(&mut self) -> ConnectionId {
         self.last = self.last.checked_add(1).expect("64 bits of connections do not run out");

@@ -25,7 +25,7 @@ use crate::status::CONNECT_TIMEOUT;
 use crate::{connection::gossip, state_files::remembered};
 
 /// The longest interval between checks for address changes to save.
-const SAVE_INTERVAL: Duration = Duration::from_secs(2);
+pub(super) const SAVE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Entries accepted from a trusted peer per announce interval: a whole book. The sender's own entry and those of members
 /// have a separate budget, so that unknown peers cannot crowd them out.
@@ -55,8 +55,6 @@ const _: () =
 const _: () = assert!(MEMBERS_BURST < TRUSTED_BURST, "trusted peers have the larger budget");
 
 impl<H: Host> Endpoint<H> {
-    pub(super) fn check_state_of_peers(&self, _: &dyn Driver<H>, _: Time) {}
-
     /// The peers that the operator named: bootstrap peers, uplinks, pins, a descriptor's servers and a server's
     /// aggregator.
     fn named(&self) -> impl Iterator<Item = PeerId> + '_ {
@@ -184,7 +182,10 @@ impl<H: Host> Endpoint<H> {
                 continue;
             }
             let (is_renewal, next) = (self.book.is_renewal(&entry), self.book.next_sequence());
-            match self.book.receive_with(self.host.checks(), now, entry.clone(), source) {
+            let before = H::FOLLOWS.then(|| self.book.clone());
+            let received = self.book.receive_with(self.host.checks(), now, entry.clone(), source);
+            self.book.check_state_after_entry(before.as_ref(), &entry, source);
+            match received {
                 Ok(()) if is_renewal => {}
                 Ok(()) if self.book.hands_on(&entry.peer) => fresh.push(entry),
                 Ok(()) => learned = true,
@@ -405,7 +406,10 @@ impl<H: Host> Endpoint<H> {
         }
         self.remembered.check_at = now.after(self.config.announce_interval.min(SAVE_INTERVAL));
         let mut addresses = self.addresses();
-        self.remembered.see(&addresses, |peer| self.links.is_linked(peer));
+        let before = H::FOLLOWS.then(|| self.remembered.seen.clone());
+        let is_linked = |peer: &PeerId| self.links.is_linked(peer);
+        self.remembered.see(&addresses, is_linked);
+        self.remembered.check_state(before.as_deref(), &addresses, is_linked);
         let knows_a_server =
             self.book.iter().any(|entry| entry.role == Role::Server && addresses.contains_key(&entry.peer));
         if !knows_a_server {

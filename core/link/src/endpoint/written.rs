@@ -35,6 +35,15 @@ impl<T: Clone + Default + PartialEq> Written<T> {
         self.is_under_way = false;
     }
 
+    /// Asserts a condition on the content that is on disk, or is being written.
+    pub(super) fn check_state(&self, is_right: impl FnOnce(&T) -> bool) {
+        assert!(
+            is_right(&self.value),
+            "a file in the state folder has the wrong {}",
+            core::any::type_name::<T>()
+        );
+    }
+
     /// Marks the file's content as unknown.
     pub fn forget(&mut self) {
         self.value = T::default();

@@ -101,6 +101,34 @@ impl Statements {
         }
     }
 
+    /// `described` has the statements of the descriptor.
+    pub(crate) fn check_state(&self, described: &Operators) {
+        assert_eq!(
+            self.saving.is_some(),
+            self.newest != self.current,
+            "exactly the new statements are being saved"
+        );
+        let ages = [described, &self.current, self.saving.as_ref().unwrap_or(&self.current), &self.newest];
+        for first in described.statements() {
+            let sequences = ages.map(|age| age.get(&first.operator).map(|it| it.declares.sequence));
+            assert!(sequences.is_sorted(), "an older statement has replaced a newer one");
+        }
+        let Some(former) = &self.former else { return };
+        let is_same = |one: &Statement, other: &Statement| {
+            (one.operator, &one.declares.servers) == (other.operator, &other.declares.servers)
+        };
+        for (place, statement) in former.iter().enumerate() {
+            assert!(
+                !former[..place].iter().any(|it| is_same(it, statement)),
+                "former servers are kept twice"
+            );
+        }
+        for used in described.statements().chain(self.current.statements()) {
+            let is_kept = self.newest.statements().chain(former).any(|it| is_same(it, used));
+            assert!(is_kept || former.len() >= FORMER_MAX, "a reader has forgotten former servers");
+        }
+    }
+
     pub(crate) const fn is_saving(&self) -> bool {
         self.saving.is_some()
     }

@@ -17,7 +17,7 @@ use zipnet_core::signatures::attestation::Rejection;
 use zipnet_core::types::id::{Digest, PeerId};
 use zipnet_core::types::time::Time;
 
-use super::evidence::{Judged, Question};
+use super::evidence::{Judged, Question, Subject, VerificationQueue};
 pub use crate::connection::frame::ASKED_MAX;
 
 /// The timeout after which another node is asked.
@@ -222,6 +222,48 @@ impl Counterparts {
                 (!was_refused).then_some((end, false))
             }
         }
+    }
+
+    /// Called after [`Self::silent`], and after [`Self::ended`] at Unix time `wall`.
+    pub(crate) fn check_state(&self, now: Time, wall: u64, queue: &VerificationQueue, is_verifying: bool) {
+        let mut awaited = Vec::new();
+        for (peer, known) in &self.known {
+            assert!(known.ask_at.since(now) <= ASK_AGAIN * WAITS_MAX, "a request for a quote waits too long");
+            match &known.state {
+                State::Admitted(judged) => {
+                    assert_eq!(
+                        known.question().as_ref(),
+                        Some(judged.question()),
+                        "another quote was verified"
+                    );
+                    assert!(wall < judged.clearance().until, "a counterpart's evidence has expired");
+                    assert_eq!(known.attempts, 0, "the quote of an admitted counterpart is requested");
+                }
+                State::Awaited => {
+                    let has_hope = known.quote.is_some() || known.attempts < ASKED_MIN || now < known.ask_at;
+                    assert!(
+                        known.process.is_some() && has_hope,
+                        "a counterpart without evidence is not refused"
+                    );
+                    awaited.extend(known.quote.is_some().then_some(Subject::Counterpart(*peer)));
+                }
+                State::Refused => {}
+            }
+            let is_untouched = known.quote.is_none() && known.asked.is_empty();
+            assert!(known.process.is_some() || is_untouched, "a quote is requested that nothing could match");
+            assert!(known.quote.as_ref().is_none_or(|quote| !quote.is_empty()), "an empty quote is kept");
+        }
+        queue.check_state(&awaited, is_verifying);
+    }
+
+    /// Called after [`Self::answered`]. Each quote costs a verification, so a request allows only one.
+    pub(crate) fn check_state_after_answer(&self, node: &PeerId, peer: &PeerId) {
+        assert!(
+            self.known.get(peer).is_none_or(|known| !known.asked.contains(node)),
+            "a node may answer twice"
+        );
+        let is_owed = self.asked.as_ref().is_some_and(|(asked, peers)| asked == node && peers.contains(peer));
+        assert!(!is_owed, "an answer that has arrived is awaited");
     }
 
     /// Refuses and returns the counterparts without evidence: no boot key signed their round key, or no node has their

@@ -188,6 +188,36 @@ impl Duplicates {
         self.challenged.first().map_or(Time::NEVER, |(until, _)| *until)
     }
 
+    /// `admitted` has every connection whose hello was accepted, and whether it waits for a challenge to end.
+    pub(crate) fn check_state(
+        &self,
+        now: Time,
+        admitted: impl Iterator<Item = (PeerId, ConnectionId, bool)>,
+    ) {
+        let mut connections = 0;
+        for (peer, id, waits) in admitted {
+            let kept = self.peers.get(&peer);
+            let arrival =
+                kept.and_then(|kept| if waits { Some(kept.challenge?.newcomer) } else { Some(kept.current) });
+            assert_eq!(
+                arrival.map(|it| it.connection),
+                Some(id),
+                "a connection is neither chosen nor a challenger"
+            );
+            connections += 1;
+        }
+        let running = self.peers.iter().filter_map(|(peer, kept)| Some((kept.challenge?.until, *peer)));
+        assert_eq!(
+            BTreeSet::from_iter(running),
+            self.challenged,
+            "the deadlines are not those of the challenges"
+        );
+        assert_eq!(self.peers.len() + self.challenged.len(), connections, "a closed connection is kept");
+        for (until, _) in &self.challenged {
+            assert!(now < *until && *until <= now.after(CHALLENGE), "a challenge does not end on time");
+        }
+    }
+
     /// The connection that is used for a peer.
     #[must_use]
     pub fn current(&self, peer: &PeerId) -> Option<ConnectionId> {

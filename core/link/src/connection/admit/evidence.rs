@@ -280,6 +280,18 @@ impl VerificationQueue {
         Some(Judged { question: question.clone(), clearance }).filter(|judged| judged.holds(now, checks))
     }
 
+    /// `awaited` has the subjects that wait for a result, whatever their priority.
+    pub(crate) fn check_state(&self, awaited: &[Subject], is_verifying: bool) {
+        assert!(is_verifying || self.waiting.is_empty(), "a queued verification is not started");
+        let unranked = |subject| match subject {
+            Subject::Peer(_, id) => Subject::Peer(ConnectionClass::Member, id),
+            Subject::Own | Subject::Counterpart(_) => subject,
+        };
+        let queued = BTreeSet::from_iter(self.waiting.iter().map(|(_, subject)| unranked(*subject)));
+        let unqueued = awaited.iter().filter(|subject| !queued.contains(&unranked(**subject))).count();
+        assert!(unqueued <= usize::from(is_verifying), "a quote is neither queued nor being verified");
+    }
+
     /// Clears the cache after the gate was replaced.
     pub fn forget(&mut self, checks: &impl Checks) {
         if checks.enforce(Check::VerdictsEnd) {

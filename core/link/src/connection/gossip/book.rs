@@ -9,6 +9,8 @@
 //! evicted for other peers. *Vouched* entries came from a trusted peer, and are forwarded like precious ones. The rest are
 //! *unvouched*: few are kept, none is forwarded, and they evict only each other.
 
+mod invariants;
+
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
