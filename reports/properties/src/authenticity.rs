@@ -2,6 +2,16 @@
 //!
 //! The adversary makes its forgeries with the values of this module, so the property recognizes them without verifying
 //! anything. Where a node acts on a forgery without repeating it, as a client does when it seals, the `model` notices.
+//!
+//! Signatures protect nothing if a digest omits a field, or if a node takes a message from the wrong sender. So every run
+//! also checks `senders`, and compares `samples` of its values with the specification: their `digests`, their
+//! `encodings`, and the rules for `proofs`.
+
+mod digests;
+mod encodings;
+mod proofs;
+mod samples;
+mod senders;
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,9 +23,12 @@ use zipnet_core::step::{Input, Step};
 use zipnet_core::types::id::{Digest, PeerId, Role};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::Message;
-use zipnet_core::{server, wire};
+use zipnet_core::{committee, server, wire};
 use zipnet_facts::Fact;
 
+use self::samples::Samples;
+use self::senders::Senders;
+use super::model::common_input;
 use super::{Property, Seen, Subject};
 
 /// The start of every forged signature and handshake.
@@ -47,6 +60,20 @@ pub fn forged(what: &str) -> Signature {
     Signature(bytes)
 }
 
+/// A violation is described by a phrase that follows the node's name.
+type Verdict = Result<(), String>;
+
+fn need(holds: bool, otherwise: &str) -> Verdict {
+    if holds { Ok(()) } else { Err(otherwise.to_owned()) }
+}
+
+/// A copy with one change.
+fn changed<T: Clone>(original: &T, change: impl FnOnce(&mut T)) -> T {
+    let mut copy = original.clone();
+    change(&mut copy);
+    copy
+}
+
 /// What passes the control channel of a node. It is shown once a node of the run forges.
 #[derive(Clone, Copy, Debug)]
 pub enum Traffic<'a> {
@@ -72,10 +99,29 @@ pub struct Authenticity {
     relays: BTreeSet<usize>,
     /// By node and peer: whether the last hello was forged, and when the last genuine one arrived.
     hellos: BTreeMap<(usize, PeerId), (bool, Option<Time>)>,
+    /// The committee of each server.
+    committees: BTreeMap<usize, committee::Config>,
+    senders: BTreeMap<usize, Senders>,
+    samples: Samples,
     cases: u64,
 }
 
 impl Authenticity {
+    /// The checks that need no forgery.
+    fn conforms(&mut self, node: usize, seen: Seen<'_>) -> Verdict {
+        if let Seen::Step(step) = seen {
+            if let Some(senders) = Senders::start(step) {
+                self.senders.insert(node, senders);
+            }
+            if let Step::Took { input, effects, .. } = step
+                && let Some((senders, input)) = self.senders.get_mut(&node).zip(common_input(input))
+            {
+                senders.see(input, effects)?;
+            }
+        }
+        self.samples.see(seen)
+    }
+
     /// What an honest node has done with a forgery, if anything.
     fn misuse(&self, now: Time, subject: &Subject, seen: Seen<'_>) -> Option<String> {
         match seen {
@@ -108,6 +154,9 @@ impl Authenticity {
                 is_forged.then(|| "seals for a round key that no attested process has signed".into())
             }
             Seen::Step(Step::Installed(snapshot, _)) => {
+                if proofs::has_misplaced_signature(self.committees.get(&subject.node)?, snapshot) {
+                    return Some("has installed a snapshot with a misplaced record signature".into());
+                }
                 Some(format!("has installed a snapshot with a forged {}", forgery_in(snapshot)?))
             }
             Seen::Step(Step::Serves(_, Some(registry))) => {
@@ -183,6 +232,9 @@ impl Property for Authenticity {
                 self.relays.remove(&subject.node);
             }
             Seen::Step(Step::Relay(_)) => _ = self.relays.insert(subject.node),
+            Seen::Step(Step::Server(config)) => {
+                _ = self.committees.insert(subject.node, config.committee.clone())
+            }
             Seen::Admits { clients, .. } => _ = self.attesting.insert(subject.node, clients),
             Seen::Traffic(Traffic::Greeted { peer, is_forged }) => {
                 let (last, genuine) = self.hellos.entry((subject.node, peer)).or_default();
@@ -191,6 +243,11 @@ impl Property for Authenticity {
             _ => {}
         }
         self.cases += u64::from(matches!(seen, Seen::Traffic(_)));
+        if let Err(what) = self.conforms(subject.node, seen)
+            && !subject.liar
+        {
+            return Err(format!("{} {what}", subject.name));
+        }
         // Runs without forgeries are not searched.
         if self.cases == 0 || subject.liar {
             return Ok(());

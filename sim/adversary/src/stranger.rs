@@ -13,9 +13,10 @@ use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::types::id::{
     Counter, Digest, Epoch, LogId, PeerId, RaftId, RegistryVersion, Role, Round, StoreId, UniqueId,
 };
+use zipnet_core::types::refused::Refused;
 use zipnet_core::wire;
 use zipnet_core::wire::message::{
-    Header, HeaderSignature, LiveHeader, Message, Record, RecordSignature, RosterServer,
+    ClientBatch, Header, HeaderSignature, LiveHeader, Message, Record, RecordSignature, RosterServer,
 };
 use zipnet_node::consensus::codec::{self, Reply};
 use zipnet_node::frame::{Farewell, Frame, Hello, Refusal};
@@ -25,7 +26,7 @@ use zipnet_scenarios_values::words::Deviation;
 use zipnet_sim_world::random::Random;
 use zipnet_sim_world::util::lock;
 
-use super::parts::{protocol, seeded_by};
+use super::parts::{protocol, seeded_by, unsigned_aborts};
 
 /// How many rounds ahead a forged round is.
 const FAR_AHEAD: u64 = 1_000_000_000;
@@ -211,13 +212,15 @@ impl Stranger {
     }
 
     /// Poses as a server that continued without the committee: same log id, but rounds far ahead.
-    fn usurp(&self) -> Vec<(Channel, Bytes)> {
+    fn usurp(&mut self) -> Vec<(Channel, Bytes)> {
         let Some(identity) = &self.identity else { return Vec::new() };
         let (header, record) = self.public_data.with(|public| (public.header.clone(), public.record.clone()));
         let Some(header) = header else { return Vec::new() };
         let (version, counter) = (RegistryVersion(1), Counter(1));
         let registry = Message::Registry { log: header.log, version, counter, clients: Vec::new() };
-        let mut said = vec![protocol(&registry), protocol(&Message::Live(live(header, identity)))];
+        let other = other_claim(&header, &mut self.random);
+        let mut said =
+            [registry, other, Message::Live(live(header, identity))].each_ref().map(protocol).to_vec();
         let records = record.into_iter().flat_map(|record| {
             (0..RECORDS_AT_ONCE).map(move |number| ahead(record.clone(), number, identity))
         });
@@ -349,6 +352,27 @@ fn claiming(mut hello: Hello) -> Frame {
     hello.log = Some(LogId([0; 32]));
     hello.has_records = true;
     Frame::Hello(Box::new(hello))
+}
+
+/// One of the other messages that an aggregator takes only from a trusted server, or only from a client.
+fn other_claim(live: &Header, random: &mut Random) -> Message {
+    let (log, round, header) = (live.log, live.round, live.digest());
+    match random.below(10) {
+        0 => Message::BundleRefused { reason: Refused::NotAggregator, last: None },
+        1 => Message::BundleRefused { reason: Refused::StaleEpoch, last: None },
+        2 => Message::AggregateApplied { round, header },
+        3 => {
+            let (counter, register, expire, signature) = Default::default();
+            let batch = ClientBatch { log, counter, register, expire, signature };
+            Message::RegistryChanged { version: live.clients.version, batch }
+        }
+        4 => Message::RecordSigned { signatures: Vec::new() },
+        5 => Message::Retired { announcements: Vec::new() },
+        6 => Message::Disclaimed { disclaimers: Vec::new() },
+        7 => unsigned_aborts(live),
+        8 => Message::RecordsWanted { from: round },
+        _ => Message::Declined { round, header, reason: Refused::Stopping },
+    }
 }
 
 /// A header of a round far ahead that its only server has signed.
