@@ -320,6 +320,16 @@ impl<W: World, M: Machine, T: Transport> Consensus<W, M, T> {
         }
     }
 
+    /// Asserts the invariants of the log and the RPCs, given the linked servers and the senders to accept.
+    pub(crate) fn check_state(&self, linked: &BTreeSet<RaftId>, senders: &AcceptedSenders) {
+        // A failed write leaves its request half done, and the node is about to exit.
+        if lock(&self.0.failure).is_some() {
+            return;
+        }
+        self.0.log.check_state();
+        self.0.rpc.check_state(linked, senders, self.0.log.vote(), self.0.log.newest());
+    }
+
     /// Initializes a group whose only member is this node.
     ///
     /// # Errors

@@ -7,6 +7,7 @@
 //! - `batch`: which proposals the leader appends together
 //! - `heartbeats`: pings for aggregator failover
 //! - `view`: the status
+//! - `invariants`: what holds after housekeeping
 
 pub mod accepted_senders;
 mod batch;
@@ -14,6 +15,7 @@ mod connectivity;
 pub mod founding;
 mod heartbeats;
 pub(crate) mod identity;
+mod invariants;
 pub mod kept;
 mod leader_contact;
 mod links;
@@ -32,7 +34,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use zipnet_core::checks::Checks;
+use zipnet_core::checks::{Check, Checks};
 use zipnet_core::machine::{Effect, Input};
 use zipnet_core::signatures::checkpoint::{Checkpoint, Origin};
 use zipnet_core::step::Step;
@@ -403,6 +405,16 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
         );
         self.founding.check(now, self.me);
         self.reach.check(now, me);
+    }
+
+    fn check_state(&self, node: &Node<W, C>, now: Time) {
+        lock(&self.member).check_state(now, node.stopping);
+        self.batch.check_state(now, self.leader.is_some_and(|leader| leader != self.me.peer));
+        self.check_state_of_settings(node, now);
+        // Without this rule, a link can replace another one that the driver never sees closed.
+        if node.host.checks.enforce(Check::UniqueIdentity) {
+            self.check_state_of_committee(node, now);
+        }
     }
 
     fn close_reason(&self) -> Farewell {

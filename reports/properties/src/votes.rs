@@ -4,6 +4,8 @@
 //! A violation reveals a faulty membership change, which could cost the committee its quorum or admit an unlisted
 //! server.
 
+mod leading;
+
 use core::time::Duration;
 use std::collections::BTreeSet;
 
@@ -12,6 +14,7 @@ use zipnet_core::types::id::{LogId, PeerId, Role, StoreId};
 use zipnet_core::types::time::Time;
 use zipnet_facts::{Change, Fact};
 
+use self::leading::Leading;
 use super::faults::Faults;
 use super::recent::Recent;
 use super::{Fingerprint, Property, Seen, Subject, fingerprint, hash};
@@ -21,6 +24,7 @@ use super::{Fingerprint, Property, Seen, Subject, fingerprint, hash};
 #[derive(Debug, Default)]
 pub struct Votes {
     servers: LiteMap<usize, Applied>,
+    leading: LiteMap<usize, Leading>,
     /// The disk of each server, and how far the log on each disk has ever reached.
     disks: LiteMap<PeerId, StoreId>,
     kept: LiteMap<(PeerId, StoreId), u64>,
@@ -128,6 +132,7 @@ impl Property for Votes {
         if seen.begins() || seen.is_gap() {
             self.servers.remove(&subject.node);
             self.members_of.remove(&subject.node);
+            self.leading.remove(&subject.node);
         }
         if let Seen::Started(_) = seen {
             self.allowed.remove(&subject.node);
@@ -137,6 +142,12 @@ impl Property for Votes {
             allowed.extend(servers.iter().map(|server| (*server, Time::NEVER)));
         }
         let Some(fact) = seen.fact() else { return Ok(()) };
+        let is_timely = !self.faults.affected_within(subject.node, RELOAD_MAX, now);
+        let verdict = self.leading.entry(subject.node).or_default().see(now, subject.peer, fact, is_timely);
+        // A real log may lack the facts about links.
+        if let (Err(flaw), true) = (verdict, self.faults.simulated) {
+            return Err(format!("{} {flaw}", subject.name));
+        }
         let reached = match fact {
             // A process may die between a write and its report. The next process then finds what was written.
             Fact::Opened { store, last_log, .. } => {
@@ -342,6 +353,9 @@ mod tests {
             Fact::MembershipChange { change: Change::AddLearner(id) }
         };
         let mut judge = judge();
+        for name in ["a", "b", "c"] {
+            judge.fact("server-1", Fact::Linked { peer: peer(name), role: Role::Server }).expect("a link");
+        }
         judge.fact("server-1", admits("d")).expect("it has no list");
         judge.see("server-1", Seen::AllowsServers(&[peer("c")].into())).expect("a list");
         judge.fact("server-1", admits("c")).expect("c is listed");

@@ -8,8 +8,8 @@ mod adapter;
 mod incoming;
 mod outgoing;
 
-use std::collections::BTreeMap;
-use std::sync::atomic::AtomicBool;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ pub(super) use self::adapter::Network;
 pub(super) use self::incoming::Handler;
 use super::codec::{Reply, Request};
 use super::machine::MachineStore;
-use super::types::{LogId, Types, Vote};
+use super::types::{LogId, Types, Vote, term};
 use super::validation::AcceptedSenders;
 use crate::tuning::{Tuning, count};
 use crate::world::{Channel, LinkError, World};
@@ -158,6 +158,54 @@ impl<T: Transport> Rpc<T> {
         }
         // The peer may reconnect over another path.
         state.round_trips.remove(&peer);
+    }
+
+    /// `vote` is the stored vote, and `newest` the end of the log if this process has appended it.
+    pub(super) fn check_state(
+        &self,
+        linked: &BTreeSet<RaftId>,
+        senders: &AcceptedSenders,
+        vote: Option<Vote>,
+        newest: Option<LogId>,
+    ) {
+        let (state, me) = (lock(&self.0.state), self.0.me);
+        assert_eq!(
+            state.accepted_senders, *senders,
+            "other senders are accepted than the settings and links allow"
+        );
+        let own_term = vote.map_or(0, |vote| vote.leader_id.term);
+        assert!(state.candidate_term <= own_term, "a candidacy is recorded for a term that has not begun");
+        for ((peer, number), request) in &state.pending {
+            assert!(linked.contains(peer), "a reply of an unlinked peer is awaited");
+            assert!(!request.answer.is_canceled(), "an abandoned request is kept");
+            assert_ne!(*number, state.next, "the number of a pending request would be used again");
+            assert!(
+                request.term <= own_term + u64::from(request.is_pre_vote),
+                "a request is of a later term"
+            );
+        }
+        if let Some((of, known)) = &state.acknowledged {
+            assert!(of.leader_id.voted_for.0 == me, "acknowledgements for another leader are kept");
+            assert!(known.values().all(|id| term(id) <= of.leader_id.term), "a later term was acknowledged");
+        }
+        assert!(
+            state.serving.values().all(|count| (1..=self.0.serving_max).contains(count)),
+            "requests are miscounted"
+        );
+        if !state.serving.is_empty() {
+            return;
+        }
+        assert!(!self.0.installing.load(Ordering::Relaxed), "entries are refused after an installation");
+        let accepted = *self.0.log_lock.try_lock().expect("only a request in progress holds the log");
+        // Otherwise the leader could rewrite what it has sent.
+        if let Some((vote, newest)) = vote.zip(newest)
+            && vote.committed
+            && vote.leader_id.voted_for.0 != me
+            && term(&newest) == own_term
+        {
+            let is_final = accepted.is_some_and(|(of, last)| of == vote && last.index >= newest.index);
+            assert!(is_final, "an entry of the current leader is not recorded as accepted");
+        }
     }
 }
 

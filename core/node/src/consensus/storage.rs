@@ -154,6 +154,32 @@ impl<W: World> LogStore<W> {
         lock(&self.inner.memory).vote
     }
 
+    /// The last entry, if this process has appended it and still has it in memory.
+    pub(super) fn newest(&self) -> Option<LogId> {
+        lock(&self.inner.memory).tail.back().map(|entry| entry.log_id)
+    }
+
+    pub(super) fn check_state(&self) {
+        let memory = lock(&self.inner.memory);
+        let (tail, flushed) = (&memory.tail, memory.flushed);
+        assert_eq!(
+            memory.tail_bytes,
+            tail.iter().map(size).sum::<usize>(),
+            "the size of the tail is miscounted"
+        );
+        let unwritten = tail.iter().rev().take_while(|entry| Some(entry.log_id.index) > flushed);
+        let cached = memory.tail_bytes - unwritten.map(size).sum::<usize>();
+        assert!(cached <= memory.tail_bytes_max, "written entries exceed the size of the tail");
+        let end = memory.last.map(|last| last.index);
+        let before_tail = tail.front().map_or(end, |first| first.log_id.index.checked_sub(1));
+        let stored = flushed.max(memory.purged.map(|purged| purged.index));
+        assert!(before_tail <= stored, "an entry is neither on disk nor in memory");
+        assert!(memory.committed_written <= memory.committed, "the commit position has moved back");
+        if self.inner.vote_synced && self.inner.append_synced {
+            assert_eq!(memory.committed_synced, memory.committed_written, "a transaction was not synced");
+        }
+    }
+
     /// Waits until the committed position is on disk. Writes only if it is not there yet.
     pub async fn sync_committed(&self) -> io::Result<()> {
         let is_synced = {

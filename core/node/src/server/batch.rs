@@ -118,6 +118,14 @@ impl Batch {
         std::mem::take(&mut self.held)
     }
 
+    pub(super) fn check_state(&self, now: Time, follows: bool) {
+        assert_eq!(self.due.is_some(), !self.held.is_empty(), "the timer does not match the held commands");
+        assert!(self.due.is_none_or(|due| now < due && due <= now.after(HOLD)), "a command is held too long");
+        assert!(self.held.len() <= self.seen.len(), "a copy of a held command would not be recognized");
+        assert_eq!(self.phase.is_some(), !self.seen.is_empty(), "commands are remembered without a phase");
+        assert!(!follows || self.phase.is_none(), "a follower keeps a batch");
+    }
+
     fn release_with(&mut self, command: Vec<u8>) -> Vec<Vec<u8>> {
         self.held.push(command);
         self.release()

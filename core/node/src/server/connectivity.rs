@@ -11,6 +11,7 @@ use zipnet_link::endpoint::BACKOFF_MAX;
 use zipnet_link::host::Host;
 
 use super::ServerDriver;
+use super::links::LinkedServer;
 use crate::consensus;
 use crate::event::{Event, Observer};
 use crate::frame::{FRAME_BYTES_MAX, Frame, VOTERS_LEN_MAX};
@@ -144,6 +145,55 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
             let cut = cut_links(&voters, &self.reach());
             self.reach.set_down(now, cut);
             self.reach.searched = Some(voters);
+        }
+    }
+
+    pub(super) fn check_state_of_reach(&self, node: &Node<W, C>, state: &consensus::State, now: Time) {
+        let (Reach { told, outreached_since, cut, searched }, voters) = (&self.reach, state.members.peers());
+        assert!(told.iter().eq(self.servers.keys().take(VOTERS_LEN_MAX)), "the peers know of other links");
+        assert_eq!(searched.as_ref(), Some(&voters), "cut links were searched among other voters");
+
+        let links = |peer: &PeerId| {
+            (*peer == self.me.peer).then_some(told).or(self.servers.get(peer).map(|it| &it.reach))
+        };
+        let reports = Vec::from_iter(voters.iter().filter_map(|voter| Some((*voter, links(voter)?))));
+        let mut down = BTreeSet::new();
+        for (one, reached) in &reports {
+            for other in voters.difference(reached).filter(|other| *other != one) {
+                if reports.iter().any(|(_, third)| third.contains(one) && third.contains(other)) {
+                    down.insert((*one.min(other), *one.max(other)));
+                }
+            }
+        }
+        assert!(cut.keys().eq(&down), "the cut links do not follow from the reports");
+        let shown = self.reach.cut(now);
+        for (link, since) in cut {
+            let (is_shown, age) = (shown.contains(link), now.since(*since));
+            assert!(
+                !is_shown || age > IDLE_TIMEOUT,
+                "a link counts as cut before a dead peer's would time out"
+            );
+            assert!(is_shown || age < IDLE_TIMEOUT * 2, "a cut link is not shown");
+        }
+
+        if let Some(since) = *outreached_since {
+            assert!(
+                state.role == consensus::Role::Leader && !node.stopping,
+                "a transfer waits for no reason"
+            );
+            assert!(now.since(since) < TRANSFER_AFTER, "a transfer is overdue");
+            let reaches_more = |it: &&LinkedServer| {
+                let mut others = voters.iter().filter(|voter| ![self.me.peer, it.id.peer].contains(voter));
+                others.clone().all(|voter| it.reach.contains(voter) || !told.contains(voter))
+                    && others.any(|voter| it.reach.contains(voter) && !told.contains(voter))
+            };
+            let can_lead = |it: &LinkedServer| {
+                let follower = state.followers.get(&it.id).copied().unwrap_or_default();
+                let lag =
+                    follower.matched.map(|matched| state.committed.unwrap_or(0).saturating_sub(matched));
+                follower.answers(&node.config.tuning) && lag.is_some_and(|lag| lag <= CAUGHT_UP_LAG)
+            };
+            assert!(self.servers.values().filter(reaches_more).any(can_lead), "no server would lead better");
         }
     }
 }

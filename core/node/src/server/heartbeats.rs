@@ -1,7 +1,7 @@
 //! Pings the aggregators of a server that lists standbys. The link of a dead peer stays open for ten seconds or more,
 //! which is too long to wait for a failover.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::checks::Checks;
 use zipnet_core::server::Input;
@@ -37,6 +37,17 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
             }
             self.heartbeats.0.insert(link.id, intervals.saturating_add(1));
         }
+    }
+
+    pub(super) fn check_state_of_heartbeats(&self, node: &Node<W, C>) {
+        let pinged = self.heartbeats.0.keys().map(|id| node.links.get(*id).map(|entry| entry.peer));
+        let server = &lock(&self.member).server;
+        let listed = server.listed_aggregators().filter(|peer| node.links.is_linked(peer)).map(Some);
+        assert_eq!(
+            BTreeSet::from_iter(pinged),
+            listed.collect(),
+            "the pings do not go to the listed aggregators"
+        );
     }
 
     pub(super) fn heartbeat_answered(&mut self, id: ConnectionId, peer: PeerId) {

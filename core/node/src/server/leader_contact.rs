@@ -31,6 +31,11 @@ impl LeaderContact {
         self.last = now;
     }
 
+    pub(super) fn check_state(&self, led_since: Time, has_leader: bool) {
+        assert!(led_since <= self.since && self.since <= self.last, "the contact is with an earlier leader");
+        assert!(has_leader || self.last == self.since, "a leader was heard although none is known");
+    }
+
     pub(super) fn is_lost(&self, now: Time) -> bool {
         now.since(self.last) >= SILENCE
     }

@@ -216,6 +216,33 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         }
     }
 
+    pub(super) fn check_state_of_leader(&self, node: &Node<W, C>, state: &State, now: Time) {
+        assert_eq!(lock(&self.member).server.leader(), self.leader, "the machine knows another leader");
+        let is_in_contact = if state.role == consensus::Role::Leader {
+            state.quorum_acked.is_none_or(|ago| ago <= CONTACT_TIMEOUT)
+        } else {
+            self.servers.values().any(|it| Some(it.id) == state.leader)
+        };
+        let elected = state.leader.map(|leader| leader.peer);
+        assert_eq!(self.leader, elected.filter(|_| is_in_contact), "the leader is not the one in contact");
+        assert!(self.leader.is_none() || node.started <= self.led_since, "the election has no time");
+        self.leader_contact.check_state(self.led_since, self.leader.is_some());
+
+        let is_current = elected.is_some() && state.applied.is_some() && state.applied >= state.committed;
+        assert!(self.restored || !is_current, "the restored state was not logged");
+        assert!(!self.restored || state.applied.is_some(), "a state was logged before there was one");
+
+        let Strangers { last_seen, warned } = self.strangers;
+        let has_waited = now.since(node.started) >= CONTACT_TIMEOUT;
+        assert!(
+            self.leader.is_none() || last_seen.is_none(),
+            "strangers are remembered under a known leader"
+        );
+        assert!(!warned || (has_waited && last_seen.is_some()), "the warning about strangers has no cause");
+        let is_recent = last_seen.is_some_and(|at| now.since(at) < CONTACT_TIMEOUT);
+        assert!(warned || !has_waited || !is_recent, "the warning about strangers is missing");
+    }
+
     /// Updates the leader that the machine knows, and warns if there is none while unknown servers claim membership.
     fn review_leader(&mut self, node: &mut Node<W, C>, state: &State, now: Time) {
         // In Raft, a leader and its followers keep the leader until a new one is elected. Without a majority, report

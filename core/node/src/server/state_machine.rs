@@ -13,6 +13,7 @@ use zipnet_core::machine::{Effect, Outbox, Report};
 use zipnet_core::server::{Input, Server};
 use zipnet_core::step::Step;
 use zipnet_core::types::id::{PeerId, Round};
+use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::Header;
 use zipnet_link::drivers::machine::Machine as _;
 use zipnet_link::endpoint::Mailbox;
@@ -131,6 +132,36 @@ impl<H: Host> Member<H> {
             self.mailbox.send(ServerEvent::Effects);
         }
         assert!(self.is_notified || self.effects.is_empty(), "nobody will carry out what waits");
+    }
+
+    pub(super) fn check_state(&self, now: Time, is_stopping: bool) {
+        self.server.check_state(now);
+        assert!(self.outbox.is_empty(), "an effect is left in the outbox");
+        assert_eq!(
+            self.is_notified,
+            !self.effects.is_empty(),
+            "the next effect would not wake the event loop"
+        );
+        assert!(self.started_at.is_some(), "the end of the log at the start is unknown");
+        assert!(!self.barred || is_stopping, "a retired server keeps running");
+        assert!(
+            self.coded.iter().all(|header| header.params.code().is_some()),
+            "a plain round would be decoded"
+        );
+        if self.server.checks().enforce(Check::GaugesFollow) {
+            let (committee, holds) = (self.server.committee(), self.reported.as_ref());
+            let holds = holds.expect("the state is reported when the log is opened");
+            let servers = committee.servers().values().filter(|entry| entry.takes_part()).count();
+            assert_eq!(usize::try_from(holds.servers), Ok(servers), "the reported servers are outdated");
+            assert_eq!(holds.clients, committee.clients().len(), "the reported clients are outdated");
+            let is_reported = |open: &Header| open.servers.iter().map(|it| &it.peer).eq(&holds.roster);
+            assert!(
+                committee.open().is_none_or(|open| is_reported(&open.header)),
+                "another roster is reported"
+            );
+            let has_roster = committee.records().back().is_some_and(|kept| !kept.record.servers.is_empty());
+            assert!(!has_roster || !holds.roster.is_empty(), "no roster is reported between rounds");
+        }
     }
 
     /// Removes the oldest queued effect.

@@ -10,6 +10,7 @@ use zipnet_link::endpoint::BACKOFF_MAX;
 use zipnet_link::host::Host;
 
 use super::{Restart, ServerDriver, ServerEvent};
+use crate::consensus::State;
 use crate::event::{Event, Observer};
 use crate::host::Node;
 use crate::server::founding::{PATIENCE, Sight, Step, explain, step};
@@ -104,6 +105,66 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
     pub(super) fn holds_vote(&self) -> bool {
         !self.founding.voters.is_empty()
             && !matches!(self.founding.next, Some(Step::Follow(_) | Step::MajorityLost(_)))
+    }
+
+    pub(super) fn check_state_of_founding(&self, node: &Node<W, C>, state: &State, now: Time) {
+        let Founding { voters: founders, since, next, warned, .. } = &self.founding;
+        let waits = self.told_voters.is_empty() && !node.stopping;
+        assert_eq!(next.is_some(), waits, "the step of founding does not match the log");
+        let Some(next) = next else { return };
+        let follows = matches!(next, Step::Follow(_) | Step::MajorityLost(_));
+        assert_eq!(self.holds_vote(), !founders.is_empty() && !follows, "only a founder withholds its vote");
+        let is_shown = now.since(*since) >= PATIENCE && *next != Step::Found;
+        assert_eq!(
+            self.founding.awaits(now).is_some(),
+            is_shown,
+            "the status hides the wait, or shows it early"
+        );
+        assert!(!is_shown || *warned == Some(mem::discriminant(next)), "the operator was not warned");
+        assert!(warned.is_none() || now.since(*since) >= PATIENCE, "the operator was warned early");
+
+        let store_of = |peer: &PeerId| {
+            self.servers.get(peer).map(|it| it.id).or((*peer == self.me.peer).then_some(self.me))
+        };
+        let reported = |peer: &PeerId| self.servers.get(peer)?.voters.as_ref().map(|(_, voters)| voters);
+        let has_log = |peer: &PeerId| {
+            node.links.hello(peer).is_some_and(|hello| hello.log.is_some())
+                || reported(peer).is_some_and(|voters| voters != founders)
+        };
+        if let Step::Follow(peer) | Step::MajorityLost(peer) = next {
+            assert!(has_log(peer), "the server waits for a log that its peer does not have");
+            let voters = reported(peer).into_iter().flatten();
+            let lost = voters.clone().filter(|id| store_of(&id.peer).is_some_and(|it| it != **id)).count();
+            let is_hopeless = lost > 0 && 2 * lost >= voters.count();
+            assert_eq!(matches!(next, Step::MajorityLost(_)), is_hopeless, "the lost disks are miscounted");
+            return;
+        }
+        assert!(!self.servers.keys().any(has_log), "the log of a linked server is ignored");
+        assert_eq!(
+            matches!(next, Step::Ask),
+            founders.is_empty(),
+            "exactly the founders proceed without an operator"
+        );
+        let (here, away): (Vec<&RaftId>, Vec<_>) =
+            founders.iter().partition(|id| store_of(&id.peer) == Some(**id));
+        let reach = self.reach();
+        let is_hub = |hub: &&RaftId| {
+            let joined = founders.iter().filter(|id| id == hub || reach[&hub.peer].contains(&id.peer));
+            2 * joined.count() > founders.len()
+        };
+        let has_majority = 2 * here.len() > founders.len() || here.iter().any(is_hub);
+        assert_eq!(matches!(next, Step::Found | Step::Chose), has_majority, "the founders are miscounted");
+        match next {
+            Step::Found => assert!(self.changing && state.term == 0, "the log is not being founded"),
+            Step::Chose => assert!(state.term > 0, "the server waits for a candidate without having voted"),
+            Step::Wait { missing, .. } => {
+                assert!(
+                    missing.iter().eq(away.iter().map(|id| &id.peer)),
+                    "other founders are said to be missing"
+                )
+            }
+            Step::Follow(_) | Step::MajorityLost(_) | Step::Ask => {}
+        }
     }
 
     /// The input of [`step`]: which linked servers have a log, and which may found one.

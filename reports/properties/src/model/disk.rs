@@ -38,6 +38,11 @@ pub struct Stored {
 #[derive(Debug, Default)]
 pub(super) struct Disk {
     term: u64,
+    /// The last term in which this process has stored a vote, and whether it has logged its restored state.
+    voted: u64,
+    is_restored: bool,
+    /// Whether this is a simulated server, of which no report is missing.
+    is_followed: bool,
     /// The highest index that the log has ever reached.
     reached: Option<u64>,
     /// The term and the index of the newest acknowledgment.
@@ -68,6 +73,14 @@ impl Disk {
                 need(is_change, "logs a change of its trusted servers, which are the same as before")?;
                 self.tell(now, fact);
             }
+            Seen::Fact(fact @ Fact::Leader { term, local: true, .. }) if self.is_followed => {
+                need(*term <= self.voted, "leads a term in which it has not stored its own vote")?;
+                self.tell(now, fact);
+            }
+            Seen::Fact(fact @ Fact::Restored { .. }) if self.is_followed => {
+                need(!self.is_restored, "logs its restored state a second time")?;
+                self.tell(now, fact);
+            }
             Seen::Fact(fact) => self.tell(now, fact),
             Seen::Configured(config) => {
                 self.kept_max = config.tuning.keep_after_snapshot + config.tuning.snapshot_every;
@@ -92,6 +105,7 @@ impl Disk {
             }
             Seen::DiskLost | Seen::FileFailed => self.believed = None,
             Seen::Killed | Seen::Exited { .. } => _ = self.believed.take_if(|(_, written)| now < *written),
+            Seen::Step(Step::Server(_)) => self.is_followed = true,
             // It keeps nothing of another instance.
             Seen::Step(Step::Aggregator(config))
                 if self.instance.replace(config.instance) != Some(config.instance) =>
@@ -117,13 +131,15 @@ impl Disk {
                     reached: *last_log,
                     kept_max: self.kept_max,
                     is_hindered: self.is_hindered,
+                    is_followed: self.is_followed,
                     ..Self::default()
                 }
             }
             Fact::Spawning { .. } => {
                 (self.term, self.acknowledged, self.snapshot, self.signed) = Default::default();
             }
-            Fact::VoteSynced { term, .. } => self.term = *term,
+            Fact::VoteSynced { term, .. } => (self.term, self.voted) = (*term, *term),
+            Fact::Restored { .. } => self.is_restored = true,
             Fact::Appended { index, .. } => self.reached = self.reached.max(Some(*index)),
             Fact::Truncated { after } => self.cut = Some(*after),
             Fact::SnapshotTaken { index } | Fact::SnapshotInstalled { index } => {
