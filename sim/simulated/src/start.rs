@@ -1,4 +1,10 @@
 //! Starts a node's process from its variables and files, and tells the properties its settings.
+//!
+//! - `manual`: the values and warnings that its settings must give
+//! - `edits`: the wrong and borderline settings that its operator tries
+
+mod edits;
+mod manual;
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,6 +29,7 @@ use zipnet_sim_world::network::Tap;
 use zipnet_sim_world::runtime::now;
 use zipnet_sim_world::util::lock;
 
+use self::manual::Program;
 use crate::collector::Start;
 use crate::expanding::Expanding;
 use crate::impostor::Impostor;
@@ -53,11 +60,9 @@ impl Machines {
         machine.exit = None;
         machine.told_to_stop = false;
         let build = machine.build;
-        let mut configured = if self.cast.reads(node) {
-            Config::reader_from_env(&env, build)
-        } else {
-            Config::from_env(role, &env, build)
-        };
+        let program = Program { role, is_reader: self.cast.reads(node), build };
+        let mut configured = program.configure(&env);
+        let mut as_promised = configured.iter().try_for_each(|it| program.check(&env, it, Vec::new()));
         let group = configured.as_ref().ok().and_then(|(config, _)| config.group());
         if let (Ok((config, _)), Some(group)) = (&configured, group) {
             let instance = config.instance.id();
@@ -115,6 +120,11 @@ impl Machines {
             }
             self.collector.look(node, now, Seen::Configured(config));
         }
+        if self.cast.is_on_trial(node) {
+            let variables = self.cast.variables(node, hint, &|node| self.address(node));
+            let random = &mut self.simulation.random(&format!("edits {}", self.starts));
+            as_promised = as_promised.and_then(|()| edits::try_all(program, variables, random));
+        }
         let application = reads.then(|| self.application(node));
         let machine = self.machines.get_mut(node).expect("machines are never taken away");
         let (handle, controls) = node::control();
@@ -125,8 +135,10 @@ impl Machines {
         let checkpoints = secret.map(|secret| checkpoints::send(handle.clone(), secret.clone(), self.starts));
         machine.handle = Some(handle);
         machine.host.set_tap(Some(tap));
-        machine.process = Some(machine.host.start(async move |world| match configured {
-            Ok((config, warnings)) => {
+        machine.process = Some(machine.host.start(async move |world| match (configured, as_promised) {
+            // Within the process, this fails the run as an invariant of the node does.
+            (_, Err(flaw)) => panic!("it {flaw}"),
+            (Ok((config, warnings)), Ok(())) => {
                 leaking.inspect(|leaking| leaking.enter(&world));
                 if let Some(checkpoints) = checkpoints {
                     madsim::task::spawn(checkpoints);
@@ -140,7 +152,7 @@ impl Machines {
                     None => zipnet_sim_node::run(world, checks, config, controls).await,
                 }
             }
-            Err(mistakes) => {
+            (Err(mistakes), Ok(())) => {
                 let reason = mistakes.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
                 let exit = Exit { code: ExitCode::Config, reason };
                 world.observe(Event::Exiting { code: exit.code, reason: exit.reason.clone() });

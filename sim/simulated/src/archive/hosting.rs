@@ -79,7 +79,15 @@ impl WebServer {
             }
             _ => return bytes,
         }
-        Entry::new(&record, &note).as_bytes().to_vec()
+        // The hash chain would hide from the properties that a signature is not verified.
+        let forged = Entry::new(&record, &note);
+        let passes = if self.hosting == Hosting::Unsigned {
+            forged.confirmed || matches!(forged.open_confirmed(&[], params, &Remembering), Ok(Some(_)))
+        } else {
+            forged.open(params, &Remembering).is_ok()
+        };
+        assert!(!passes, "a forged record of {} passes a reader's verification", entry.round);
+        forged.as_bytes().to_vec()
     }
 }
 

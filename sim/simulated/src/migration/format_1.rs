@@ -159,7 +159,7 @@ impl<'a> Encoder<'a> {
     }
 
     /// An identity that an adversary has invented gets an invalid signature.
-    fn sign(&self, peer: &PeerId, digest: Digest) -> Signature {
+    pub(super) fn sign(&self, peer: &PeerId, digest: Digest) -> Signature {
         self.secrets.get(peer).map(|secret| identity_of(secret).sign(&digest)).unwrap_or_default()
     }
 }
