@@ -246,6 +246,31 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
     fn check(&self, node: &Node<W, C>, ticked: Time) {
         self.runner.check(node.host.now(), ticked);
     }
+
+    fn check_state(&self, node: &Node<W, C>, now: Time) {
+        let (aggregator, servers) = (&self.runner.machine, self.servers());
+        let linked: BTreeMap<_, _> = node.links.linked().map(|(peer, hello)| (*peer, hello.role)).collect();
+        aggregator.check_state(&linked);
+        self.relayed_quotes.check_state(now);
+        for pin in &self.pins {
+            assert!(
+                linked.get(pin).is_none_or(|role| *role == Role::Server),
+                "a pinned server has another role"
+            );
+        }
+        for owner in self.unlinked_quotes.keys() {
+            assert!(!linked.contains_key(owner), "an old quote of a linked peer is kept");
+            let is_registered = aggregator.registry().is_some_and(|registry| registry.get(owner).is_some());
+            assert!(is_registered || servers.contains(owner), "a quote is kept that no node needs");
+        }
+        if let (Some(record), Some(_)) = (aggregator.newest(), aggregator.stands_by_for()) {
+            assert_eq!(
+                self.runner.rounds.last_round(),
+                Some(record.round),
+                "a standby has not counted a record"
+            );
+        }
+    }
 }
 
 impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for AggregatorDriver<W, C> {

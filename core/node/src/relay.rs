@@ -150,6 +150,27 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for RelayDriver<C> {
     fn check(&self, node: &Node<W, C>, ticked: Time) {
         self.runner.check(node.host.now(), ticked);
     }
+
+    fn check_state(&self, node: &Node<W, C>, now: Time) {
+        let relay = &self.runner.machine;
+        relay.check_state(&node.links.linked().map(|(peer, hello)| (*peer, hello.role)).collect());
+        self.quotes.check_state(now);
+        for (peer, hello) in node.links.linked() {
+            let is_client = hello.role == Role::Client;
+            assert!(
+                hello.role != Role::Server && is_client != self.aggregators.contains(peer),
+                "a peer has a wrong role"
+            );
+        }
+        assert_eq!(
+            self.serves,
+            relay.serves(now),
+            "the driver is wrong about whether the relay can serve clients"
+        );
+        if let Some((record, ..)) = relay.records().next_back() {
+            assert_eq!(self.runner.rounds.last_round(), Some(record.round), "a record is not counted");
+        }
+    }
 }
 
 impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for RelayDriver<C> {

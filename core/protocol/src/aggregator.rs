@@ -61,6 +61,7 @@ mod countersignatures;
 mod delegating;
 mod fold_timer;
 mod folding;
+mod invariants;
 mod live_round;
 mod participants;
 mod paths;

@@ -14,6 +14,7 @@
 
 mod clients;
 mod countersignatures;
+mod invariants;
 mod outcomes;
 mod round;
 

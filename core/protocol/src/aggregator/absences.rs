@@ -36,6 +36,11 @@ impl Absences {
         assert_eq!(self.by_client.len(), self.by_time.len(), "both lists of absent clients are one");
     }
 
+    pub(super) fn check_state(&self) {
+        let agree = self.by_time.iter().all(|(since, client)| self.by_client.get(client) == Some(since));
+        assert!(agree, "the lists of absent clients differ");
+    }
+
     #[cfg(test)]
     pub(super) fn corrupt_index(&mut self) {
         self.by_time.clear();

@@ -36,6 +36,11 @@ impl AllowList {
         self.clean = unlisted.is_empty().then(|| registry.clone());
         unlisted
     }
+
+    pub(super) fn check_state(&self) {
+        let mut clients = self.clean.iter().flat_map(ClientRegistry::iter);
+        assert!(clients.all(|(peer, _)| self.allows(peer)), "an unlisted client is overlooked");
+    }
 }
 
 impl<C: Checks> Aggregator<C> {

@@ -11,7 +11,7 @@ use crate::checks::Checks;
 use crate::crypto::key::Signature;
 use crate::machine::{Handled, Outbox};
 use crate::signatures::countersign::{Countersignatures, Exchange, Topic};
-use crate::types::id::PeerId;
+use crate::types::id::{PeerId, Role};
 use crate::types::refused::Refused;
 use crate::types::time::Time;
 use crate::wire::SERVERS_MAX;
@@ -50,6 +50,14 @@ impl Forwarder {
     fn collect<'a>(&self, topic: Topic, servers: impl IntoIterator<Item = &'a PeerId>) -> Countersignatures {
         let signed = |server: &PeerId| Some((*server, self.signature(server, topic)?));
         Countersignatures { topic, signatures: servers.into_iter().filter_map(signed).collect() }
+    }
+
+    pub(super) fn check_state(&self, linked: &BTreeMap<PeerId, Role>) {
+        assert!(self.subscribers.iter().all(|it| linked.contains_key(it)), "an unlinked peer is subscribed");
+        for kept in self.kept.values() {
+            let topics: BTreeSet<&Topic> = kept.iter().map(|(topic, _)| topic).collect();
+            assert!(topics.len() == kept.len() && kept.len() <= KEPT, "an old countersignature is kept");
+        }
     }
 }
 

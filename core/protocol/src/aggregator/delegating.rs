@@ -14,7 +14,7 @@ use crate::checks::{Check, Checks};
 use crate::machine::{Deadline, Effect, Handled, Job, Outbox, Report};
 use crate::signatures::delegation::{Delegation, ROUNDS_MAX};
 use crate::types::bitmap::{Bitmap, index};
-use crate::types::id::{PeerId, Round};
+use crate::types::id::{PeerId, Role, Round};
 use crate::types::refused::Refused;
 use crate::types::time::Time;
 use crate::wire;
@@ -319,6 +319,28 @@ impl<C: Checks> Aggregator<C> {
                     out.relay([&relay], &RelayMessage::Assignment(Box::new(assignment)));
                 }
             }
+        }
+    }
+
+    pub(super) fn check_state_of_relays(&self, linked: &BTreeMap<PeerId, Role>) {
+        let Some(relays) = &self.relays else { return };
+        relays.paths.check_state(&self.checks);
+        for (relay, link) in &relays.links {
+            assert!(
+                linked.contains_key(relay) && relays.listed.contains(relay),
+                "an unlinked or unlisted relay is used"
+            );
+            assert!(link.delegation.is_none_or(|it| it.relay == *relay), "a delegation is for another relay");
+        }
+        let Some(current) = &self.current else { return };
+        assert_eq!(
+            relays.live.as_ref().map(|it| &it.header),
+            Some(current.header()),
+            "relays get another header"
+        );
+        for sum in relays.sums.values() {
+            let is_folded = sum.participants.is_subset(current.participants().bitmap());
+            assert!(sum.header == current.digest() && is_folded, "a sum is kept that is not in the fold");
         }
     }
 }

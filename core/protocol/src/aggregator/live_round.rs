@@ -13,6 +13,7 @@ use super::participants::Participants;
 use super::{TURNOUT_PACE, Waiting};
 use crate::checks::{Check, Checks};
 use crate::layout::fold::Fold;
+use crate::layout::params::RoundParams;
 use crate::machine::retry::Retry;
 use crate::machine::{Deadline, Effect, Job, Outbox, Report};
 use crate::signatures::signed::is_majority;
@@ -412,6 +413,29 @@ impl LiveRound {
 
     pub(crate) fn check(&self) {
         assert!(self.participants.count() <= self.eligible, "no more take part than may");
+    }
+
+    pub(crate) fn check_state(&self, params: RoundParams) {
+        let (header, folded) = (&self.header, self.participants.bitmap());
+        assert_eq!(header.params, params, "a round with other parameters is folded");
+        self.participants.check_state();
+        assert!(folded.is_disjoint(&self.refused), "a refused client is folded");
+        if header.repeat.is_none() {
+            let admitted = header.clients.count.saturating_sub(self.refused.count_ones());
+            assert_eq!(self.eligible, index(admitted), "the eligible clients are miscounted");
+        }
+        if let Some(clients) = self.clients.as_ref().filter(|clients| !clients.is_empty()) {
+            assert_eq!(
+                clients.set().root,
+                header.clients.root,
+                "the round has another registry than its header"
+            );
+        }
+        for client in &self.left_out {
+            let is_eligible =
+                self.place_of(client).is_some_and(|it| !self.refused.get(it) && !folded.get(it));
+            assert!(is_eligible, "a client is left out that is not awaited anyway");
+        }
     }
 
     #[cfg(test)]

@@ -111,4 +111,8 @@ impl Participants {
         }
         counts.into_iter().collect()
     }
+
+    pub(super) fn check_state(&self) {
+        assert_eq!(self.count(), index(self.bitmap.count_ones()), "the participants are miscounted");
+    }
 }

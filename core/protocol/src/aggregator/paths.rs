@@ -46,6 +46,15 @@ impl Paths {
     pub(super) fn clients_of(&self, path: &PeerId) -> impl Iterator<Item = u32> {
         self.by_path.get(path).into_iter().flat_map(Bitmap::iter_ones)
     }
+
+    pub(super) fn check_state(&self, checks: &impl Checks) {
+        let mut union = Bitmap::new(self.assigned.len());
+        for clients in self.by_path.values() {
+            assert!(union.is_disjoint(clients) || !checks.enforce(Check::OnePath), "a client has two paths");
+            union.union_with(clients);
+        }
+        assert_eq!(union, self.assigned, "the assigned clients are not those that have a path");
+    }
 }
 
 #[cfg(test)]

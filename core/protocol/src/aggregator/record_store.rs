@@ -8,7 +8,7 @@ use crate::checks::Checks;
 use crate::machine::Outbox;
 use crate::machine::retry::Retry;
 use crate::signatures::signed::SignedRecord;
-use crate::types::id::{Digest, PeerId, Round};
+use crate::types::id::{Digest, LogId, PeerId, Round};
 use crate::types::refused::Refused;
 use crate::types::time::Time;
 use crate::wire::message::{Message, Record, RecordSignature};
@@ -137,6 +137,21 @@ impl RecordStore {
 
     pub(crate) fn check(&self) {
         assert!(self.records.len() <= RECORDS_KEPT, "old records are forgotten");
+    }
+
+    pub(crate) fn check_state(&self, log: Option<LogId>, now: Time, resend: Duration) {
+        for (round, Kept { signed, forwarded, confirmed }) in &self.records {
+            assert_eq!((Some(signed.record.log), signed.record.round), (log, *round), "a record is misfiled");
+            assert!(signed.provisional(), "a record is kept without a majority of signatures");
+            assert!(
+                *forwarded && *confirmed == signed.confirmed(),
+                "a record or its signatures are held back"
+            );
+        }
+        if let Some((round, retry)) = self.missing {
+            assert!(round.0 > 0 && !self.is_confirmed(round), "a record is requested that is not missing");
+            assert!(retry.due <= now.after(resend), "the request for a record is repeated too late");
+        }
     }
 
     #[cfg(test)]

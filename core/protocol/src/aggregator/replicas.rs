@@ -100,6 +100,17 @@ impl Replicas {
         assert!(rising, "versions of the registry rise");
     }
 
+    /// The newest header, which is not a repeat, has pinned these clients and arrived at `since`.
+    pub(super) fn check_state(&self, pinned: ClientSet, since: Time) {
+        for Replica { registry, from, settled } in &self.versions {
+            assert!(*settled || self.changed_at >= since, "a version was not compared with the header");
+            assert!(*settled || !from.is_empty(), "the sources of an unconfirmed version are unknown");
+            if *settled && registry.version() == pinned.version {
+                assert!(registry.set() == pinned && from.is_empty(), "a header had no effect on its version");
+            }
+        }
+    }
+
     #[cfg(test)]
     pub(super) fn repeat_newest(&mut self, times: usize) {
         self.versions.extend(core::iter::repeat_n(self.versions.back().cloned(), times).flatten());

@@ -194,6 +194,38 @@ impl Belief {
         assert!(self.roster.iter().all(|server| self.learnt.contains_key(server)), "a roster is learnt");
         assert!(self.vouched.is_subset(&self.bootstrap), "only the operator's word vouches");
     }
+
+    /// `newest` is the round and roster of the log's last accepted header.
+    pub(crate) fn check_state<'a>(
+        &self,
+        linked: impl Iterator<Item = &'a PeerId>,
+        newest: Option<(Round, &[PeerId])>,
+    ) {
+        for server in linked.filter(|server| self.bootstrap.contains(server)) {
+            assert_eq!(
+                self.vouched.contains(server),
+                self.pins.is_empty(),
+                "a bootstrap server is misjudged"
+            );
+        }
+        for (server, last) in &self.learnt {
+            let age = self.headers.saturating_sub(*last);
+            assert!(age <= HEADERS_REMEMBERED, "a server is remembered for too long");
+            assert!(
+                self.headers == 0 || (age == 0) == self.roster.contains(server),
+                "a server's age is wrong"
+            );
+        }
+        if self.learnt.is_empty() {
+            assert!(self.forgotten.is_none(), "a server of a replaced committee is remembered");
+        } else if !self.pins.is_empty() || !self.vouched.is_empty() {
+            assert_eq!(self.named, self.operator(), "the servers were learned for other named peers");
+        }
+        if let Some((round, roster)) = newest {
+            assert!(self.roster.iter().eq(roster), "the last roster is not that of the newest header");
+            assert!(self.rejected.is_none_or(|it| it > round), "a rejection has outlived a later header");
+        }
+    }
 }
 
 #[cfg(test)]

@@ -120,6 +120,14 @@ impl<C: Checks> Relay<C> {
         let joined = Vec::from_iter(self.clients.values().filter_map(Client::reported).cloned());
         report(&aggregator, &joined, &[], out);
     }
+
+    pub(super) fn check_state_of_clients(&self) {
+        assert!(!self.is_list_new, "a new allow-list is not applied");
+        for (peer, client) in self.clients.iter().filter(|(_, client)| client.bundle.is_some()) {
+            assert!(self.allows(peer), "the bundle of an unlisted client is kept");
+            assert_eq!(client.reported_at.is_some(), client.is_subscribed, "a client's report is not noted");
+        }
+    }
 }
 
 fn report(aggregator: &PeerId, joined: &[Bundle], left: &[PeerId], out: &mut Outbox) {

@@ -8,7 +8,7 @@ use crate::aggregator::HEADERS_KEPT;
 use crate::checks::Checks;
 use crate::machine::Outbox;
 use crate::signatures::countersign::{Countersignatures, Exchange, Topic};
-use crate::types::id::PeerId;
+use crate::types::id::{PeerId, Role};
 use crate::types::time::Time;
 use crate::wire::SERVERS_MAX;
 
@@ -46,6 +46,15 @@ impl Cache {
         }
         self.sets.push_back(merged.clone());
         out.exchange(&self.subscribers, Exchange::Signatures(merged));
+    }
+
+    pub(super) fn check_state(&self, linked: &BTreeMap<PeerId, Role>) {
+        assert!(
+            self.subscribers.iter().all(|it| linked.contains_key(it)),
+            "an unlinked client is subscribed"
+        );
+        let topics: BTreeSet<Topic> = self.sets.iter().map(|set| set.topic).collect();
+        assert!(topics.len() == self.sets.len() && topics.len() <= KEPT, "old countersignatures are kept");
     }
 }
 

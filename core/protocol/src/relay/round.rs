@@ -6,6 +6,7 @@ use core::time::Duration;
 use super::Relay;
 use crate::aggregator::{LiveRound, reason};
 use crate::checks::Checks;
+use crate::layout::params::RoundParams;
 use crate::machine::{Outbox, Report};
 use crate::signatures::delegation::Delegation;
 use crate::signatures::signed::Attributed;
@@ -67,6 +68,22 @@ impl Assigned {
 
     pub(super) fn check(&self) {
         self.round.check();
+    }
+
+    pub(super) fn check_state(&self, params: RoundParams, now: Time) {
+        self.round.check_state(params);
+        let folded = self.round.participants().count();
+        assert!(
+            self.clients.iter_ones().all(|place| self.round.admits(place)),
+            "an assigned client is not admitted"
+        );
+        let most = index(self.clients.count_ones()).saturating_add(folded);
+        assert!(self.round.eligible() <= most, "a client is admitted that is not assigned");
+        if self.has_news {
+            assert!(now < self.not_before && !self.round.is_complete(), "a sum is overdue");
+        } else if self.round.open_registry().is_some() {
+            assert_eq!(index(self.sent), folded, "an envelope is in no sum, and none is planned");
+        }
     }
 }
 

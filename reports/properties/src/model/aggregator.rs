@@ -1,54 +1,59 @@
 //! The reference model of an aggregator: what it folds, forwards and registers.
-//!
-//! The model relies on the aggregator's own choice of trusted servers.
 
+mod batches;
+pub(super) mod common;
 mod extension;
+mod outcomes;
 mod relays;
+mod replica;
 mod series;
+mod servers;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use litemap::LiteMap;
 use zipnet_core::aggregator::{Config, STAND_BY};
-use zipnet_core::machine::{Done, Input, Job};
-use zipnet_core::types::id::{Digest, LogId, PeerId, Role, Round};
+use zipnet_core::machine::{Done, Input, Job, Report};
+use zipnet_core::types::id::{Counter, Digest, LogId, PeerId, Role, Round};
 use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
-use zipnet_core::wire::message::{Bundle, Envelope, Header, LiveHeader, Message, Record, RecordSignature};
+use zipnet_core::wire::message::{Bundle, Envelope, Header, LiveHeader, Message, Turnout};
 use zipnet_core::wire::registry::ClientRegistry;
 
+use self::batches::Batch;
+use self::common::{Envelopes, Records, is_granted, judge_sender, place_of, told};
 use self::extension::Extension;
+use self::outcomes::{Countersigned, Known};
 use self::relays::Relays;
+use self::replica::Replica;
 use self::series::Absentees;
+use self::servers::Servers;
 use super::log::sound;
-use super::signatures::is_signed;
-use super::turn::{PAUSE_MAX, Turn, Verdict, exactly, need};
-use super::words::{are_most, is_farewell, is_live, roster, signatures, signers};
+use super::turn::{PAUSE_MAX, Turn, Verdict, exactly, need, obstacle};
+use super::words::{are_most, is_live, roster};
 
 const REGISTRIES_KEPT: usize = 8;
-/// For how many rounds an aggregator is guaranteed to keep records and disclaimers.
-const ROUNDS_KEPT: u64 = 32;
 
 #[derive(Debug)]
 pub(super) struct Aggregator {
     config: Config,
-    /// The linked servers, and whether each has sent a message about the served log.
-    servers: LiteMap<PeerId, bool>,
-    /// The servers that have told it to stand by.
-    standby_of: BTreeSet<PeerId>,
+    servers: Servers,
     clients: LiteMap<PeerId, Client>,
     relays: Relays,
     allowed: Option<BTreeSet<PeerId>>,
     newest: LiteMap<LogId, Round>,
     log: Log,
     absentees: Absentees,
+    countersigned: Countersigned,
     stopped: bool,
 }
 
 #[derive(Debug, Default)]
 struct Client {
     bundle: Option<Bundle>,
+    /// When it was last sent records on request, and the header in answer to its bundle.
     asked_at: Option<Time>,
+    shown_at: Option<Time>,
 }
 
 /// What it knows of the log that it serves.
@@ -56,6 +61,7 @@ struct Client {
 struct Log {
     id: Option<LogId>,
     registries: Vec<ClientRegistry>,
+    replica: Replica,
     /// Whether the registered or linked clients have changed since the registry was last checked.
     is_stirred: bool,
     /// Since when each registered client has been unlinked, and whether a linked client awaits registration.
@@ -65,13 +71,14 @@ struct Log {
     has_unlisted: bool,
     /// When it last worked on the registry, or had a reason to wait.
     busy_at: Time,
+    batch: Option<Batch>,
+    /// Until when the clients that have spoiled a batch are not registered.
+    deferred: BTreeMap<PeerId, Time>,
     fold: Option<Fold>,
-    /// The newest header of another aggregator that it has kept as a standby.
-    followed: Option<Digest>,
-    /// The servers that have not yet disclaimed each header.
-    undisclaimed: BTreeMap<(Round, Digest), Vec<PeerId>>,
-    records: BTreeMap<Round, (Record, Digest, BTreeSet<PeerId>)>,
-    farewells: BTreeSet<PeerId>,
+    /// The newest headers, oldest first.
+    headers: VecDeque<Known>,
+    records: Records,
+    farewells: BTreeMap<PeerId, Counter>,
 }
 
 #[derive(Debug)]
@@ -82,7 +89,13 @@ struct Fold {
     clients: Option<ClientRegistry>,
     refused: BTreeSet<u32>,
     heard: BTreeSet<u32>,
-    declined: BTreeSet<u32>,
+    envelopes: Envelopes,
+    declined: BTreeMap<u32, Refused>,
+    /// When its turnout is sent next, and the last one that was.
+    turnout_at: Time,
+    turnout: Option<Turnout>,
+    /// When the aggregate was last sent to all servers that lack it.
+    forwarded_at: Option<Time>,
     /// The relay or aggregator through which each client takes part in this series, where known.
     paths: BTreeMap<u32, PeerId>,
     /// The clients that each relay was told to fold in this round.
@@ -108,17 +121,17 @@ enum Stage {
 
 impl Aggregator {
     pub(super) fn new(config: &Config) -> Self {
-        let (servers, standby_of, clients, newest, log) = Default::default();
+        let (clients, newest, log, countersigned) = Default::default();
         Self {
             config: config.clone(),
-            servers,
-            standby_of,
+            servers: Servers::new(config),
             clients,
             relays: Relays::default(),
             allowed: None,
             newest,
             log,
             absentees: Absentees::default(),
+            countersigned,
             stopped: false,
         }
     }
@@ -130,9 +143,9 @@ impl Aggregator {
     pub(super) fn serve(&mut self, id: Option<LogId>, registry: Option<&ClientRegistry>) {
         if self.log.id != id {
             self.log = Log { id, ..Log::default() };
-            self.servers.iter_mut().for_each(|(_, speaks)| *speaks = false);
         }
         let known = &mut self.log.registries;
+        self.log.replica.before = known.last().cloned();
         if known.last() != registry {
             known.retain(|old| registry.is_some_and(|new| old.version() < new.version()));
             known.extend(registry.cloned());
@@ -143,17 +156,17 @@ impl Aggregator {
 
     pub(super) fn judge(&mut self, turn: &Turn<'_>) -> Verdict {
         self.stopped |= matches!(turn.common, Some(Input::Stop));
+        self.servers.follow(turn);
         match (turn.common, &turn.received) {
             _ if self.stopped => return Ok(()),
-            (Some(Input::Linked { peer, role: Role::Server }), _) => _ = self.servers.insert(*peer, false),
-            (Some(Input::Linked { peer, role: Role::Client }), _) => self.greet(*peer, turn)?,
-            (Some(Input::Unlinked { peer }), _) => {
-                self.servers.remove(peer);
-                self.standby_of.remove(peer);
-                self.log.is_stirred |= self.clients.remove(peer).is_some();
+            (Some(Input::Linked { peer, role: Role::Client }), _) => {
+                let client = self.clients.entry(*peer).or_default();
+                (client.asked_at, client.shown_at, self.log.is_stirred) = (None, None, true);
+                self.greets(*peer, turn)?;
             }
-            (Some(Input::Done(Done::BundleMade(_))), _) => {
-                self.servers.iter_mut().for_each(|(_, speaks)| *speaks = false)
+            (Some(Input::Unlinked { peer }), _) => {
+                self.log.deferred.remove(peer);
+                self.log.is_stirred |= self.clients.remove(peer).is_some();
             }
             (Some(Input::Done(Done::AggregateSigned(_))), _) => {
                 if let Some(fold) = &mut self.log.fold {
@@ -162,75 +175,95 @@ impl Aggregator {
                     );
                 }
             }
-            (_, Some((from, message))) if self.clients.contains_key(from) => {
-                self.hear_client(*from, message, turn)?
-            }
-            (_, Some((from, message))) if self.servers.contains_key(from) => {
-                self.hear_server(*from, message, turn)?
-            }
+            (_, Some((from, message))) => self.hear(*from, message, turn)?,
             _ => {}
         }
+        need(self.log.id == self.servers.log, "does not serve the log that most trusted servers name")?;
+        self.judge_countersignatures(turn)?;
         self.follow_relays(turn)?;
         self.judge_fold(turn)?;
+        self.judge_turnout(turn)?;
         self.judge_assignments(turn)?;
+        self.servers.judge_bundles(self.is_standby(), self.config.resend, turn)?;
+        self.judge_requests(turn)?;
+        self.judge_batch(turn)?;
+        self.judge_replica(turn)?;
         self.judge_registry(turn)
     }
 
-    fn greet(&mut self, client: PeerId, turn: &Turn<'_>) -> Verdict {
-        self.clients.entry(client).or_default().asked_at = None;
-        self.log.is_stirred = true;
-        let is_told = turn.tells(&client, |told| matches!(told, Message::Retired { .. }));
-        need(is_told || self.log.farewells.is_empty(), "fails to send retirement notices to a new client")?;
-        self.tells_disclaimers(client, Round(0), turn)
+    fn is_standby(&self) -> bool {
+        let Self { log, servers, .. } = self;
+        log.registries.is_empty()
+            && log.fold.is_none()
+            && servers.standby_of.iter().any(|it| servers.trusts(it))
     }
 
-    fn tells_disclaimers(&self, client: PeerId, first: Round, turn: &Turn<'_>) -> Verdict {
-        let newest =
-            self.log.undisclaimed.iter().rfind(|((round, _), missing)| *round >= first && missing.is_empty());
-        let is_told =
-            newest.is_none_or(|((_, header), _)| turn.tells(&client, |told| disclaims(told, *header)));
-        need(is_told, "fails to send the newest disclaimers to a client")
+    /// Whether a client is linked with it or with one of its relays.
+    fn knows_client(&self, peer: &PeerId) -> bool {
+        self.clients.contains_key(peer) || self.relays.serve(peer)
     }
 
-    fn tells_all(&self, turn: &Turn<'_>, what: &str, is_it: impl Fn(&Message) -> bool) -> Verdict {
-        exactly(
-            &[],
-            self.clients.keys().chain(&self.relays.linked).all(|client| turn.tells(client, &is_it)),
-            what,
-        )
-    }
-
-    /// Checks that a message is forwarded to all clients and relays. A standby sends records only on request.
-    fn forwards(&self, turn: &Turn<'_>, what: &str, is_it: impl Fn(&Message) -> bool) -> Verdict {
-        let is_standby =
-            !self.standby_of.is_empty() && self.log.registries.is_empty() && self.log.fold.is_none();
-        if is_standby { Ok(()) } else { self.tells_all(turn, what, is_it) }
+    fn hear(&mut self, from: PeerId, message: &Message, turn: &Turn<'_>) -> Verdict {
+        if self.relays.linked.contains_key(&from) {
+            return self.hear_relay(from, message, turn);
+        }
+        let may_send = match message {
+            Message::Bundle(_)
+            | Message::Envelope(_)
+            | Message::Declined { .. }
+            | Message::RecordsWanted { .. } => self.knows_client(&from),
+            Message::BundleRefused { reason: STAND_BY, .. } => self.servers.linked.contains_key(&from),
+            Message::BundleRefused { .. }
+            | Message::Live(_)
+            | Message::AggregateApplied { .. }
+            | Message::Registry { .. }
+            | Message::RegistryChanged { .. }
+            | Message::Record { .. }
+            | Message::RecordSigned { .. }
+            | Message::Retired { .. }
+            | Message::Disclaimed { .. } => self.servers.trusts(&from),
+            _ => false,
+        };
+        judge_sender(may_send, turn)?;
+        match (may_send, self.clients.contains_key(&from)) {
+            (true, true) => self.hear_client(from, message, turn),
+            (true, false) => self.hear_server(from, message, turn),
+            (false, _) => Ok(()),
+        }
     }
 
     fn hear_client(&mut self, from: PeerId, message: &Message, turn: &Turn<'_>) -> Verdict {
         let client = self.clients.entry(from).or_default();
         match message {
             Message::Envelope(envelope) => {
-                if let Some(fold) = self.log.fold.as_mut().filter(|fold| fold.stage == Stage::Folding) {
-                    // The client may have been assigned to a relay before it learned of that.
-                    let is_relayed = self.relays.is_used && turn.refusal() == Some(Refused::NotAggregator);
-                    let place = fold.place_of(&from, envelope).filter(|_| !is_relayed);
-                    place.iter().try_for_each(|place| fold.takes(*place, self.config.me))?;
-                    fold.heard.extend(place);
+                let Some(fold) = &mut self.log.fold else {
+                    return Envelopes::default().judge(None, false, turn);
+                };
+                // The client may have been assigned to a relay before it learned of that.
+                let is_relayed =
+                    self.relays.has_served(&from) && turn.refusal() == Some(Refused::NotAggregator);
+                let place = fold.place_of(&from, envelope).filter(|_| !is_relayed);
+                fold.envelopes.judge(place, fold.stage == Stage::Folding, turn)?;
+                if let (Some(place), Stage::Folding) = (place, &fold.stage) {
+                    fold.takes(place, self.config.me)?;
+                    fold.heard.insert(place);
                 }
             }
-            Message::Declined { header, .. } => {
+            Message::Declined { header, reason, .. } => {
                 if let Some(fold) = self.log.fold.as_mut().filter(|fold| fold.digest == *header) {
-                    fold.declined.extend(fold.clients.as_ref().and_then(|clients| clients.index_of(&from)));
+                    let place = fold.clients.as_ref().and_then(|clients| clients.index_of(&from));
+                    let counts = |place: &u32| fold.header.repeat.is_none() || !fold.refused.contains(place);
+                    fold.declined.extend(place.filter(counts).map(|place| (place, *reason)));
                 }
             }
             Message::Bundle(bundle) => {
-                if self.allowed.as_ref().is_some_and(|allowed| !allowed.contains(&from)) {
-                    need(
-                        turn.tells(&from, is_barring),
-                        "fails to notify a client that is not on its allow-list",
-                    )?;
-                }
+                let is_unlisted = self.allowed.as_ref().is_some_and(|allowed| !allowed.contains(&from));
+                let is_barred = turn.tells(&from, is_barring);
+                exactly(
+                    &[(is_unlisted, "it is on the allow-list")],
+                    is_barred,
+                    "tell a client that it is unlisted",
+                )?;
                 let is_sound =
                     bundle.peer == from && sound(self.config.instance, bundle, Role::Client).is_ok();
                 let registered = self.log.registries.last().and_then(|registry| registry.get(&from));
@@ -241,36 +274,34 @@ impl Aggregator {
                 }
                 need(is_sound, "accepts an invalid bundle")?;
                 need(!client.bundle.iter().chain(registered).any(is_stale), "accepts an outdated bundle")?;
-                if client.bundle.replace(bundle.clone()).as_ref() != Some(bundle) {
+                let is_new = client.bundle.replace(bundle.clone()).as_ref() != Some(bundle);
+                if is_new {
                     self.log.is_stirred = true;
-                    let folds = self.log.fold.as_ref().is_some_and(|fold| {
-                        fold.stage == Stage::Folding
-                            && fold.clients.is_some()
-                            && !fold.left_out.contains(&from)
-                    });
-                    let shows = turn.tells(&from, |told| matches!(told, Message::LiveFor { .. }));
-                    need(
-                        shows || !folds || registered != Some(bundle) || self.relays.has_served(&from),
-                        "fails to send the live round to a client that reconnected",
-                    )?;
+                    self.log.deferred.remove(&from);
+                }
+                client.shown_at.take_if(|_| is_new && registered == Some(bundle));
+                let is_owed = registered == Some(bundle)
+                    && is_granted(&mut client.shown_at, self.config.resend, turn.now);
+                let fold = self
+                    .log
+                    .fold
+                    .as_ref()
+                    .filter(|fold| fold.stage == Stage::Folding && fold.clients.is_some());
+                let shows = turn.tells(&from, |told| matches!(told, Message::LiveFor { .. }));
+                // A relay may have passed on the same bundle before.
+                if fold.is_none_or(|fold| !fold.left_out.contains(&from))
+                    && (!self.relays.is_used || (is_new && is_owed && !self.relays.has_served(&from)))
+                {
+                    let conditions = [
+                        (fold.is_some(), "none is open"),
+                        (is_owed, "it is unregistered or has just got it"),
+                    ];
+                    exactly(&conditions, shows, "answer a client's bundle with the live round")?;
                 }
             }
-            Message::RecordsWanted { from: first }
-                if client.asked_at.is_none_or(|at| at.after(self.config.resend) <= turn.now) =>
-            {
-                client.asked_at = Some(turn.now);
-                let is_sent = turn.tells(
-                    &from,
-                    |told| matches!(told, Message::Record { record, .. } if record.round == *first),
-                );
-                need(
-                    is_sent || !self.log.records.contains_key(first),
-                    "fails to send a record that a client asks for",
-                )?;
-                self.tells_disclaimers(from, *first, turn)?;
-            }
-            Message::RecordsWanted { .. } => {
-                need(!turn.tells(&from, |told| !signatures(told).is_empty()), "answers a client too often")?
+            Message::RecordsWanted { from: first } => {
+                let first = is_granted(&mut client.asked_at, self.config.resend, turn.now).then_some(*first);
+                self.answers(from, first, turn)?;
             }
             _ => {}
         }
@@ -280,30 +311,41 @@ impl Aggregator {
     fn hear_server(&mut self, from: PeerId, message: &Message, turn: &Turn<'_>) -> Verdict {
         let spoken = match message {
             Message::Live(live) => Some(live.header.log),
-            Message::Registry { log, .. } => Some(*log),
+            Message::Registry { log, version, counter, .. } if version.0.max(counter.0) < u64::MAX => {
+                Some(*log)
+            }
             Message::RegistryChanged { batch, .. } => Some(batch.log),
             _ => None,
         };
+        let is_live = matches!((message, &self.log.fold), (Message::Live(live), Some(fold)) if fold.header == live.header);
         if spoken.is_some() {
-            self.servers.insert(from, spoken == self.log.id && turn.refusal().is_none());
+            self.servers.linked.entry(from).or_default().log = spoken;
+            if !is_live {
+                self.servers.choose_log();
+            }
         }
-        match (message, turn.refusal()) {
-            (Message::Live(live), None) => self.open(from, live, turn)?,
-            (Message::BundleRefused { reason: STAND_BY, .. }, None) => _ = self.standby_of.insert(from),
-            (Message::Live(LiveHeader { header, .. }), Some(Refused::WrongRound | Refused::Equivocation)) => {
-                need(
-                    self.newest.get(&header.log) >= Some(&header.round),
-                    "refuses a header that is newer than all others",
+        match message {
+            Message::Live(_) if is_live => {
+                need(turn.refusal().is_none(), "refuses the header that it folds")?
+            }
+            Message::Live(live) => self.judge_header(from, live, turn)?,
+            Message::BundleRefused { reason: STAND_BY, last } => {
+                self.servers.standby_of.insert(from);
+                let is_used = self.servers.trusts(&from) && last.is_some() && *last == self.servers.bundle;
+                let renews = turn.jobs().any(|job| matches!(job, Job::MakeBundle { .. }));
+                exactly(
+                    &[(is_used, "no trusted server says that it was used")],
+                    renews,
+                    "replace its bundle",
                 )?;
             }
-            // It may have accepted a prefix of a list that it refuses.
-            (Message::Disclaimed { disclaimers }, Some(_)) => {
-                self.log
-                    .undisclaimed
-                    .retain(|(_, header), _| disclaimers.iter().all(|one| one.header != *header));
+            Message::BundleRefused { reason: Refused::StaleEpoch, .. }
+            | Message::BundleRefused { reason: Refused::Barred, last: Some(_) } => {}
+            Message::BundleRefused { reason, .. } => {
+                self.servers.standby_of.remove(&from);
+                need(turn.refusal() == Some(*reason), "does not report why a server refuses its bundle")?;
             }
-            (_, Some(_)) => {}
-            (Message::AggregateApplied { round, header }, None) => {
+            Message::AggregateApplied { round, header } => {
                 if let Some(fold) = &mut self.log.fold
                     && let Stage::Forwarding(missing) = &mut fold.stage
                     && (fold.header.round, fold.digest) == (*round, *header)
@@ -311,57 +353,54 @@ impl Aggregator {
                     missing.remove(&from);
                 }
             }
-            (Message::Record { record, signatures }, None) => self.record(record, signatures, turn)?,
-            (Message::RecordSigned { signatures }, None) => self.sign(signatures, turn)?,
-            (Message::Retired { announcements }, None) => {
-                for said in announcements {
-                    if Some(said.log) == self.log.id
-                        && is_farewell(said)
-                        && self.log.farewells.insert(said.server)
-                    {
-                        self.tells_all(turn, "forward a retirement notice", |told| {
-matches!(told, Message::Retired { announcements } if announcements.iter().any(|one| one.server == said.server))
-                        })?;
-                    }
-                }
-            }
-            (Message::Disclaimed { disclaimers }, None) => {
-                for one in disclaimers.iter().filter(|one| Some(one.log) == self.log.id && is_signed(*one)) {
-                    let Some(missing) = self.log.undisclaimed.get_mut(&(one.round, one.header)) else {
-                        continue;
-                    };
-                    if missing.extract_if(.., |server| *server == one.server).count() > 0
-                        && missing.is_empty()
-                    {
-                        self.tells_all(turn, "forward disclaimers", |told| disclaims(told, one.header))?;
-                    }
-                }
-            }
+            Message::Record { .. } | Message::RecordSigned { .. } => self.record(message, turn)?,
+            Message::Retired { announcements } => self.retire(announcements, turn)?,
+            Message::Disclaimed { disclaimers } => self.disclaim(disclaimers, turn)?,
             _ => {}
         }
         Ok(())
     }
 
-    fn open(&mut self, from: PeerId, live: &LiveHeader, turn: &Turn<'_>) -> Verdict {
-        if self.log.fold.as_ref().is_some_and(|fold| fold.header == live.header) {
+    fn judge_header(&mut self, from: PeerId, live: &LiveHeader, turn: &Turn<'_>) -> Verdict {
+        let (log, servers, header, digest) =
+            (&self.log, &mut self.servers, &live.header, live.header.digest());
+        if log.headers.back().is_some_and(|known| known.digest == digest) {
             return Ok(());
         }
-        let (log, header, digest) = (&mut self.log, &live.header, live.header.digest());
-        if log.followed == Some(digest) {
-            return Ok(());
+        let mut conditions = vec![
+            (
+                (Some(header.log), header.params) == (log.id, self.config.params),
+                "it has another log or parameters",
+            ),
+            (header.aggregator == self.config.me || servers.standby_of.contains(&from), "it is not its own"),
+            (self.newest.get(&header.log) < Some(&header.round), "it is not of a later round"),
+        ];
+        conditions.push((obstacle(&conditions).is_none() && is_live(live, digest), "it is not live"));
+        if obstacle(&conditions).is_none() {
+            servers.linked.entry(from).or_default().header = Some(digest);
+            let reporters =
+                servers.trusted().filter(|(_, it)| it.header == Some(digest)).map(|(peer, _)| *peer);
+            let supporters = reporters.chain(roster(header)).collect();
+            let is_supported = servers.suffice(&supporters, |it| log.farewells.contains_key(it));
+            conditions.push((is_supported, "too few trusted servers support it"));
         }
-        let is_own = header.aggregator == self.config.me;
-        let fits = (Some(header.log), header.params) == (log.id, self.config.params);
-        need(fits && (is_own || self.standby_of.contains(&from)), "accepts a header that is not its own")?;
-        need(is_live(live, digest), "accepts a header that is not live")?;
-        need(
-            self.newest.insert(header.log, header.round) < Some(header.round),
-            "goes back to an earlier round",
-        )?;
-        let oldest = Round(header.round.0.saturating_sub(ROUNDS_KEPT));
-        log.records.retain(|round, _| *round >= oldest);
-        log.undisclaimed.retain(|(round, _), _| *round >= oldest);
-        log.undisclaimed.insert((header.round, digest), roster(header));
+        exactly(&conditions, turn.refusal().is_none(), "accept a header")?;
+        if turn.refusal().is_some() { Ok(()) } else { self.open(live, digest, turn) }
+    }
+
+    fn open(&mut self, live: &LiveHeader, digest: Digest, turn: &Turn<'_>) -> Verdict {
+        let (header, is_own) = (&live.header, live.header.aggregator == self.config.me);
+        self.newest.insert(header.log, header.round);
+        self.servers.learn(&roster(header), turn)?;
+        self.remember(header, digest, turn)?;
+        let log = &mut self.log;
+        log.batch = None;
+        if header.repeat.is_none() {
+            log.replica.compare(header.clients, &log.registries);
+            if is_own && log.registries.iter().all(|known| known.set() != header.clients) {
+                log.replica.ask_by(turn.now.after(self.config.resend));
+            }
+        }
         let refused = live.signatures.iter().flat_map(|one| one.refused.iter_ones()).collect();
         let previous = log.fold.take();
         let fate = previous.as_ref().map(|it| (&it.extension, header.previous.round >= it.header.round));
@@ -372,7 +411,11 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
             clients: None,
             refused,
             heard: BTreeSet::new(),
-            declined: BTreeSet::new(),
+            envelopes: Envelopes::default(),
+            declined: BTreeMap::new(),
+            turnout_at: turn.now.after(self.config.fold_deadline),
+            turnout: None,
+            forwarded_at: None,
             paths: BTreeMap::new(),
             assigned: LiteMap::new(),
             floor: header.min_participants.max(1) as usize,
@@ -383,7 +426,7 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
         });
         if let Some(fold) = &mut log.fold {
             if header.repeat.is_none() {
-                self.relays.begin_series();
+                self.relays.begin_series(self.clients.keys());
             }
             previous.iter().try_for_each(|previous| self.absentees.note(previous, turn))?;
             if header.repeat.is_some() {
@@ -393,53 +436,7 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
         }
         if !is_own {
             need(log.registries.is_empty(), "keeps its registry as a standby")?;
-            (log.followed, log.absent) = (Some(digest), LiteMap::new());
-        }
-        let last = header.previous.round;
-        let has_last = last <= oldest
-            || log.records.get(&last).is_some_and(|(record, _, signed)| signed.len() == record.servers.len());
-        need(
-            has_last || turn.says(|sent| matches!(sent, Message::RecordsWanted { from } if *from <= last)),
-            "fails to ask for the last record",
-        )
-    }
-
-    fn record(&mut self, record: &Record, signatures: &[RecordSignature], turn: &Turn<'_>) -> Verdict {
-        if self
-            .newest
-            .get(&record.log)
-            .is_some_and(|newest| record.round.0 < newest.0.saturating_sub(ROUNDS_KEPT))
-        {
-            return Ok(());
-        }
-        if let Some((known, ..)) = self.log.records.get(&record.round) {
-            need(known == record, "accepts a second record of a round")?;
-            return self.sign(signatures, turn);
-        }
-        let digest = record.digest();
-        let signed = signers(signatures, record, digest);
-        need(
-            Some(record.log) == self.log.id && are_most(signed.len(), record.servers.len()),
-            "accepts a record without enough signatures",
-        )?;
-        self.log.records.insert(record.round, (record.clone(), digest, signed));
-        if let Some(fold) = self.log.fold.as_mut().filter(|fold| fold.digest == record.header) {
-            fold.stage = Stage::Over;
-        }
-        self.forwards(turn, "forward a record", |told| matches!(told, Message::Record { .. }))
-    }
-
-    fn sign(&mut self, more: &[RecordSignature], turn: &Turn<'_>) -> Verdict {
-        let known = more.first().and_then(|first| {
-            self.log.records.get_mut(&first.round).filter(|(_, digest, _)| *digest == first.record)
-        });
-        let Some((record, digest, signed)) = known else { return Ok(()) };
-        let (before, all) = (signed.len(), record.servers.len());
-        signed.extend(signers(more, record, *digest));
-        if before < all && signed.len() == all {
-            self.forwards(turn, "forward the last signatures of a record", |told| {
-                signatures(told).len() == all
-            })?;
+            log.absent = LiteMap::new();
         }
         Ok(())
     }
@@ -483,20 +480,80 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
                 }
                 turn.at(due, folded.is_some(), "end the fold")
             }
-            Stage::Forwarding(missing) if !are_most(servers - missing.len(), servers) => missing
-                .iter_mut()
-                .filter(|(server, _)| self.servers.contains_key(server))
-                .try_for_each(|(server, due)| {
-                    if turn.tells(server, |told| matches!(told, Message::Aggregate(_))) {
+            Stage::Forwarding(missing) if !are_most(servers - missing.len(), servers) => {
+                let mut sent = told(turn, |told| matches!(told, Message::Aggregate(_)));
+                for (server, due) in
+                    missing.iter_mut().filter(|(server, _)| self.servers.linked.contains_key(server))
+                {
+                    if sent.contains(server) {
                         *due = turn.now.after(self.config.resend * PAUSE_MAX);
                     }
-                    turn.by(*due, "send the aggregate")
-                }),
+                    turn.by(*due, "send the aggregate")?;
+                }
+                if let Some(Input::Linked { peer, role: Role::Server }) = turn.common {
+                    let conditions = [(self.servers.trusts(peer), "it is not trusted")];
+                    exactly(
+                        &conditions,
+                        sent.remove(peer),
+                        "send the aggregate to a server that has just linked",
+                    )?;
+                }
+                let lacks_it = |it: &PeerId| missing.contains_key(it) || !roster(&fold.header).contains(it);
+                need(
+                    sent.iter().all(|it| self.servers.trusts(it) && lacks_it(it)),
+                    "sends the aggregate to a server that has it or is not trusted",
+                )?;
+                let is_paced =
+                    sent.is_empty() || is_granted(&mut fold.forwarded_at, self.config.resend, turn.now);
+                need(is_paced, "repeats the aggregate too soon")
+            }
             Stage::Forwarding(_) | Stage::Signing | Stage::Over => need(
                 !turn.says(|sent| matches!(sent, Message::Aggregate(_))),
                 "sends an aggregate when none is due",
             ),
         }
+    }
+
+    /// A fold that is late and below its floor tells the trusted servers what it lacks, every two resend intervals.
+    fn judge_turnout(&mut self, turn: &Turn<'_>) -> Verdict {
+        let sent = told(turn, |told| matches!(told, Message::Turnout(_)));
+        let is_short = |fold: &&mut Fold| fold.stage == Stage::Folding && fold.heard.len() < fold.floor;
+        let Some(fold) = self.log.fold.as_mut().filter(is_short) else {
+            return need(sent.is_empty(), "sends a turnout although no envelopes are lacking");
+        };
+        let is_due = fold.turnout_at <= turn.now;
+        if is_due {
+            fold.turnout_at = turn.now.after(self.config.resend * 2);
+        }
+        // A node that was Byzantine earlier in the round may have taken a single envelope for the floor.
+        let is_owed = fold.heard.is_empty();
+        turn.by(if is_owed { fold.turnout_at } else { Time::NEVER }, "send its turnout")?;
+        if !is_due || (fold.clients.is_none() && fold.header.repeat.is_none()) {
+            return need(sent.is_empty(), "sends a turnout when none is due");
+        }
+        let reported = turn
+            .reports()
+            .find_map(|it| if let Report::TurnoutLow { turnout, .. } = it { Some(turnout) } else { None });
+        if !is_owed && sent.is_empty() && reported.is_none() {
+            return Ok(());
+        }
+        need(reported.is_none() || reported != fold.turnout.as_ref(), "reports the same turnout again")?;
+        let turnout = reported.cloned().or(fold.turnout.take()).ok_or("fails to report a low turnout")?;
+        let receivers = told(turn, |told| matches!(told, Message::Turnout(it) if *it == turnout));
+        need(receivers.iter().eq(self.servers.trusted().map(|(peer, _)| peer)), "misdirects its turnout")?;
+        let is_linked = |client: &PeerId| self.clients.contains_key(client) || self.relays.serve(client);
+        let is_absent = |(place, client): &(u32, PeerId)| !fold.heard.contains(place) && !is_linked(client);
+        let all = fold.header.clients.count as usize;
+        let absent = if fold.clients.is_some() { fold.eligible().filter(is_absent).count() } else { all };
+        let mut declined = BTreeMap::<Refused, u32>::new();
+        for (_, reason) in fold.declined.iter().filter(|(place, _)| !fold.heard.contains(place)) {
+            *declined.entry(*reason).or_default() += 1;
+        }
+        // The model learns a client's path only from an assignment, and a relay may report a decline before that.
+        let is_true = (turnout.envelopes as usize, turnout.absent as usize) == (fold.heard.len(), absent)
+            && (self.relays.is_used || turnout.declined.iter().copied().eq(declined));
+        fold.turnout = Some(turnout);
+        need(is_true, "miscounts its turnout")
     }
 
     fn judge_registry(&mut self, turn: &Turn<'_>) -> Verdict {
@@ -543,7 +600,7 @@ matches!(told, Message::Retired { announcements } if announcements.iter().any(|o
         {
             log.busy_at = turn.now;
         }
-        if !servers.values().any(|speaks| *speaks) {
+        if servers.of_log().next().is_none() {
             log.busy_at = Time::NEVER;
             return Ok(());
         }
@@ -575,20 +632,11 @@ impl Fold {
 
     /// A client's position in the registry, if its envelope is valid.
     fn place_of(&self, client: &PeerId, envelope: &Envelope) -> Option<u32> {
-        let (header, clients) = (&self.header, self.clients.as_ref()?);
-        let fits = (envelope.log, envelope.round, envelope.header) == (header.log, header.round, self.digest)
-            && (envelope.epoch, envelope.body.len())
-                == (clients.get(client)?.epoch, header.params.vector_bytes());
-        clients
-            .index_of(client)
-            .filter(|place| fits && !self.refused.contains(place) && !self.left_out.contains(client))
+        place_of((&self.header, self.digest), self.clients.as_ref()?, (client, envelope))
+            .filter(|place| !self.refused.contains(place) && !self.left_out.contains(client))
     }
 }
 
-fn is_barring(message: &Message) -> bool {
+pub(super) fn is_barring(message: &Message) -> bool {
     matches!(message, Message::BundleRefused { reason: Refused::Barred, .. })
-}
-
-fn disclaims(message: &Message, header: Digest) -> bool {
-    matches!(message, Message::Disclaimed { disclaimers } if disclaimers.iter().all(|one| one.header == header))
 }

@@ -70,4 +70,14 @@ impl Forwarding {
     pub(crate) fn expire(&mut self, now: Time) {
         self.0.retain(|_, request| now.since(request.sent_at) < RESEND);
     }
+
+    pub(crate) fn check_state(&self, now: Time) {
+        for request in self.0.values() {
+            assert!(
+                request.sent_at.after(RESEND) > now,
+                "an unanswered request for a quote blocks the next one"
+            );
+            assert!(!request.askers.is_empty(), "a quote is requested for nobody");
+        }
+    }
 }

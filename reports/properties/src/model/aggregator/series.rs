@@ -19,7 +19,7 @@ impl Absentees {
     /// Checks which clients are penalized when another round replaces `fold`.
     pub(super) fn note(&mut self, fold: &Fold, turn: &Turn<'_>) -> Verdict {
         let is_missed = fold.header.repeat.is_some() && fold.stage == Stage::Folding && fold.is_late;
-        let is_silent = |place: &u32| !fold.heard.contains(place) && !fold.declined.contains(place);
+        let is_silent = |place: &u32| !fold.heard.contains(place) && !fold.declined.contains_key(place);
         let silent = fold.eligible().filter(|(place, _)| is_missed && is_silent(place));
         let mut missing: BTreeSet<PeerId> = silent.map(|(_, client)| client).collect();
         let all: BTreeSet<&PeerId> = self.0.keys().chain(&missing).collect();
@@ -61,7 +61,7 @@ impl Fold {
         self.header.repeat.map_or(self.digest, |repeat| repeat.first)
     }
 
-    fn eligible(&self) -> impl Iterator<Item = (u32, PeerId)> {
+    pub(super) fn eligible(&self) -> impl Iterator<Item = (u32, PeerId)> {
         let clients = self.clients.iter().flat_map(ClientRegistry::iter).map(|(client, _)| *client);
         (0..).zip(clients).filter(|(place, _)| !self.refused.contains(place))
     }
