@@ -44,6 +44,7 @@ mod divergence;
 mod failover;
 mod failure_detector;
 mod history;
+mod invariants;
 mod late_servers;
 mod membership;
 mod presence;
@@ -247,7 +248,6 @@ pub struct Server<C> {
     /// The epoch of the round key, and the registry for whose clients key agreement was last requested.
     agreed: Option<(Epoch, ClientRegistry)>,
     bundle_made: Time,
-    bundle_wanted: bool,
     promises: Promises,
     countersigning: Option<Box<Countersigning>>,
     /// When this server saw the open round opened, or took over the leadership.
@@ -354,7 +354,6 @@ impl<C: Checks> Server<C> {
             bundle: None,
             agreed: None,
             bundle_made: Time::default(),
-            bundle_wanted: false,
             promises: Promises::default(),
             countersigning: None,
             opened_at: Time::default(),
@@ -744,11 +743,8 @@ impl<C: Checks> Server<C> {
 
     fn done(&mut self, done: Done, out: &mut Outbox) {
         match done {
-            Done::KeyForgotten => {
-                // A bundle that was completed just before would announce the wiped key.
-                self.bundle = None;
-                self.bundle_wanted = false;
-            }
+            // A bundle that was completed just before would announce the wiped key.
+            Done::KeyForgotten => self.bundle = None,
             Done::Agreed | Done::Countersigned(None) => {}
             Done::Countersigned(Some(own)) => self.countersigned(own, out),
             Done::BundleMade(bundle) => {
@@ -757,7 +753,6 @@ impl<C: Checks> Server<C> {
                 }
                 self.bundle = Some(bundle);
                 self.bundle_made = self.now;
-                self.bundle_wanted = false;
                 self.tried.remove(&Want::Register);
             }
             Done::Announced(announcement) => match announcement.standing {

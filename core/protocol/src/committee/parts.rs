@@ -69,6 +69,28 @@ impl Parts {
         }
     }
 
+    /// Asserts that the entries fit the newest record.
+    pub(crate) fn check_state(&self, newest: Option<&Record>) {
+        let all = self.kept.iter().map(|(_, entries)| entries).chain(&self.current).flatten();
+        assert_eq!(
+            self.bytes,
+            all.map(|(_, command)| command.len()).sum::<usize>(),
+            "the bytes are miscounted"
+        );
+        assert!(self.kept.len() <= RECORDS_KEPT, "the entries of a forgotten record are kept");
+        if let Some((round, entries)) = self.kept.back() {
+            let last = entries.last().map(|(index, _)| (*round, *index));
+            assert_eq!(
+                last,
+                newest.map(|it| (it.round, it.index)),
+                "the entries do not end with the newest record"
+            );
+        }
+        let first = self.current.iter().flatten().next().map(|(index, _)| *index);
+        let is_later = first.zip(newest).is_none_or(|(first, record)| record.index < first);
+        assert!(is_later, "the entries of a finalized round count toward the next one");
+    }
+
     /// Whether the kept entries of the record's round reproduce its hash chain. Also true if none are kept.
     #[must_use]
     pub fn make(&self, record: &Record) -> bool {

@@ -37,6 +37,13 @@ impl AllowList {
         self.reviews.iter().filter(is_current).find(|review| review.registry == *registry)
     }
 
+    pub(super) fn check_state(&self, newest: &ClientRegistry, pinned: Option<&ClientRegistry>) {
+        let are_cached = [newest].into_iter().chain(pinned).all(|registry| self.cached(registry).is_some());
+        assert!(are_cached, "a registry in use would be verified again with every input");
+        let is_repeated = matches!(&self.reviews[..], [one, other] if one.registry == other.registry);
+        assert!(!is_repeated, "a registry is reviewed twice");
+    }
+
     /// Whether a bundle was valid, if an earlier review has verified it.
     fn verdict(&self, bundle: &Bundle) -> Option<bool> {
         self.reviews.iter().filter(|review| review.list.contains(&bundle.peer)).find_map(|review| {

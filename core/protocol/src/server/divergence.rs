@@ -49,6 +49,11 @@ impl Divergence {
         }
     }
 
+    pub(super) fn check_state(&self) {
+        let is_blank = (self.first, self.agreeing) == (Round::default(), None);
+        assert!(self.contradictions > 0 || is_blank, "a divergence is tracked without a contradiction");
+    }
+
     /// The round that first showed the divergence, if there is one.
     pub(super) fn since(&self) -> Option<Round> {
         (self.contradictions >= CONTRADICTIONS_MIN).then_some(self.first)

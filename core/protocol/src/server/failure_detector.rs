@@ -3,7 +3,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use super::{PROBES_MIN, REPORTED_DEAD_MIN};
-use crate::types::id::PeerId;
+use crate::types::id::{PeerId, Role};
 use crate::types::time::Time;
 
 #[derive(Debug, Default)]
@@ -51,6 +51,13 @@ impl FailureDetector {
     /// Whether it is declared dead, or was reported dead long enough ago.
     pub(super) fn is_suspected(&self, server: &PeerId, now: Time) -> bool {
         self.is_declared_dead(server) || self.reported.get(server).is_some_and(|due| *due <= now)
+    }
+
+    pub(super) fn check_state(&self, links: &BTreeMap<PeerId, Role>) {
+        assert!(
+            !self.reported.keys().any(|server| links.contains_key(server)),
+            "a linked server counts as reported dead"
+        );
     }
 
     pub(super) fn reports_due(&self) -> impl Iterator<Item = Time> {

@@ -118,17 +118,16 @@ impl<C: Checks> Server<C> {
 
     /// Requests a bundle with an epoch above this identity's last one in the log or, once that exists, its
     /// announcement.
-    pub(super) fn attempt_register(&mut self, log: LogId, out: &mut Outbox) {
+    pub(super) fn attempt_register(&self, log: LogId, out: &mut Outbox) {
         let entry = self.committee.servers().get(&self.config.me);
         let last = entry.map(|entry| entry.bundle.epoch).unwrap_or_default();
         match &self.bundle {
-            Some(bundle) if bundle.epoch > last && !self.bundle_wanted => {
+            Some(bundle) if bundle.epoch > last => {
                 let (epoch, standing) = (bundle.epoch, AnnouncedState::Registered);
                 let counter = entry.map(|entry| entry.counter).unwrap_or_default().next();
                 out.push(Effect::Work(Job::Announce { log, epoch, counter, standing }));
             }
             Some(_) | None => {
-                self.bundle_wanted = true;
                 out.push(Effect::Work(Job::MakeBundle { epoch: last.next(), fresh_key: true }));
             }
         }

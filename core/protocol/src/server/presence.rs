@@ -72,6 +72,15 @@ impl Presence {
         (self.rounds, self.newest)
     }
 
+    /// `finalized` is the last opened round, if it has a record.
+    pub(super) fn check_state(&self, finalized: Option<Round>) {
+        let counted = self.newest.map(|(round, ..)| round);
+        assert!(
+            !self.round_is_news || finalized.is_none() || counted == finalized,
+            "a finished round is not counted"
+        );
+    }
+
     pub(super) fn check(&self) {
         assert!(!self.present || self.followed.is_some(), "whoever is present has registered");
         assert_eq!(self.rounds == 0, self.newest.is_none(), "the newest round is one of those counted");

@@ -237,6 +237,20 @@ impl Promises {
         }
     }
 
+    /// `signing` has the records whose signatures are being proposed.
+    pub(super) fn check_state(&self, open: Option<&OpenRound>, has_key: bool, signing: &[&SignedRecord]) {
+        if let Some(promise) = &self.current {
+            assert!(open.is_some(), "a promise outlives its round");
+            assert!(has_key || promise.withheld || promise.verdict.is_err(), "a promise outlives its key");
+            let round = open.map(|open| (open.header.log, open.header.round));
+            assert!(promise.signature.is_none() || self.signed == round, "a signed header is not remembered");
+        }
+        for kept in signing {
+            let remembered = self.records_signed.get(&kept.record.round);
+            assert_eq!(remembered, Some(&kept.digest), "a signed record is not remembered");
+        }
+    }
+
     pub(super) fn check<C: Checks>(&self, committee: &Committee<C>) {
         if let Some(promise) = &self.current {
             let open = committee.open().is_none_or(|open| open.digest == promise.header);

@@ -1,29 +1,31 @@
 //! The reference model of the replicated log: which commands are valid, and how they change the committee's state.
 
 mod series;
+mod validity;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use litemap::LiteMap;
 use zipnet_core::committee::{Config, Transition};
+use zipnet_core::crypto::digest::state_digest;
 use zipnet_core::machine::Report;
 use zipnet_core::server::kind;
 use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::types::id::{Counter, Digest, Epoch, LogId, PeerId, Role, Round, UniqueId};
-use zipnet_core::wire::message::{
-    AnnouncedState, Announcement, Approval, Bundle, Command, Header, Record, RosterServer,
-};
+use zipnet_core::wire;
+use zipnet_core::wire::message::{AnnouncedState, Announcement, Approval, Bundle, Command, Header, Record};
 use zipnet_core::wire::registry::ClientRegistry;
 
 use self::series::Series;
-use super::signatures::{is_signed, is_signed_by};
+pub(super) use self::validity::{Validity, rule};
+use super::signatures::is_signed;
 use super::turn::{Broken, Turn, Verdict, need};
-use super::words::{are_most, is_roster, refused_max, roster, signers};
+use super::words::{are_most, roster};
 
 const RECORDS_KEPT: usize = 8;
 const BARRED_ROUNDS: u64 = 16;
-const CANDIDATES_MAX: usize = 8;
+const FAREWELLS_KEPT: usize = 16;
 
 /// The state after the entries applied so far.
 #[derive(Clone, Debug, Default)]
@@ -32,18 +34,22 @@ pub(super) struct Log {
     pub(super) voters: BTreeSet<PeerId>,
     pub(super) servers: LiteMap<PeerId, Member>,
     pub(super) retired: BTreeSet<PeerId>,
-    pub(super) farewell: Option<Announcement>,
+    pub(super) farewells: VecDeque<Announcement>,
     pub(super) aggregator: Option<PeerId>,
-    /// The epoch of every current and former aggregator.
-    epochs: LiteMap<PeerId, Epoch>,
+    /// The last bundle of every current and former aggregator.
+    pub(super) aggregators: LiteMap<PeerId, Bundle>,
     /// The approvals since the last aggregator was chosen.
     approvals: Vec<Approval>,
     pub(super) clients: ClientRegistry,
     /// By server and client: whether the refusal still stands, and until which round the client is barred otherwise.
     bars: LiteMap<(PeerId, PeerId), (bool, Round)>,
+    /// The last opened round at the newest refusal, which has removed the bars that had ended.
+    refused_in: Round,
     pub(super) opened: Round,
     pub(super) open: Option<Open>,
     pub(super) records: VecDeque<Kept>,
+    /// The state digest after the newest record. `None` if there is none, or if a series continued from it.
+    pub(super) state: Option<Digest>,
     series: Option<Series>,
 }
 
@@ -136,9 +142,18 @@ impl Log {
     ) -> Result<Option<Vec<Change>>, Broken> {
         let kind = kind(command);
         match (self.allows(config, command), turn.refusal()) {
-            (Err(why), None) => return Err(why.after(&format!("applies {kind}, although"))),
+            (Err(due), None) => {
+                return Err(Broken::from(format!("applies {kind}, which it must reject as {}", due.name())));
+            }
             (Ok(()), Some(reason)) => {
                 return Err(Broken::from(format!("refuses a valid {kind}: {}", reason.name())));
+            }
+            (Err(due), Some(told)) if due != told => {
+                return Err(Broken::from(format!(
+                    "rejects {kind} as {} instead of {}",
+                    told.name(),
+                    due.name()
+                )));
             }
             (Err(_), Some(_)) => return Ok(None),
             (Ok(()), None) => {}
@@ -164,195 +179,46 @@ impl Log {
                 unsigned: record.servers.clone(),
             });
             self.records.drain(..self.records.len().saturating_sub(RECORDS_KEPT));
+            self.state = self.series.is_none().then(|| self.digest());
         }
         Ok(Some(due))
     }
 
-    /// Checks that a command is valid in this state.
-    pub(super) fn allows(&self, config: &Config, command: &Command) -> Verdict {
-        let signed = |is_signed| need(is_signed, "it is not signed");
-        let vector =
-            |body: &[u8]| need(body.len() == config.params.vector_bytes(), "its vector has the wrong length");
-        match command {
-            Command::StartLog { .. } => need(self.id.is_none(), "the log has already started"),
-            Command::OpenRound(header) => self.allows_header(config, header),
-            Command::SignHeader(one) => {
-                let open = self.round(one.log, one.round, one.header)?;
-                need(open.unsigned.contains(&one.server), "it is not expected")?;
-                need(one.refused.len() == open.clients.len(), "it covers different clients")?;
-                need(
-                    open.header.repeat.is_none() || one.refused.is_empty(),
-                    "it refuses clients in a repeat",
-                )?;
-                let named = one
-                    .refused
-                    .iter_ones()
-                    .filter_map(|place| Some(*open.clients.at(place)?.0))
-                    .collect::<BTreeSet<_>>();
-                let before = self.kept_out(&one.server);
-                let counted =
-                    if named.is_subset(&before) { named.len() } else { named.union(&before).count() };
-                need(counted <= refused_max(open.clients.len()), "it refuses too many clients")?;
-                signed(is_signed(one))
+    /// The state digest, as section 9 of `docs/protocol.md` defines it.
+    fn digest(&self) -> Digest {
+        let servers = Vec::from_iter(self.servers.iter().map(|(peer, member)| {
+            (
+                peer,
+                &member.bundle,
+                member.said.counter,
+                member.said.standing,
+                &member.witnesses,
+                member.refusals,
+            )
+        }));
+        let in_use = self.aggregator.and_then(|peer| self.aggregators.get(&peer));
+        let replaced =
+            Vec::from_iter(self.aggregators.iter().filter(|(peer, _)| self.aggregator != Some(**peer)));
+        let mut candidates = BTreeMap::new();
+        for Approval { bundle, server, .. } in &self.approvals {
+            candidates.entry(bundle.peer).or_insert((bundle, BTreeSet::new())).1.insert(server);
+        }
+        let (mut refusals, mut barred) = (BTreeMap::new(), BTreeMap::new());
+        for ((server, client), (stands, until)) in self.bars.iter() {
+            if *stands {
+                refusals.entry(client).or_insert_with(Vec::new).push(server);
             }
-            Command::SubmitAggregate(one) => {
-                let (open, clients) = (self.round(one.log, one.round, one.header)?, &one.participants);
-                need(open.unsigned.is_empty() && open.aggregate.is_none(), "it is not expected")?;
-                need(clients.len() == open.clients.len(), "it covers different clients")?;
-                need(
-                    clients.iter_ones().all(|place| !open.refused.contains(&place)),
-                    "a refused client is in it",
-                )?;
-                need(clients.count_ones() >= open.header.min_participants, "it has too few participants")?;
-                need(
-                    self.series().is_none_or(|series| series.participants == *clients),
-                    "its participants are not those of the first round",
-                )?;
-                vector(&one.body)?;
-                signed(is_signed_by(one, &open.header.aggregator))
-            }
-            Command::SubmitPartial(one) => {
-                let open = self.round(one.log, one.round, one.header)?;
-                need(open.blinding.contains(&one.server), "it is not expected")?;
-                need(
-                    open.aggregate.as_ref().is_some_and(|(digest, _)| *digest == one.aggregate),
-                    "it is for another aggregate",
-                )?;
-                vector(&one.body)?;
-                signed(is_signed(one))
-            }
-            Command::SignRecord(one) => {
-                let waits = |kept: &&Kept| kept.digest == one.record && kept.unsigned.contains(&one.server);
-                let kept = self.records.iter().find(waits).ok_or("it is not expected")?;
-                signed(!signers(&[*one], &kept.record, kept.digest).is_empty())
-            }
-            Command::RegisterServer { bundle, announcement: said } => {
-                self.is(said.log)?;
-                need(
-                    (said.server, said.epoch, said.standing)
-                        == (bundle.peer, bundle.epoch, AnnouncedState::Registered),
-                    "its announcement does not match",
-                )?;
-                need(self.electorate().contains(&bundle.peer), "that server has no vote")?;
-                if let Some(Member { said: last, .. }) = self.servers.get(&bundle.peer) {
-                    need(last.epoch < said.epoch && last.counter < said.counter, "it is stale")?;
-                    need(last.standing != AnnouncedState::Leaving, "that server is leaving")?;
-                }
-                sound(config.instance, bundle, Role::Server)?;
-                signed(is_signed(said))
-            }
-            Command::DepartServer(said) => self.allows_word(said, AnnouncedState::Departed),
-            Command::RetireServer(said) => self.allows_word(said, AnnouncedState::Leaving),
-            Command::TestifyDead(one) => {
-                let accused = self.member(one.log, &one.server)?;
-                need(
-                    one.witness != one.server && self.electorate().contains(&one.witness),
-                    "the witness has no vote",
-                )?;
-                need(
-                    one.epoch == accused.said.epoch && !accused.witnesses.contains(&one.witness),
-                    "it is stale",
-                )?;
-                signed(is_signed(one))
-            }
-            Command::ApproveAggregator(one) => self.allows_approval(config, one),
-            Command::ChangeClients(batch) => {
-                self.is(batch.log)?;
-                need(
-                    batch.counter.0.checked_sub(1) == Some(self.clients.counter().0),
-                    "it is not the next change",
-                )?;
-                signed(self.aggregator.is_some_and(|peer| is_signed_by(batch, &peer)))?;
-                batch.register.iter().try_for_each(|bundle| {
-                    need(
-                        self.clients.get(&bundle.peer).is_none_or(|last| last.epoch < bundle.epoch),
-                        "a bundle is stale",
-                    )?;
-                    need(!self.is_barred(&bundle.peer), "a client is barred")?;
-                    sound(config.instance, bundle, Role::Client)
-                })
-            }
-            Command::RefuseClient(one) => {
-                let member = self.member(one.log, &one.server)?;
-                need(
-                    member.said.standing != AnnouncedState::Departed && member.refusals < one.counter,
-                    "it is stale",
-                )?;
-                if one.refuse {
-                    need(
-                        self.clients.get(&one.client).is_some_and(|client| client.epoch == one.epoch),
-                        "that client is not registered",
-                    )?;
-                    let out = self.kept_out(&one.server).union(&[one.client].into()).count();
-                    need(out <= refused_max(self.clients.len()), "it refuses too many clients")?;
-                }
-                signed(is_signed(one))
+            if self.refused_in < *until {
+                barred.entry(client).or_insert_with(Vec::new).push((server, until));
             }
         }
-    }
-
-    fn allows_header(&self, config: &Config, header: &Header) -> Verdict {
-        self.is(header.log)?;
-        need(
-            (header.group, header.params) == (config.group, config.params),
-            "it belongs to another committee",
-        )?;
-        need(header.round.0 == self.opened.0 + 1, "it is not the next round")?;
-        if let Some(repeat) = header.repeat {
-            return self.allows_repeat(header, repeat);
-        }
-        need(header.clients == self.clients.set(), "it pins other clients")?;
-        need(Some(header.aggregator) == self.aggregator, "it names another aggregator")?;
-        let is_present =
-            |listed: &RosterServer| self.present().any(|bundle| RosterServer::from(bundle) == *listed);
-        need(
-            is_roster(&roster(header)) && header.servers.iter().all(is_present),
-            "its roster does not match the registry",
-        )?;
-        need(header.servers.len() >= self.roster_floor(), "its roster is too small")?;
-        let floors = self.participant_floor(&roster(header))..=header.clients.count;
-        if floors.contains(&header.min_participants) {
-            return Ok(());
-        }
-        let (floor, least, most) = (header.min_participants, floors.start(), floors.end());
-        Err(Broken::from(format!(
-            "its floor is {floor}, while its servers require {least} and {most} clients are registered"
-        )))
-    }
-
-    /// Checks that a server's announcement of its departure or retirement is valid.
-    pub(super) fn allows_word(&self, said: &Announcement, standing: AnnouncedState) -> Verdict {
-        let last = self.member(said.log, &said.server)?.said;
-        need(said.standing == standing, "its announcement does not match")?;
-        need(
-            last.standing != standing && last.epoch == said.epoch && last.counter < said.counter,
-            "it is stale",
-        )?;
-        need(is_signed(said), "it is not signed")
-    }
-
-    /// Whether a server's approval of this bundle still waits for a majority.
-    pub(super) fn has_approval(&self, server: &PeerId, bundle: &Bundle) -> bool {
-        self.approvals.iter().any(|one| one.server == *server && one.bundle == *bundle)
-    }
-
-    fn allows_approval(&self, config: &Config, one: &Approval) -> Verdict {
-        let Approval { bundle, server, .. } = one;
-        self.is(one.log)?;
-        need(self.electorate().contains(server), "that server has no vote")?;
-        let outdates = |other: &Approval| {
-            other.bundle.peer == bundle.peer && other.bundle.epoch > bundle.epoch
-                || (&other.bundle, &other.server) == (bundle, server)
-        };
-        need(
-            self.epochs.get(&bundle.peer) < Some(&bundle.epoch) && !self.approvals.iter().any(outdates),
-            "it is stale",
-        )?;
-        let others =
-            self.approvals.iter().filter(|other| other.server == *server && other.bundle.peer != bundle.peer);
-        need(others.count() < CANDIDATES_MAX, "that server approves too many aggregators")?;
-        sound(config.instance, bundle, Role::Aggregator)?;
-        need(is_signed(one), "it is not signed")
+        let state = (
+            (self.id, &self.voters, servers, &self.retired, &self.farewells),
+            (in_use, replaced, candidates),
+            (self.clients.set(), self.clients.counter(), refusals, barred),
+            (self.opened, self.previous()),
+        );
+        state_digest(&wire::append(&state, Vec::new()))
     }
 
     /// Applies a valid command.
@@ -407,7 +273,10 @@ impl Log {
             (Command::DepartServer(said) | Command::RetireServer(said), _) => {
                 let last = core::mem::replace(&mut self.known(&said.server).said, *said);
                 match said.standing {
-                    AnnouncedState::Leaving => self.farewell = Some(*said),
+                    AnnouncedState::Leaving => {
+                        self.farewells.push_back(*said);
+                        self.farewells.drain(..self.farewells.len().saturating_sub(FAREWELLS_KEPT));
+                    }
                     AnnouncedState::Departed | AnnouncedState::Registered => {
                         changes.extend(self.lose(&said.server))
                     }
@@ -436,6 +305,7 @@ impl Log {
                 *stands = one.refuse;
                 if one.refuse {
                     *until = Round(self.opened.0 + BARRED_ROUNDS);
+                    self.refused_in = self.opened;
                     changes.push(self.change_clients(
                         &[],
                         &[(one.client, one.epoch)],
@@ -460,7 +330,7 @@ impl Log {
             return Vec::new();
         }
         self.approvals.clear();
-        self.epochs.insert(bundle.peer, bundle.epoch);
+        self.aggregators.insert(bundle.peer, bundle.clone());
         let is_another = self.aggregator.replace(bundle.peer) != Some(bundle.peer);
         let orphaned = self.open.take_if(|open| is_another && open.aggregate.is_none());
         orphaned.map(|_| Change::Abandoned).into_iter().chain([Change::Aggregator]).collect()
@@ -497,21 +367,6 @@ impl Log {
         Change::Retired { server, forced }
     }
 
-    fn is(&self, log: LogId) -> Verdict {
-        need(self.id == Some(log), "it belongs to another log")
-    }
-
-    fn round(&self, log: LogId, round: Round, header: Digest) -> Result<&Open, &'static str> {
-        let is_named =
-            |open: &&Open| (open.header.log, open.header.round, open.digest) == (log, round, header);
-        self.open.as_ref().filter(is_named).ok_or("it does not belong to the open round")
-    }
-
-    fn member(&self, log: LogId, server: &PeerId) -> Result<&Member, Broken> {
-        self.is(log)?;
-        Ok(self.servers.get(server).ok_or("that server is not registered")?)
-    }
-
     fn known(&mut self, server: &PeerId) -> &mut Member {
         self.servers.get_mut(server).expect("the command counts")
     }
@@ -526,6 +381,14 @@ impl Log {
             .iter()
             .filter(|((by, _), (stands, until))| by == server && (*stands || self.opened < *until));
         bars.map(|((_, client), _)| *client).collect()
+    }
+
+    /// The clients whose refusal by this server still stands.
+    pub(super) fn refused_by(&self, server: PeerId) -> impl Iterator<Item = &PeerId> {
+        self.bars
+            .iter()
+            .filter(move |((by, _), (stands, _))| *by == server && *stands)
+            .map(|((_, client), _)| client)
     }
 
     pub(super) fn is_barred(&self, client: &PeerId) -> bool {

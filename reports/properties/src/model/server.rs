@@ -1,36 +1,50 @@
 //! The reference model of a server: what it signs, proposes and sends, and when.
 
+use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use litemap::LiteMap;
+use zipnet_core::committee::Transition;
 use zipnet_core::crypto::pad::PadParty;
-use zipnet_core::machine::{self, Done, Effect, Job, Report};
+use zipnet_core::machine::{self, Abandonment, Done, Effect, Job, Report};
 use zipnet_core::server::{Config, Input};
+use zipnet_core::signatures::countersign::Topic;
 use zipnet_core::step::{self, Step};
-use zipnet_core::types::bitmap::Bitmap;
-use zipnet_core::types::id::{Digest, PeerId, Role, Round};
+use zipnet_core::types::id::{Digest, Epoch, LogId, PeerId, Role, Round};
 use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
 use zipnet_core::wire;
 use zipnet_core::wire::message::{
-    AnnouncedState, Announcement, Bundle, Command, Header, Message, Previous, RosterServer,
+    AnnouncedState, Announcement, Bundle, Command, Header, Previous, RosterServer, Turnout,
 };
 use zipnet_core::wire::registry::ClientRegistry;
 
 use super::log::{Change, Log};
 use super::turn::{Broken, Turn, Verdict, exactly, need, obstacle};
-use super::words::{are_most, refused_max, roster, signatures};
+use super::words::roster;
 use crate::hash;
 
 mod duties;
 mod failover;
+mod messages;
+mod parties;
+mod reports;
 mod series;
 
 use self::duties::Deed;
 use self::failover::Failover;
+use self::messages::{Item, Request};
+use self::parties::Pause;
 
 /// After this many failed probes, a server counts as unreachable.
 const PROBES: u32 = 3;
+
+/// A step of a round is late after this long, or after half the round deadline.
+const LATE: Duration = Duration::from_secs(3);
+
+/// How many disclaimers and countersignatures a server keeps for the aggregator.
+const DISCLAIMERS_KEPT: usize = 8;
+const COUNTERSIGNATURES_KEPT: usize = 32;
 
 /// How many snapshots are kept per server. A slow disk or follower may lag this far.
 const SNAPSHOTS_KEPT: usize = 8;
@@ -45,6 +59,8 @@ pub(super) struct Server {
     told: Told,
     own: Own,
     failover: Failover,
+    /// What the present step must send.
+    mail: BTreeSet<(PeerId, Item)>,
 }
 
 /// What a process has heard from its operator, its links and consensus.
@@ -52,7 +68,11 @@ pub(super) struct Server {
 struct Told {
     links: LiteMap<PeerId, Role>,
     failures: LiteMap<PeerId, u32>,
+    /// The end of each peer's current limit on requests, and their number so far.
+    requests: LiteMap<(PeerId, Request), (Time, u32)>,
+    leader: Option<PeerId>,
     leads: bool,
+    new_log: Option<LogId>,
     caught_up: bool,
     retire: bool,
     stop: Option<Time>,
@@ -63,14 +83,12 @@ struct Told {
     dead: BTreeSet<PeerId>,
     reported: LiteMap<PeerId, Time>,
     entrusted: LiteMap<PeerId, Announcement>,
-    /// The aggregators that offered themselves while the log had no other one.
-    first_come: BTreeSet<PeerId>,
+    /// The bundle of an aggregator that asks for approval and is not in a list with standbys.
+    offer: Option<Bundle>,
     /// The aggregator that was in use when its operator named another one, until a round of that one opens.
     outgoing: Option<PeerId>,
-    /// A header under which, by the aggregator's count, too few clients are left: for the floor, or for a repeat.
-    hopeless: Option<Digest>,
-    /// The last header under which the aggregator has reported too few envelopes.
-    lacking: Option<Digest>,
+    /// The aggregator's last report of too few envelopes.
+    turnout: Option<Turnout>,
     /// Since when it has held an aggregate that is not in the log.
     aggregate: Option<Time>,
 }
@@ -79,6 +97,15 @@ struct Told {
 #[derive(Debug, Default)]
 struct Own {
     key: Option<(Bundle, Time)>,
+    has_boot_key: bool,
+    /// The epoch of the key and the clients for which it has last requested key agreement.
+    agreed: Option<(Epoch, ClientRegistry)>,
+    /// It has seen its own registration, and has installed no snapshot since.
+    has_joined: bool,
+    round_is_news: bool,
+    /// The last header that it has proposed, and the last one under which it has begun a partial.
+    opening: Option<Digest>,
+    unblinded: Option<Digest>,
     /// `None` unless it may take part in the open round.
     promise: Option<Promise>,
     /// The last header that it has begun to sign.
@@ -92,14 +119,20 @@ struct Own {
     elected_at: Time,
     finalized_at: Time,
     series_at: Time,
+    /// When it last saw any round opened, and a round become live or get its aggregate.
+    round_at: Time,
+    advanced_at: Time,
     newcomer: bool,
-    /// The servers that have ever kept a round waiting.
-    late: BTreeSet<PeerId>,
+    pauses: LiteMap<PeerId, Pause>,
     disclaiming: BTreeSet<Digest>,
-    disclaimed: Option<Digest>,
+    disclaimed: VecDeque<Digest>,
+    countersigned: VecDeque<Topic>,
     /// The last record that it has sent to the aggregator, and whether that had all signatures.
     published: Option<(Digest, bool)>,
+    /// By when it must repeat each deed.
     tried: LiteMap<Deed, Time>,
+    /// From when it may repeat each deed, and the pause after that attempt.
+    paused: LiteMap<Deed, (Time, Duration)>,
     handed_over: bool,
     stopped: bool,
 }
@@ -120,27 +153,20 @@ impl Server {
             told: Told::default(),
             own: Own::default(),
             failover: Failover::new(config),
+            mail: BTreeSet::new(),
         }
     }
 
     pub(super) fn allow(&mut self, clients: &BTreeSet<PeerId>) {
         self.told.allowed = Some(clients.clone());
+        self.hurry_signature();
     }
 
-    /// The bundles in the model's log are all verified, so only the id matters.
-    fn is_unlisted(&self, client: &PeerId) -> bool {
-        self.told.allowed.as_ref().is_some_and(|allowed| !allowed.contains(client))
-    }
-
-    /// How many clients of a registry are not on the allow-list; `None` if they exceed the quota.
-    fn unlisted(&self, clients: &ClientRegistry) -> Option<usize> {
-        if self.told.allowed.is_none() {
-            return Some(0);
+    /// A header signature that has waited for news about clients is due again.
+    fn hurry_signature(&mut self) {
+        if self.own.promise == Some(Promise::Fit) {
+            self.hurry(|deed| matches!(deed, Deed::SignHeader(_)));
         }
-        let (kept_out, quota) = (self.log.kept_out(&self.config.me), refused_max(clients.len()));
-        let unlisted = || clients.iter().filter(|(client, _)| self.is_unlisted(client));
-        let more = unlisted().filter(|(client, _)| !kept_out.contains(*client)).count();
-        Some(unlisted().count()).filter(|all| *all <= quota && more <= quota.saturating_sub(kept_out.len()))
     }
 
     /// Follows a step that saves, restores or installs a snapshot. Returns `false` if the resulting state is unknown.
@@ -178,16 +204,20 @@ impl Server {
             (self.log, own.adopted, own.followed) =
                 (log.clone(), log.opened, own.followed.map(|last| last.max(log.opened)));
             (own.key, own.promise, own.newcomer, self.told.aggregate) = (None, None, false, None);
+            (own.has_joined, own.round_is_news) = (false, false);
+            own.pauses.clear();
+            self.forget_clients();
         }
         let kept = snapshots.entry(node).or_default();
-        kept.push_back((name, self.log.clone(), own.adopted));
+        kept.push_back((name, self.log.clone(), self.own.adopted));
         kept.drain(..kept.len().saturating_sub(SNAPSHOTS_KEPT));
         Ok(true)
     }
 
     pub(super) fn judge(&mut self, turn: &Turn<'_>) -> Verdict {
         let step::Input::Server(input) = turn.input else { return Ok(()) };
-        self.failover.hear(input, turn);
+        self.mail.clear();
+        self.failover.hear(input, turn.now);
         self.hear(input, turn)?;
         self.follow_aggregator();
         if self.own.stopped {
@@ -196,36 +226,47 @@ impl Server {
         self.told.entrusted.retain(|_, said| self.log.allows_word(said, said.standing).is_ok());
         self.judge_key(turn)?;
         turn.jobs().try_for_each(|job| self.judge_job(job, turn.now))?;
+        self.judge_countersigning(turn)?;
         self.judge_stop(turn)?;
         if self.own.stopped {
             return Ok(());
         }
-        self.judge_deeds(turn)?;
-        self.judge_approvals(turn)?;
-        self.judge_publication(turn)
+        // Each of these also updates the model, which goes on following a Byzantine server.
+        let verdict =
+            self.judge_deeds(turn).and(self.judge_agreement(turn)).and(self.judge_publication(turn));
+        verdict.and_then(|()| self.judge_mail(turn))
     }
 
     fn hear(&mut self, input: &Input, turn: &Turn<'_>) -> Verdict {
         let told = &mut self.told;
         match input {
-            Input::Common(machine::Input::Tick | machine::Input::Exchanged { .. })
-            | Input::Answered { .. }
-            | Input::StartLog { .. } => {}
+            Input::Common(machine::Input::Tick) | Input::Answered { .. } => {}
+            Input::StartLog { log } => told.new_log = Some(*log),
             Input::Common(machine::Input::Received { .. }) => return self.receive(turn),
-            Input::Common(machine::Input::Linked { peer, role }) => return self.link(*peer, *role, turn),
-            Input::Common(machine::Input::Unlinked { peer }) => _ = told.links.remove(peer),
+            Input::Common(machine::Input::Exchanged { from, exchange }) => {
+                return self.exchange(*from, exchange, turn);
+            }
+            Input::Common(machine::Input::Linked { peer, role }) => self.link(*peer, *role),
+            Input::Common(machine::Input::Unlinked { peer }) => {
+                told.links.remove(peer);
+                told.offer.take_if(|offer| offer.peer == *peer);
+            }
             Input::Common(machine::Input::Done(done)) => return self.finish(done, turn),
             Input::Common(machine::Input::Stop) => told.stop = told.stop.or(Some(turn.now)),
             Input::ProbesFailed { peer, failures } => _ = told.failures.insert(*peer, *failures),
             Input::Unlocated { peer } => _ = told.failures.insert(*peer, PROBES),
             Input::Committed { command, .. } => {
-                return wire::decode_command(command).map_or(Ok(()), |command| self.apply(&command, turn));
+                let Ok(command) = wire::decode_command(command) else { return self.judge_news(None, turn) };
+                return self.apply(&command, turn);
             }
             Input::Voters { voters } => self.log.voters.clone_from(voters),
             Input::Led { leader } => {
                 let led = core::mem::replace(&mut told.leads, *leader == Some(self.config.me));
                 if told.leads && !led {
                     (self.own.elected_at, self.own.published) = (turn.now, None);
+                }
+                if core::mem::replace(&mut told.leader, *leader) != *leader {
+                    self.hurry(|_| true);
                 }
             }
             Input::CaughtUp(caught_up) => told.caught_up = *caught_up,
@@ -236,6 +277,7 @@ impl Server {
                 if self.log.clients.get(&client.peer).map(PadParty::from) == Some(*client) =>
             {
                 told.verdicts.insert(*client, *admitted);
+                self.hurry_signature();
             }
             Input::ClientJudged { .. } => {}
             Input::Refuse { clients } => told.unwanted.clone_from(clients),
@@ -243,17 +285,21 @@ impl Server {
         Ok(())
     }
 
-    fn link(&mut self, peer: PeerId, role: Role, turn: &Turn<'_>) -> Verdict {
+    fn link(&mut self, peer: PeerId, role: Role) {
         self.told.links.insert(peer, role);
         self.told.failures.remove(&peer);
         self.lives(&peer);
-        if self.log.aggregator != Some(peer) {
-            return Ok(());
+        if self.told.leader == Some(peer) {
+            self.hurry(|_| true);
         }
-        self.own.published = None;
-        self.tells_live(turn)?;
-        self.tells_farewell(turn)?;
-        self.tells_disclaimer(turn)
+        if self.log.aggregator == Some(peer) {
+            self.own.published = None;
+            self.owe_live([peer]);
+            self.owe_farewells();
+            self.owe_disclaimers(peer);
+            self.mail
+                .extend(self.own.countersigned.iter().map(|topic| (peer, Item::Countersignature(*topic))));
+        }
     }
 
     fn lives(&mut self, server: &PeerId) {
@@ -261,111 +307,41 @@ impl Server {
         self.told.reported.remove(server);
     }
 
-    fn receive(&mut self, turn: &Turn<'_>) -> Verdict {
-        let Some((from, message)) = &turn.received else { return Ok(()) };
-        let (told, log) = (&mut self.told, &self.log);
-        let is_server = told.links.get(from) == Some(&Role::Server);
-        match message {
-            Message::Propose(command) => {
-                let is_server = is_server && !log.retired.contains(from);
-                let is_valid = || log.allows(&self.config.committee, command).is_ok();
-                if let Command::DepartServer(said) | Command::RetireServer(said) = command
-                    && is_server
-                    && said.server == *from
-                    && is_valid()
-                {
-                    told.entrusted.insert(*from, *said);
-                }
-                let may = match command {
-                    Command::StartLog { .. } | Command::OpenRound(_) => false,
-                    Command::ChangeClients(_) => is_server || log.aggregator == Some(*from),
-                    _ => is_server,
-                };
-                if turn
-                    .effects
-                    .iter()
-                    .any(|effect| matches!(effect, Effect::Propose(same) if same == command))
-                {
-                    return need(may, "forwards a proposal that its sender may not make");
-                }
-                need(!(may && (told.leads || !is_server) && is_valid()), "drops a valid proposal")
-            }
-            Message::TestifyWanted { server } => {
-                if is_server
-                    && log.voters.contains(from)
-                    && log.servers.contains_key(server)
-                    && !told.links.contains_key(server)
-                {
-                    told.reported.entry(*server).or_insert(turn.now);
-                }
-                Ok(())
-            }
-            Message::Aggregate(aggregate) => {
-                let Some(open) = log.open.as_ref().filter(|open| open.header.aggregator == *from) else {
-                    return Ok(());
-                };
-                if open.aggregate.is_some() {
-                    let is_answered =
-                        turn.tells(from, |told| matches!(told, Message::AggregateApplied { .. }));
-                    return exactly(
-                        &[(
-                            (aggregate.round, aggregate.header) == (log.opened, open.digest),
-                            "it is of another round",
-                        )],
-                        is_answered,
-                        "acknowledge an aggregate",
-                    );
-                }
-                if turn.refusal().is_none() {
-                    told.aggregate.get_or_insert(turn.now);
-                    return Ok(());
-                }
-                let command = Command::SubmitAggregate(aggregate.clone());
-                need(log.allows(&self.config.committee, &command).is_err(), "refuses a valid aggregate")
-            }
-            Message::Turnout(turnout) => {
-                let is_taken = turn.reports().any(|report| matches!(report, Report::TurnoutLow { .. }));
-                if let Some(open) = log.open.as_ref().filter(|_| is_taken) {
-                    let declined: u64 = turnout.declined.iter().map(|(_, clients)| u64::from(*clients)).sum();
-                    let left =
-                        u64::from(open.clients.len()).saturating_sub(declined + u64::from(turnout.absent));
-                    let is_hopeless = match open.header.repeat {
-                        None => left < open.header.min_participants.into(),
-                        Some(_) => turnout.absent > 0 || !turnout.declined.is_empty(),
-                    };
-                    told.hopeless = is_hopeless.then_some(open.digest);
-                    told.lacking = Some(open.digest);
-                }
-                Ok(())
-            }
-            Message::Bundle(_) => {
-                told.first_come.extend(log.aggregator.is_none_or(|known| known == *from).then_some(*from));
-                let is_turned_away =
-                    matches!(turn.refusal(), Some(Refused::AggregatorNotConfigured | Refused::NotAggregator));
-                need(
-                    !is_turned_away || !self.is_named(from),
-                    "rejects the aggregator that its operator configured",
-                )
-            }
-            // It may ignore a request, but an answer must be complete.
-            Message::RecordsWanted { from: first }
-                if !told.leads && turn.tells(from, |told| !signatures(told).is_empty()) =>
-            {
-                let mut wanted =
-                    log.records.iter().filter(|kept| kept.record.round >= *first && kept.unsigned.is_empty());
-                let is_sent =
-                    |record| turn.tells(from, |told| signatures(told).iter().any(|one| one.record == record));
-                need(wanted.all(|kept| is_sent(kept.digest)), "omits a record that it was asked for")
-            }
-            _ => Ok(()),
-        }
-    }
-
     /// Applies the result of a keyring job.
     fn finish(&mut self, done: &Done, turn: &Turn<'_>) -> Verdict {
         let (own, open) = (&mut self.own, self.log.open.as_ref().map(|open| open.digest));
         match done {
-            Done::BundleMade(bundle) => own.key = Some((bundle.clone(), turn.now)),
+            Done::BundleMade(bundle) => {
+                (own.key, own.has_boot_key) = (Some((bundle.clone(), turn.now)), bundle.boot.is_some());
+                self.hurry(|deed| *deed == Deed::Announce(AnnouncedState::Registered));
+            }
+            Done::Announced(said) if said.standing == AnnouncedState::Registered => {
+                let has_key = own.key.as_ref().is_some_and(|(bundle, _)| bundle.epoch == said.epoch);
+                let proposes = turn
+                    .effects
+                    .iter()
+                    .any(|it| matches!(it, Effect::Propose(Command::RegisterServer { .. })));
+                return exactly(
+                    &[(has_key, "it no longer has that key")],
+                    proposes,
+                    "propose its registration",
+                );
+            }
+            // Its departure or farewell goes to the other servers too, unless the leader can be expected to log it.
+            Done::Announced(_) => {
+                let Told { leader, leads, links, stop, .. } = &self.told;
+                let has_leader = *leads || leader.is_some_and(|leader| links.contains_key(&leader));
+                if !has_leader || stop.is_some_and(|since| since.after(self.config.resend) <= turn.now) {
+                    let mut others = self.linked_servers();
+                    others.retain(|server| Some(*server) != *leader);
+                    self.owe(others, &[Item::Proposal]);
+                }
+            }
+            Done::Countersigned(Some(set)) => {
+                own.countersigned.retain(|topic| *topic != set.topic);
+                keep(&mut own.countersigned, set.topic, COUNTERSIGNATURES_KEPT);
+                self.owe(self.aggregator(), &[Item::Countersignature(set.topic)]);
+            }
             Done::KeyForgotten => own.key = None,
             Done::HeaderSigned(one) if open == Some(one.header) => {
                 own.promise = own.promise.map(|so_far| so_far.max(Promise::Signed))
@@ -379,9 +355,11 @@ impl Server {
             }
             Done::Disclaimed(one) => {
                 own.disclaiming.remove(&one.header);
-                own.disclaimed = Some(one.header);
-                self.tells_standbys(turn, |told| matches!(told, Message::Disclaimed { .. }))?;
-                return self.tells_disclaimer(turn);
+                keep(&mut own.disclaimed, one.header, DISCLAIMERS_KEPT);
+                self.owe(
+                    self.standbys().into_iter().chain(self.aggregator()),
+                    &[Item::Disclaimer(one.header)],
+                );
             }
             _ => {}
         }
@@ -390,10 +368,16 @@ impl Server {
 
     fn apply(&mut self, command: &Command, turn: &Turn<'_>) -> Verdict {
         let (before, awaited) = (self.log.open.as_ref().map(|open| open.digest), self.awaited().to_vec());
-        let was_folding =
-            self.log.open.as_ref().is_some_and(|it| it.unsigned.is_empty() && it.aggregate.is_none());
-        let (in_use, was_repeat) = (self.log.aggregator, self.log.series().is_some());
-        let Some(changes) = self.log.enter(&self.config.committee, command, turn)? else { return Ok(()) };
+        let listed = self.log.open.as_ref().map(|open| roster(&open.header)).unwrap_or_default();
+        let (lack, was_news, was_repeat) = (self.lack(), self.own.round_is_news, self.log.series().is_some());
+        let changes = self.log.enter(&self.config.committee, command, turn)?;
+        self.judge_news(Some(command), turn)?;
+        let Some(changes) = changes else {
+            if let Command::OpenRound(_) = command {
+                self.hurry(|deed| matches!(deed, Deed::Open(_)));
+            }
+            return Ok(());
+        };
         let conditions = [
             (changes.contains(&Change::Abandoned), "this entry abandons none"),
             (
@@ -407,66 +391,118 @@ impl Server {
         for change in changes {
             match change {
                 Change::Live => {
-                    self.tells_live(turn)?;
-                    self.tells_standbys(turn, |told| matches!(told, Message::Live(_)))?;
+                    self.own.advanced_at = turn.now;
+                    self.owe_live(self.standbys().into_iter().chain(self.aggregator()));
                 }
                 Change::Finalized => {
                     (self.own.promise, self.own.finalized_at) = (None, turn.now);
                     if !was_repeat && self.log.series().is_some() {
                         self.own.series_at = turn.now;
                     }
+                    self.count_round(&listed, &[]);
+                    self.forget_clients();
                 }
                 Change::Abandoned => {
                     self.own.promise = None;
-                    self.own.late.extend(&awaited);
-                    self.failover.idle_rounds += u32::from(was_folding);
+                    self.count_idle_round(lack, was_news, turn.now);
+                    self.abandon(lack, &listed, &awaited, turn)?;
                 }
-                Change::Retired { server, .. } => self.lives(&server),
-                Change::Aggregator | Change::Clients(_) => {
-                    self.tells(turn, "of the registry", |told| {
-                        matches!(told, Message::Registry { .. } | Message::RegistryChanged { .. })
-                    })?;
+                Change::Retired { server, .. } => {
+                    self.own.pauses.remove(&server);
+                    self.lives(&server);
+                }
+                Change::Aggregator => {
+                    let in_use = self.log.aggregator.and_then(|peer| self.log.aggregators.get(&peer));
+                    self.told
+                        .offer
+                        .take_if(|offer| self.config.aggregator.is_none() || in_use == Some(&*offer));
+                    self.aggregator().into_iter().for_each(|peer| self.owe_registry(peer));
+                    let linked = self.others_listed().filter(|peer| self.told.links.contains_key(peer));
+                    Vec::from_iter(linked).into_iter().for_each(|peer| self.owe_stand_by(peer));
+                }
+                Change::Clients(_) => {
+                    self.forget_clients();
+                    match (self.aggregator(), command) {
+                        (Some(peer), Command::RefuseClient(_)) => self.owe_registry(peer),
+                        (peer, _) => self.owe(peer, &[Item::RegistryChange]),
+                    }
                 }
                 Change::Confirmed => {}
             }
         }
-        if in_use != self.log.aggregator || matches!(command, Command::SubmitAggregate(_)) {
-            self.failover.idle_rounds = 0;
-        }
         match command {
             Command::OpenRound(header) => {
-                (self.own.newcomer, self.told.aggregate) = (false, None);
+                (self.own.newcomer, self.own.round_at, self.told.aggregate) = (false, turn.now, None);
                 if header.repeat.is_none() {
                     self.own.opened_at = Some(turn.now);
                 }
                 self.own.promise = self.suits(header, turn).then_some(Promise::Fit);
                 self.told.outgoing = self.told.outgoing.filter(|_| !self.is_named(&header.aggregator));
+                let conditions = [
+                    (roster(header).contains(&self.config.me), "it is not in the roster"),
+                    (self.own.promise.is_none(), "it can sign it"),
+                ];
+                let declines = turn.reports().any(|report| matches!(report, Report::HeaderDeclined { .. }));
+                exactly(&conditions, declines, "decline a header")?;
             }
-            Command::SubmitAggregate(_) => self.tells(turn, "that its aggregate was committed", |told| {
-                matches!(told, Message::AggregateApplied { .. })
-            })?,
+            Command::SubmitAggregate(_) => {
+                (self.own.advanced_at, self.told.aggregate) = (turn.now, None);
+                self.failover.idle_rounds.clear();
+                self.owe(self.aggregator(), &[Item::Acknowledgement]);
+            }
             Command::RegisterServer { bundle, .. } => {
                 if bundle.peer == self.config.me && self.is_registered() {
                     self.own.followed.get_or_insert(self.log.opened);
+                    self.own.has_joined = true;
+                }
+                if let Some(pause) = self.own.pauses.get_mut(&bundle.peer) {
+                    pause.left = 0;
                 }
                 self.own.newcomer |=
                     self.log.open.as_ref().is_some_and(|open| !roster(&open.header).contains(&bundle.peer));
                 self.lives(&bundle.peer);
             }
             Command::RetireServer(said) if self.log.servers.contains_key(&said.server) => {
-                self.tells_farewell(turn)?
+                self.owe_farewells()
             }
             _ => {}
         }
         Ok(())
     }
 
+    /// Checks the report of an abandoned round. Only a round that has taken long counts against a server.
+    fn abandon(
+        &mut self,
+        lack: Abandonment,
+        listed: &[PeerId],
+        awaited: &[PeerId],
+        turn: &Turn<'_>,
+    ) -> Verdict {
+        let is_long = |since| 2 * turn.now.since(since) >= self.config.round_deadline;
+        let (was_dragged, was_late) =
+            (is_long(self.round_began()), turn.now.since(self.step_began()) >= LATE);
+        if !awaited.is_empty() && (was_dragged || was_late) {
+            self.count_round(listed, awaited);
+        } else if was_dragged {
+            self.count_round(&[], &[]);
+        }
+        self.forget_clients();
+        let is_true = |report: &Report| match report {
+            Report::Applied(Transition::RoundAbandoned { reason, missing, .. }) => {
+                *reason == lack && missing == awaited
+            }
+            _ => false,
+        };
+        need(turn.reports().any(is_true), "misreports what an abandoned round has lacked")
+    }
+
     /// Whether it may take part under a header that the log has just accepted. The log has checked the floors.
     fn suits(&self, header: &Header, turn: &Turn<'_>) -> bool {
         let past = header.previous;
-        // Only the core can compute the state digest, but each record corresponds to exactly one state.
-        let has_state = match self.own.past.filter(|known| known.record == past.record) {
-            Some(known) => known == past,
+        // The model lacks the state digest during a series, but each record corresponds to exactly one state.
+        let signed = self.own.past.filter(|known| known.record == past.record).map(|known| known.state);
+        let has_state = match self.log.state.or(signed) {
+            Some(known) => known == past.state,
             None => !turn
                 .reports()
                 .any(|told| matches!(told, Report::HeaderDeclined { reason: Refused::WrongPrevious, .. })),
@@ -500,13 +536,27 @@ impl Server {
     /// Checks the contents of a job. `duties` checks whether it is due.
     fn judge_job(&mut self, job: &Job, now: Time) -> Verdict {
         match (job, &self.log.open) {
-            (Job::MakeBundle { fresh_key, .. }, _) => need(*fresh_key, "registers with an old round key"),
+            (Job::MakeBundle { fresh_key, epoch }, _) => {
+                let has_one = self.own.key.as_ref().is_some_and(|(bundle, _)| bundle.epoch >= *epoch);
+                need(!has_one, "replaces a round key that it has yet to register")?;
+                need(*fresh_key, "registers with an old round key")
+            }
             (Job::SignHeader { refused, .. }, Some(open)) => {
                 (self.own.signed, self.own.past) = (Some(open.digest), Some(open.header.previous));
-                match open.header.repeat {
-                    None => self.judge_refusals(refused, open.clients.bundles()),
-                    Some(_) => need(refused.is_empty(), "excludes a client from a repeat"),
+                if open.header.repeat.is_some() {
+                    return need(refused.is_empty(), "excludes a client from a repeat");
                 }
+                need(
+                    self.awaits_evidence(now).is_none(),
+                    "signs a header without waiting for a client's evidence",
+                )?;
+                let due =
+                    self.excluded(&open.clients).ok_or("signs although it must exclude too many clients")?;
+                (0..).zip(open.clients.bundles()).try_for_each(|(place, client)| {
+                    let conditions =
+                        [(due.contains(&client.peer), "that client is admitted, or beyond the quota")];
+                    exactly(&conditions, refused.get(place), "exclude a client")
+                })
             }
             (Job::MakePartial { aggregate, clients, .. }, Some(open)) => {
                 let (digest, participants) =
@@ -518,54 +568,53 @@ impl Server {
                     digest == aggregate && ends.eq(clients.iter().copied()),
                     "unblinds a set of clients that differs from the participants",
                 )?;
+                self.own.unblinded = Some(open.digest);
                 let promise = self.own.promise.replace(Promise::Unblinding);
                 need(promise.is_some(), "unblinds a round whose header it has not signed")?;
                 need(promise == Some(Promise::Signed), "unblinds a round that it has already dealt with")
             }
-            (Job::Approve { bundle, .. }, _) if self.failover.lists(&bundle.peer) => {
-                need(
-                    self.told.links.contains_key(&bundle.peer),
-                    "approves an aggregator that is not linked",
-                )?;
-                self.judge_listed_approval(bundle.peer, now)
-            }
             (Job::Approve { bundle, .. }, _) => {
-                let may = self
-                    .config
-                    .aggregator
-                    .map_or(self.told.first_come.contains(&bundle.peer), |chosen| chosen == bundle.peer);
-                need(may, "approves an aggregator that is neither its operator's choice nor the first")?;
+                let mut offers = self.told.offer.iter().chain(self.failover.offers.get(&bundle.peer));
+                need(offers.any(|offer| offer == bundle), "approves a bundle that is not on offer")?;
                 need(self.told.links.contains_key(&bundle.peer), "approves an aggregator that is not linked")
-            }
-            (Job::Refuse { client, refuse, .. }, _) => {
-                let conditions =
-                    [(self.told.unwanted.contains(client), "its operator does not refuse that one")];
-                exactly(&conditions, *refuse, "refuse a client")
             }
             _ => Ok(()),
         }
     }
 
-    fn judge_refusals(&self, refused: &Bitmap, clients: &[Bundle]) -> Verdict {
-        let (told, gates) = (&self.told, self.config.gates_clients);
-        let has_room = self.log.kept_out(&self.config.me).len() + refused.iter_ones().count()
-            < refused_max(refused.len());
-        (0..).zip(clients).try_for_each(|(place, client)| {
-            let is_unwanted = told.unwanted.contains(&client.peer);
-            let is_unlisted = self.is_unlisted(&client.peer);
-            if refused.get(place) {
-                return need(
-                    is_unwanted || is_unlisted || gates,
-                    "excludes a client that is neither refused nor unlisted",
-                );
+    /// A boot key countersigns the server's header signatures, its disclaimers, and the records of its partials.
+    fn judge_countersigning(&self, turn: &Turn<'_>) -> Verdict {
+        let is_due = |effect: &&Effect| match effect {
+            Effect::Work(Job::SignHeader { .. } | Job::Disclaim { .. }) => true,
+            Effect::Report(Report::Applied(told)) | Effect::Past(Report::Applied(told)) => {
+                matches!(told, Transition::RoundFinalized { record, .. } if self.own.unblinded == Some(record.header))
             }
-            need(!is_unlisted, "admits a client that is not on its allow-list")?;
-            need(!(is_unwanted && has_room), "admits a client that its operator refuses")?;
-            need(
-                !gates || told.verdicts.get(&PadParty::from(client)) == Some(&true),
-                "admits a client without attestation evidence",
-            )
-        })
+            _ => false,
+        };
+        let due = if self.own.has_boot_key { turn.effects.iter().filter(is_due).count() } else { 0 };
+        let requested = turn.jobs().filter(|job| matches!(job, Job::Countersign(_))).count();
+        need(requested == due, "requests other countersignatures than those of what it has made")
+    }
+
+    /// Once it has caught up, it agrees on a key with each client, once for each of its own keys.
+    fn judge_agreement(&mut self, turn: &Turn<'_>) -> Verdict {
+        let (clients, mut due) = (&self.log.clients, Vec::new());
+        if let Some((Bundle { epoch, .. }, _)) = self.own.key.as_ref().filter(|_| self.told.caught_up) {
+            let known =
+                self.own.agreed.replace((*epoch, clients.clone())).filter(|it| it.0 == *epoch).map(|it| it.1);
+            if known.as_ref() != Some(clients) {
+                let before = |client: &PadParty| known.as_ref()?.get(&client.peer).map(PadParty::from);
+                due.extend(clients.bundles().iter().map(PadParty::from).filter(|it| before(it) != Some(*it)));
+            }
+        }
+        let requested = turn.jobs().find_map(|job| match job {
+            Job::Agree { clients, .. } => Some(&clients[..]),
+            _ => None,
+        });
+        need(
+            requested == (!due.is_empty()).then_some(&due[..]),
+            "does not agree on keys with exactly the new clients",
+        )
     }
 
     fn judge_stop(&mut self, turn: &Turn<'_>) -> Verdict {
@@ -584,51 +633,42 @@ impl Server {
         turn.at(if is_free { since } else { since.after(self.config.stop_budget) }, self.own.stopped, "end")
     }
 
-    fn judge_publication(&mut self, turn: &Turn<'_>) -> Verdict {
-        let (Some(aggregator), Some(kept), true) =
-            (self.aggregator(), self.log.records.back(), self.told.leads)
-        else {
-            return Ok(());
-        };
-        let (all, state) = (kept.record.servers.len(), Some((kept.digest, kept.unsigned.is_empty())));
-        if turn.tells(&aggregator, |told| signatures(told).iter().any(|one| one.record == kept.digest)) {
-            self.own.published = state;
+    /// When the open round began, for its deadline. A new leader restarts it.
+    fn round_began(&self) -> Time {
+        self.own.round_at.max(self.own.elected_at)
+    }
+
+    fn step_began(&self) -> Time {
+        self.round_began().max(self.own.advanced_at)
+    }
+
+    fn round_deadline(&self) -> Time {
+        match self.log.series() {
+            Some(_) => self.series_deadline(),
+            None => self.round_began().after(self.config.round_deadline),
         }
-        if self.own.published == state || !are_most(all - kept.unsigned.len(), all) {
-            return Ok(());
+    }
+
+    /// The aggregator's report that the open round has too few envelopes.
+    fn turnout(&self) -> Option<&Turnout> {
+        self.told
+            .turnout
+            .as_ref()
+            .filter(|it| self.log.open.as_ref().is_some_and(|open| open.digest == it.header))
+    }
+
+    /// What the open round lacks.
+    fn lack(&self) -> Abandonment {
+        match &self.log.open {
+            Some(open) if !open.unsigned.is_empty() => Abandonment::Unsigned,
+            Some(open) if open.aggregate.is_some() => Abandonment::MissingPartial,
+            _ if self.turnout().is_some() && self.told.aggregate.is_none() => Abandonment::TooFewEnvelopes,
+            _ => Abandonment::NoAggregate,
         }
-        let due =
-            if kept.unsigned.is_empty() { turn.now } else { self.own.finalized_at.after(self.config.resend) };
-        turn.by(due, "publish its newest record")
     }
 
-    fn tells(&self, turn: &Turn<'_>, what: &str, is_it: impl Fn(&Message) -> bool) -> Verdict {
-        let is_told = self.aggregator().is_none_or(|aggregator| turn.tells(&aggregator, is_it));
-        if is_told { Ok(()) } else { Err(Broken::from(format!("fails to notify the aggregator {what}"))) }
-    }
-
-    fn tells_live(&self, turn: &Turn<'_>) -> Verdict {
-        let mut live =
-            self.log.open.iter().filter(|open| open.unsigned.is_empty() && open.aggregate.is_none());
-        live.try_for_each(|_| {
-            self.tells(turn, "that a round is live", |told| matches!(told, Message::Live(_)))
-        })
-    }
-
-    fn tells_farewell(&self, turn: &Turn<'_>) -> Verdict {
-        let Some(last) = &self.log.farewell else { return Ok(()) };
-        self.tells(
-            turn,
-            "of a retirement notice",
-            |told| matches!(told, Message::Retired { announcements } if announcements.contains(last)),
-        )
-    }
-
-    fn tells_disclaimer(&self, turn: &Turn<'_>) -> Verdict {
-        let Some(last) = self.own.disclaimed else { return Ok(()) };
-        self.tells(turn, "of its disclaimer", |told| {
-            matches!(told, Message::Disclaimed { disclaimers } if disclaimers.iter().any(|one| one.header == last))
-        })
+    fn linked_servers(&self) -> Vec<PeerId> {
+        self.told.links.iter().filter(|(_, role)| **role == Role::Server).map(|(peer, _)| *peer).collect()
     }
 
     /// The servers that the open round waits for.
@@ -655,4 +695,10 @@ impl Server {
     fn is_registered(&self) -> bool {
         self.own.key.as_ref().is_some_and(|(own, _)| self.log.present().any(|bundle| bundle == own))
     }
+}
+
+/// Appends an item, and drops the oldest ones beyond `most`.
+fn keep<T>(kept: &mut VecDeque<T>, item: T, most: usize) {
+    kept.push_back(item);
+    kept.drain(..kept.len().saturating_sub(most));
 }

@@ -6,12 +6,13 @@ use zipnet_core::checks::Checks as _;
 use zipnet_core::layout::coded::{Code, Decoded, Entry, LotRange};
 use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::types::id::Digest;
+use zipnet_core::types::refused::Refused;
 use zipnet_core::wire::broadcast::{Contents, Status, Verdict as Reading};
 use zipnet_core::wire::message::{Header, Record, RosterServer};
 use zipnet_core::wire::registry::ClientRegistry;
 use zipnet_core::wire::series::Repeat;
 
-use super::{Log, Open};
+use super::{Log, Open, Validity, rule};
 use crate::model::turn::{Verdict, need};
 use crate::model::words::has_same_parties;
 use crate::remembered::Remembering;
@@ -102,11 +103,11 @@ impl Log {
         self.aggregator == Some(header.aggregator) && header.servers.iter().all(is_present)
     }
 
-    pub(super) fn allows_repeat(&self, header: &Header, repeat: Repeat) -> Verdict {
-        let series = self.series().filter(|_| self.open.is_none()).ok_or("no repeat is due")?;
-        need(repeat.first == series.digest, "it repeats another round")?;
-        need(repeat.lots == series.plan.lots, "its range of lots is not the next one")?;
-        need(has_same_parties(header, &series.first), "its parties are not those of the first round")
+    pub(super) fn allows_repeat(&self, header: &Header, repeat: Repeat) -> Validity {
+        let series = self.series().filter(|_| self.open.is_none()).ok_or(Refused::NoRound)?;
+        rule((repeat.first, repeat.lots) == (series.digest, series.plan.lots), Refused::WrongHeader)?;
+        rule(header.clients == series.first.clients, Refused::WrongRegistry)?;
+        rule(has_same_parties(header, &series.first), Refused::WrongRoster)
     }
 
     /// Decodes a finalized round, advances its series, and compares both with the record.

@@ -2,14 +2,16 @@
 
 use core::time::Duration;
 
-use zipnet_core::machine::{Effect, Job};
+use zipnet_core::aggregator::STAND_BY;
+use zipnet_core::machine::{self, Effect, Job};
 use zipnet_core::types::id::{Digest, PeerId, Round};
 use zipnet_core::types::time::Time;
-use zipnet_core::wire::message::{AnnouncedState, Command, Header};
+use zipnet_core::wire::message::{AnnouncedState, Command, Header, Message};
 
+use super::messages::Item;
 use super::{PROBES, Promise, Server};
-use crate::model::turn::{Condition, PAUSE_MAX, Turn, Verdict, exactly, need, obstacle, unjustified};
-use crate::model::words::roster;
+use crate::model::turn::{Broken, Condition, PAUSE_MAX, Turn, Verdict, exactly, need, obstacle, unjustified};
+use crate::model::words::{refused_max, roster};
 
 /// How long a server must stay unreachable if only other servers report it as dead.
 const HEARSAY: Duration = Duration::from_secs(600);
@@ -21,6 +23,7 @@ const AT_ONCE: Time = Time(0);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Deed {
+    StartLog,
     Open(Round),
     SignHeader(Digest),
     Aggregate(Digest),
@@ -28,7 +31,12 @@ pub(super) enum Deed {
     SignRecord(Digest),
     Announce(AnnouncedState),
     Testify(PeerId),
+    ReportDead(PeerId),
     Carry(PeerId),
+    Approve(PeerId),
+    Revoke(PeerId),
+    /// The refusal of a client, or with `false` its withdrawal.
+    Refuse(PeerId, bool),
 }
 
 impl Deed {
@@ -41,6 +49,9 @@ impl Deed {
             Effect::Work(Job::MakeBundle { .. }) => (Self::Announce(AnnouncedState::Registered), true),
             Effect::Work(Job::Announce { standing, .. }) => (Self::Announce(*standing), true),
             Effect::Work(Job::Testify { server, .. }) => (Self::Testify(*server), true),
+            Effect::Work(Job::Approve { bundle, .. }) => (Self::Approve(bundle.peer), true),
+            Effect::Work(Job::Refuse { client, refuse, .. }) => (Self::Refuse(*client, *refuse), true),
+            Effect::Propose(Command::StartLog { .. }) => (Self::StartLog, true),
             Effect::Propose(Command::OpenRound(header)) => (Self::Open(header.round), true),
             Effect::Propose(Command::SignHeader(one)) if one.server == me => {
                 (Self::SignHeader(one.header), false)
@@ -56,8 +67,19 @@ impl Deed {
         })
     }
 
+    /// Whether the pause between its attempts doubles, up to four resend intervals.
+    const fn backs_off(self) -> bool {
+        matches!(self, Self::Aggregate(_) | Self::Partial(_) | Self::ReportDead(_))
+    }
+
     const fn words(self) -> &'static str {
         match self {
+            Self::StartLog => "start the log",
+            Self::ReportDead(_) => "report a server as dead",
+            Self::Approve(_) => "approve an aggregator",
+            Self::Revoke(_) => "revoke its approval of a standby",
+            Self::Refuse(_, true) => "refuse a client",
+            Self::Refuse(_, false) => "withdraw the refusal of a client",
             Self::Open(_) => "open a round",
             Self::SignHeader(_) => "sign a header",
             Self::Aggregate(_) => "propose the aggregate",
@@ -99,35 +121,117 @@ impl Duties {
 
 impl Server {
     pub(super) fn judge_deeds(&mut self, turn: &Turn<'_>) -> Verdict {
-        let mut duties = Duties::default();
-        if self.log.id.is_some() && !self.log.retired.contains(&self.config.me) {
-            self.in_rounds(&mut duties, turn.now);
+        let (mut duties, now, resend) = (Duties::default(), turn.now, self.config.resend);
+        if self.log.id.is_none() {
+            let conditions =
+                [(self.told.leads, "it does not lead"), (self.told.new_log.is_some(), "it founds none")];
+            duties.add(&conditions, Deed::StartLog, AT_ONCE);
+        } else if !self.log.retired.contains(&self.config.me) {
+            self.in_rounds(&mut duties, now);
             self.as_a_member(&mut duties);
+            self.for_its_operator(&mut duties, now);
         }
-        for effect in turn.effects.iter() {
-            let Some((deed, decides)) = Deed::of(effect, self.config.me) else { continue };
-            if decides {
+        // A proposal in such a step may be a job's result or a peer's proposal, and so no attempt of its own.
+        let passes_on = matches!(turn.common, Some(machine::Input::Done(_)))
+            || matches!(turn.received, Some((_, Message::Propose(_))));
+        for (deed, decides) in self.deeds(turn) {
+            self.own.tried.insert(deed, now.after(resend * if deed.backs_off() { PAUSE_MAX } else { 1 }));
+            if decides || !passes_on {
                 duties.allow(deed, turn)?;
-            }
-            self.own.tried.insert(deed, turn.now.after(self.config.resend * PAUSE_MAX));
-            if let Effect::Propose(Command::OpenRound(header)) = effect {
-                self.judge_opening(header, turn.now)?;
+                let (from, wait) = self.own.paused.entry(deed).or_insert((now, resend));
+                need(*from <= now, "repeats an attempt before its pause has ended")?;
+                (*from, *wait) =
+                    (now.after(*wait), if deed.backs_off() { (*wait * 2).min(resend * 4) } else { resend });
             }
         }
         // A server that is over its quota checks again at every retry, not as soon as the quota changes.
         if let Some(open) = &self.log.open
             && open.header.repeat.is_none()
             && self.own.promise == Some(Promise::Fit)
-            && self.unlisted(&open.clients).is_none()
         {
-            self.own
-                .tried
-                .insert(Deed::SignHeader(open.digest), turn.now.after(self.config.resend * PAUSE_MAX));
+            let over_quota = || self.excluded(&open.clients).is_none().then_some(now.after(resend));
+            if let Some(again) = self.awaits_evidence(now).or_else(over_quota) {
+                self.own.tried.insert(Deed::SignHeader(open.digest), again);
+            }
         }
-        self.own.tried.retain(|_, again| *again > turn.now);
-        duties.owed.into_iter().filter(|(deed, _)| self.can(*deed, turn.now)).try_for_each(|(deed, from)| {
+        for (deed, _) in &duties.owed {
+            if matches!(deed, Deed::ReportDead(_)) && self.linked_servers().is_empty() {
+                self.own.tried.insert(*deed, now.after(resend * PAUSE_MAX));
+            }
+        }
+        self.own.tried.retain(|_, again| *again > now);
+        duties.owed.retain(|(deed, _)| self.can(*deed, now));
+        self.own.paused.retain(|deed, _| duties.owed.iter().any(|(it, from)| it == deed && *from <= now));
+        for effect in turn.effects.iter() {
+            if let Effect::Propose(Command::OpenRound(header)) = effect {
+                self.own.opening = Some(header.digest());
+                self.judge_opening(header, now)?;
+            }
+        }
+        duties.owed.into_iter().try_for_each(|(deed, from)| {
             turn.by(self.own.tried.get(&deed).map_or(from, |again| from.max(*again)), deed.words())
         })
+    }
+
+    /// The deeds of a step. For those that are messages, it notes who must get them.
+    fn deeds(&mut self, turn: &Turn<'_>) -> Vec<(Deed, bool)> {
+        let mut deeds =
+            Vec::from_iter(turn.effects.iter().filter_map(|effect| Deed::of(effect, self.config.me)));
+        for (to, message) in &turn.sent {
+            match &**message {
+                Message::TestifyWanted { server } if !deeds.contains(&(Deed::ReportDead(*server), true)) => {
+                    deeds.push((Deed::ReportDead(*server), true));
+                    self.owe(self.linked_servers(), &[Item::DeathReport(*server)]);
+                }
+                Message::BundleRefused { reason: STAND_BY, last: Some(last) }
+                    if self.failover.offers.get(to) == Some(last)
+                        && self.log.aggregators.get(to) != Some(last) =>
+                {
+                    deeds.push((Deed::Revoke(*to), true));
+                    self.owe([*to], &[Item::rejection(STAND_BY, Some(last))]);
+                }
+                _ => {}
+            }
+        }
+        deeds
+    }
+
+    /// Makes the matching deeds due again at once, because an attempt may have been lost or can now succeed.
+    pub(super) fn hurry(&mut self, is_it: fn(&Deed) -> bool) {
+        self.own.tried.retain(|deed, _| !is_it(deed));
+        self.own.paused.retain(|deed, _| !is_it(deed));
+    }
+
+    fn for_its_operator(&self, duties: &mut Duties, now: Time) {
+        let Self { config, log, told, .. } = self;
+        let votes = (log.voters.contains(&config.me), "it has no vote");
+        if let Some(offer) = &told.offer {
+            let is_in_use =
+                log.aggregator == Some(offer.peer) && log.aggregators.get(&offer.peer) == Some(offer);
+            let is_new = (!is_in_use && !log.has_approval(&config.me, offer), "the log has its approval");
+            duties.add(&[votes, is_new], Deed::Approve(offer.peer), AT_ONCE);
+        }
+        for deed in self.failover_deeds(now) {
+            duties.add(&[votes], deed, AT_ONCE);
+        }
+        for server in told.dead.iter().filter(|server| log.servers.contains_key(*server)) {
+            duties.add(&[votes], Deed::ReportDead(*server), AT_ONCE);
+        }
+        let has_room = |_: &&PeerId| log.kept_out(&config.me).len() < refused_max(log.clients.len());
+        let refused = told.unwanted.iter().find(|client| log.clients.get(client).is_some()).filter(has_room);
+        let withdrawn = || log.refused_by(config.me).find(|client| !told.unwanted.contains(*client));
+        if let Some(client) = refused.or_else(withdrawn) {
+            let conditions = [
+                (self.takes_part(), "it takes no part in rounds"),
+                (told.caught_up, "it has not caught up"),
+                (told.stop.is_none(), "it is stopping"),
+                (
+                    log.open.iter().all(|it| !it.unsigned.contains(&config.me)),
+                    "its header signature may need the quota",
+                ),
+            ];
+            duties.add(&conditions, Deed::Refuse(*client, refused.is_some()), AT_ONCE);
+        }
     }
 
     fn in_rounds(&self, duties: &mut Duties, now: Time) {
@@ -163,13 +267,18 @@ impl Server {
                 );
             }
             let is_outdated = open.header.previous.round < log.previous().0;
-            let since = own.opened_at.unwrap_or_default().max(own.elected_at);
-            let is_hopeless = told.hopeless == Some(open.digest)
-                && !is_folded
-                && told.aggregate.is_none()
-                && (is_repeat || open.clients.version() != log.clients.version());
-            let deadline =
-                if is_repeat { self.series_deadline() } else { since.after(config.round_deadline) };
+            let (since, deadline) = (self.round_began(), self.round_deadline());
+            let is_hopeless = self.turnout().is_some_and(|turnout| {
+                let declined: u64 = turnout.declined.iter().map(|(_, clients)| u64::from(*clients)).sum();
+                let left = u64::from(open.clients.len()).saturating_sub(declined + u64::from(turnout.absent));
+                if is_repeat {
+                    turnout.absent > 0 || !turnout.declined.is_empty()
+                } else {
+                    left < open.header.min_participants.into()
+                        && open.clients.version() != log.clients.version()
+                }
+            }) && !is_folded
+                && told.aggregate.is_none();
             next = match (is_outdated, is_hopeless) {
                 (true, _) => AT_ONCE,
                 (false, true) => next.min(deadline),
@@ -177,7 +286,7 @@ impl Server {
             };
             // A server that joins ends only a round that is stuck.
             if own.newcomer && !is_repeat && !is_folded && told.aggregate.is_none() {
-                if told.lacking == Some(open.digest) {
+                if self.turnout().is_some() {
                     next = AT_ONCE;
                 } else if !open.unsigned.is_empty() {
                     next = next.min(since.after(config.resend));
@@ -270,23 +379,21 @@ impl Server {
         }
     }
 
-    /// Whether the server certainly has everything that a deed requires.
+    /// Whether the server has everything that a deed requires.
     fn can(&self, deed: Deed, now: Time) -> bool {
-        let Self { config, log, told, own, .. } = self;
+        let Self { config, log, own, .. } = self;
         match deed {
             Deed::Open(_) if self.is_repeat_due(now) => true,
             Deed::Open(round) => {
-                let Some(unlisted) = self.unlisted(&log.clients) else { return false };
-                let clients = (log.clients.len() as usize).saturating_sub(told.unwanted.len() + unlisted);
-                !config.gates_clients
-                    && log.aggregator.is_some()
-                    && log.present().count() >= log.roster_floor()
-                    && clients >= log.participant_floor(log.present().map(|bundle| &bundle.peer)) as usize
-                    && (round.0 > 1
-                        || self.within_reach().len().min(log.voters.len()) >= config.first_round_voters)
-            }
-            Deed::SignHeader(_) => {
-                !config.gates_clients || own.promise > Some(Promise::Fit) || log.series().is_some()
+                let (roster, voters) =
+                    (self.next_roster(now), if round.0 > 1 { 0 } else { config.first_round_voters });
+                let floor = log.participant_floor(&roster) as usize;
+                log.aggregator.is_some()
+                    && log.voters.len() >= voters
+                    && roster.len() >= log.roster_floor().max(voters)
+                    && self
+                        .excluded(&log.clients)
+                        .is_some_and(|out| log.clients.len() as usize - out.len() >= floor)
             }
             Deed::Partial(_) => own.promise != Some(Promise::Unblinding),
             _ => true,
@@ -295,11 +402,15 @@ impl Server {
 
     fn judge_opening(&self, header: &Header, now: Time) -> Verdict {
         let allowed = self.log.allows(&self.config.committee, &Command::OpenRound(header.clone()));
-        allowed.map_err(|why| why.after("proposes a header, although"))?;
-        let (roster, near) = (roster(header), self.within_reach());
+        allowed.map_err(|why| Broken::from(format!("proposes a header that is invalid: {}", why.name())))?;
+        let roster = roster(header);
         need(
             (header.previous.round, header.previous.record) == self.log.previous(),
             "proposes a header with a stale previous round or record",
+        )?;
+        need(
+            self.log.state.is_none_or(|state| state == header.previous.state),
+            "proposes a header with a wrong state digest",
         )?;
         exactly(
             &[(self.is_repeat_due(now), "no series continues")],
@@ -314,27 +425,12 @@ impl Server {
             "proposes a participant floor that does not match those of its servers",
         )?;
         need(
-            header.round.0 > 1 || roster.len() >= self.config.first_round_voters,
-            "opens the first round too early",
+            roster == self.next_roster(now),
+            "omits a server without a reason, or lists one that is late or unreachable",
         )?;
-        let listed =
-            self.unlisted(&self.log.clients).map(|unlisted| header.clients.count as usize - unlisted);
         need(
-            self.told.allowed.is_none() || listed >= Some(header.min_participants as usize),
-            "opens a round although too many clients are not on its allow-list",
-        )?;
-        let is_late = |server| self.own.late.contains(server) || self.awaited().contains(server);
-        need(
-            near.iter().all(|server| roster.contains(server) || is_late(server)),
-            "omits a server without a reason",
-        )?;
-        let is_near =
-            near.len() < self.log.roster_floor() || roster.iter().all(|server| near.contains(server));
-        need(is_near, "lists a server that is unreachable and not needed")
-    }
-
-    pub(super) fn within_reach(&self) -> Vec<PeerId> {
-        let present = self.log.present().map(|bundle| bundle.peer);
-        present.filter(|peer| *peer == self.config.me || self.told.links.contains_key(peer)).collect()
+            self.can(Deed::Open(header.round), now),
+            "opens a round without enough voters, servers or admitted clients",
+        )
     }
 }

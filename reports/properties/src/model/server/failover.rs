@@ -1,18 +1,16 @@
-//! Models aggregator failover: when a server may approve a standby, and what it must send to its standbys.
+//! Models aggregator failover: when a server approves a standby, and when it revokes that approval.
 
 use core::time::Duration;
-use std::collections::BTreeSet;
 
 use litemap::LiteMap;
-use zipnet_core::aggregator::STAND_BY;
-use zipnet_core::machine::{self, Job};
+use zipnet_core::machine::{self, Abandonment};
 use zipnet_core::server::{Config, Input};
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
-use zipnet_core::wire::message::{Bundle, Message};
+use zipnet_core::wire::message::Bundle;
 
 use super::Server;
-use crate::model::turn::{PAUSE_MAX, Turn, Verdict, need};
+use super::duties::Deed;
 
 /// How long the aggregator must have been silent when a standby answers.
 const SILENCE: Duration = Duration::from_secs(4);
@@ -20,6 +18,8 @@ const SILENCE: Duration = Duration::from_secs(4);
 const GRACE: Duration = Duration::from_secs(15);
 /// How old the last answer of an aggregator may be if it counts as reachable.
 const ANSWER_AGE: Duration = Duration::from_secs(2);
+/// The delay between the approvals of two standbys.
+const STAGGER: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 pub(super) struct Failover {
@@ -28,15 +28,13 @@ pub(super) struct Failover {
     /// The operator has approved an aggregator outside the list.
     is_overridden: bool,
     preferred: Option<PeerId>,
-    has_leader: bool,
     /// The first sign of life of each listed aggregator since its last gap, and the newest one.
     heard: LiteMap<PeerId, (Time, Time)>,
-    /// The peers whose bundle it has answered as a standby's, on the current link.
-    standbys: BTreeSet<PeerId>,
-    /// The newest such bundle of each, and when this server last asked for another one.
-    offers: LiteMap<PeerId, (Bundle, Option<Time>)>,
-    /// Live rounds that were abandoned since the last aggregate.
-    pub(super) idle_rounds: u32,
+    /// The newest valid bundle of each listed aggregator, on the current link.
+    pub(super) offers: LiteMap<PeerId, Bundle>,
+    /// The log's aggregator, and when each round ended that it has left unanswered since its last answer.
+    in_use: Option<PeerId>,
+    pub(super) idle_rounds: Vec<Time>,
 }
 
 impl Failover {
@@ -49,38 +47,25 @@ impl Failover {
         !self.is_overridden && self.list.contains(peer)
     }
 
-    pub(super) fn hear(&mut self, input: &Input, turn: &Turn<'_>) {
-        let peer = match input {
-            Input::Led { leader } => {
-                self.has_leader = leader.is_some();
-                return;
-            }
-            Input::Common(machine::Input::Unlinked { peer }) => {
-                self.standbys.remove(peer);
-                self.offers.remove(peer);
-                return;
-            }
-            Input::Common(machine::Input::Linked { peer, .. }) => {
-                self.standbys.remove(peer);
-                self.offers.remove(peer);
-                peer
-            }
-            Input::Common(machine::Input::Received { from: peer, .. }) | Input::Answered { peer } => peer,
-            _ => return,
-        };
-        if !self.lists(peer) {
-            return;
+    pub(super) fn hear(&mut self, input: &Input, now: Time) {
+        if let Input::Common(machine::Input::Linked { peer, .. } | machine::Input::Unlinked { peer }) = input
+        {
+            self.offers.remove(peer);
         }
-        let unbroken = self.heard.get(peer).filter(|(_, last)| turn.now.since(*last) <= ANSWER_AGE);
-        self.heard.insert(*peer, (unbroken.map_or(turn.now, |(first, _)| *first), turn.now));
-        if let Some((_, Message::Bundle(bundle))) = &turn.received {
-            let accepts = |told: &Message| matches!(told, Message::BundleRefused { reason: STAND_BY, last } if last.as_ref() != Some(bundle));
-            let known = self.offers.remove(peer).filter(|(known, _)| known == bundle);
-            if turn.tells(peer, accepts) {
-                self.standbys.insert(*peer);
-                self.offers.insert(*peer, known.unwrap_or_else(|| (bundle.clone(), None)));
-            }
+        if let Input::Common(
+            machine::Input::Linked { peer, .. } | machine::Input::Received { from: peer, .. },
+        )
+        | Input::Answered { peer } = input
+            && self.lists(peer)
+        {
+            let first = self.answers(peer, now).map_or(now, |(first, _)| first);
+            self.heard.insert(*peer, (first, now));
         }
+    }
+
+    /// The first and the newest answer of an aggregator that counts as reachable.
+    fn answers(&self, peer: &PeerId, now: Time) -> Option<(Time, Time)> {
+        self.heard.get(peer).copied().filter(|(_, last)| now.since(*last) <= ANSWER_AGE)
     }
 }
 
@@ -95,71 +80,70 @@ impl Server {
         let is_listed = self.failover.list.contains(&aggregator);
         (self.failover.is_overridden, self.failover.preferred) = (!is_listed, Some(aggregator));
         self.config.aggregator = Some(aggregator);
+        self.told.offer.take_if(|offer| offer.peer != aggregator);
     }
 
     pub(super) fn is_named(&self, aggregator: &PeerId) -> bool {
         self.config.aggregator == Some(*aggregator) || self.failover.lists(aggregator)
     }
 
-    /// An approval by the operator ends once it has taken effect.
+    /// An approval by the operator ends once it has taken effect, and a new aggregator has no idle rounds.
     pub(super) fn follow_aggregator(&mut self) {
         self.failover.preferred.take_if(|preferred| self.log.aggregator == Some(*preferred));
-    }
-
-    pub(super) fn judge_listed_approval(&self, peer: PeerId, now: Time) -> Verdict {
-        let Failover { list, preferred, heard, .. } = &self.failover;
-        need(
-            self.failover.has_leader && self.told.caught_up && self.is_registered(),
-            "approves a listed aggregator although its log may be out of date",
-        )?;
-        let in_use = self.log.aggregator.filter(|in_use| list.contains(in_use));
-        need(
-            in_use != Some(peer),
-            "approves the aggregator in use, which can undo a switch that it has not seen",
-        )?;
-        let primary = in_use.or(*preferred).or(list.first().copied());
-        if [primary, *preferred].contains(&Some(peer)) {
-            return Ok(());
+        if core::mem::replace(&mut self.failover.in_use, self.log.aggregator) != self.log.aggregator {
+            self.failover.idle_rounds.clear();
         }
-        let (first, last) = *heard.get(&peer).ok_or("approves a standby that it has never heard from")?;
-        need(now.since(last) <= ANSWER_AGE, "approves a standby that does not answer")?;
-        // Silence during a gap of the standby may be an outage of this server.
-        let primary = primary.and_then(|it| heard.get(&it)).filter(|it| it.1 >= first);
-        let due = primary.map_or(first.after(GRACE), |it| it.1.after(SILENCE));
-        need(
-            due <= last || self.failover.idle_rounds >= 2,
-            "approves a standby although the aggregator works",
-        )
     }
 
-    /// No approval may be left to count toward a later switch: a server proposes one at a time, and has a standby
-    /// replace its bundle once the reason for approving that bundle has ended.
-    pub(super) fn judge_approvals(&mut self, turn: &Turn<'_>) -> Verdict {
-        let is_up_to_date = self.failover.has_leader && self.told.caught_up && self.is_registered();
-        let Self { config, log, failover, .. } = self;
-        let is_listed =
-            |job: &&Job| matches!(job, Job::Approve { bundle, .. } if failover.lists(&bundle.peer));
-        need(turn.jobs().filter(is_listed).count() <= 1, "approves several aggregators at once")?;
-        let heard = log.aggregator.filter(|it| failover.lists(it)).and_then(|it| failover.heard.get(&it));
-        let works = heard.is_some_and(|it| turn.now.since(it.1) <= ANSWER_AGE) && failover.idle_rounds < 2;
-        let must = works && is_up_to_date && log.voters.contains(&config.me);
-        for (peer, (bundle, asked)) in failover.offers.iter_mut() {
-            let voids = |told: &Message| matches!(told, Message::BundleRefused { reason: STAND_BY, last: Some(last) } if last == bundle);
-            if turn.tells(peer, voids) {
-                *asked = Some(turn.now);
-            }
-            let is_stale = must && failover.preferred != Some(*peer) && log.has_approval(&config.me, bundle);
-            need(
-                !is_stale || asked.is_some_and(|at| turn.now.since(at) <= config.resend * PAUSE_MAX),
-                "leaves its approval of a standby in force although the aggregator works",
-            )?;
+    /// An abandoned round is idle if it was live for half the round deadline, with neither aggregate nor turnout.
+    pub(super) fn count_idle_round(&mut self, reason: Abandonment, is_news: bool, now: Time) {
+        let had_time = 2 * now.since(self.step_began()) >= self.config.round_deadline;
+        if reason == Abandonment::TooFewEnvelopes || self.told.aggregate.is_some() {
+            self.failover.idle_rounds.clear();
+        } else if reason == Abandonment::NoAggregate && is_news && had_time {
+            self.failover.idle_rounds.push(now);
         }
-        Ok(())
     }
 
-    pub(super) fn tells_standbys(&self, turn: &Turn<'_>, is_it: impl Fn(&Message) -> bool) -> Verdict {
-        let is_standby = |peer: &&PeerId| self.failover.lists(peer) && self.log.aggregator != Some(**peer);
-        let are_told = self.failover.standbys.iter().filter(is_standby).all(|peer| turn.tells(peer, &is_it));
-        need(are_told, "fails to send a live header or a disclaimer to a standby")
+    /// The listed aggregators that are not in use.
+    pub(super) fn others_listed(&self) -> impl Iterator<Item = PeerId> {
+        let listed = self.failover.list.iter().copied();
+        listed.filter(|peer| self.failover.lists(peer) && self.log.aggregator != Some(*peer))
+    }
+
+    pub(super) fn standbys(&self) -> Vec<PeerId> {
+        self.others_listed().filter(|peer| self.failover.offers.contains_key(peer)).collect()
+    }
+
+    /// The approvals and revocations that are due. No approval may be left to count toward a later switch: a server
+    /// proposes one at a time, never approves the aggregator in use, and revokes an approval once its reason has ended.
+    pub(super) fn failover_deeds(&self, now: Time) -> Vec<Deed> {
+        let Self { config, log, told, failover, .. } = self;
+        let mut candidates = self.standbys();
+        candidates.retain(|peer| failover.offers.get(peer).is_some_and(|offer| log.is_electable(offer)));
+        if candidates.is_empty() || told.leader.is_none() || !told.caught_up || !self.is_registered() {
+            return Vec::new();
+        }
+        let in_use = log.aggregator.filter(|in_use| failover.lists(in_use));
+        let primary = in_use.or(failover.preferred).unwrap_or(failover.list[0]);
+        let idle_at = in_use.and(failover.idle_rounds.get(1).copied());
+        let mut order = failover.list.clone();
+        order.rotate_left(failover.list.iter().take_while(|peer| **peer != primary).count());
+        let successors = order[1..].iter().filter(|peer| candidates.contains(peer));
+        let answering = successors.filter_map(|peer| Some((*peer, failover.answers(peer, now)?)));
+        let mut supported = Vec::from_iter([primary].into_iter().chain(failover.preferred));
+        for (place, (peer, (first, last))) in (0_u32..).zip(answering) {
+            // Silence during a gap of the standby may be an outage of this server.
+            let heard = failover.heard.get(&primary).filter(|it| it.1 >= first);
+            let silent_at = heard.map_or(first.after(GRACE), |it| it.1.after(SILENCE));
+            let due = silent_at.min(idle_at.unwrap_or(Time::NEVER)).after(STAGGER * place);
+            supported.extend((due <= last).then_some(peer));
+        }
+        let is_approved =
+            |peer: &PeerId| failover.offers.get(peer).is_some_and(|it| log.has_approval(&config.me, it));
+        let next = supported.iter().find(|peer| candidates.contains(peer) && !is_approved(peer));
+        let works = in_use.is_some_and(|peer| failover.answers(&peer, now).is_some()) && idle_at.is_none();
+        let stale = candidates.iter().filter(|peer| works && !supported.contains(peer) && is_approved(peer));
+        next.copied().map(Deed::Approve).into_iter().chain(stale.copied().map(Deed::Revoke)).collect()
     }
 }
