@@ -203,7 +203,9 @@ fn stop(view: &View, server: PeerId) -> Plan {
         ));
     }
     let rounds = if quorum { without(view, server, &mut consequences) } else { Rounds::Stop };
-    consequences.push(format!("the vote of server {name} still counts while it is away"));
+    if is_voter {
+        consequences.push(format!("the vote of server {name} still counts while it is away"));
+    }
     Plan { safe: quorum, rounds, consequences, may_leave: spare(left, voters) }
 }
 

@@ -1,6 +1,7 @@
 //! Builds a server's status from its state machine, its consensus and its links.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::committee;
@@ -22,6 +23,9 @@ use crate::status::{
     AggregatorChoice, Awaits, ConsensusView, Exclusions, Finalized, NodeView, OpenRound, Progress,
     RecordView, RoundView, ServerView, announced_repeat,
 };
+
+/// Healthy nodes may miss a round deadline that is shorter than this.
+const FAIR_DEADLINE: Duration = Duration::from_secs(1);
 
 impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for ServerDriver<W, C> {
     fn is_stalled(&self, node: &Node<W, C>, now: Time) -> bool {
@@ -70,11 +74,7 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for ServerDriver<W, C> {
                 rejects_current: aggregator.is_some_and(|it| !server.accepts_aggregator(it)),
             },
             exclusions: exclusions(server),
-            abandoned: server.abandoned().map(|abandoned| OpenRound {
-                round: abandoned.round,
-                age: now.since(abandoned.at),
-                awaits: awaits(abandoned.reason, abandoned.missing.clone()),
-            }),
+            abandoned: self.abandoned(node, server, now),
             unexplained_for: now.since(node.stalls.explained_at),
             missed_clients: missed_clients(committee, params),
             records: records.collect(),
@@ -95,6 +95,22 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
             finalized_count: server.rounds(),
             stall_after: self.part.round_period.saturating_add(self.part.round_deadline),
         }
+    }
+
+    /// The last round, if it was abandoned. Under a very short deadline, it names no node that is linked.
+    fn abandoned(&self, node: &Node<W, C>, server: &Server<C>, now: Time) -> Option<OpenRound> {
+        let abandoned = server.abandoned()?;
+        let mut missing = abandoned.missing.clone();
+        let is_fair = self.part.round_deadline >= FAIR_DEADLINE;
+        if !is_fair {
+            let linked = node.linked_listeners();
+            missing.retain(|peer| *peer != self.me.peer && !linked.contains(peer));
+        }
+        let awaits = match abandoned.reason {
+            Abandonment::NoAggregate if !is_fair => Awaits::Servers(missing),
+            reason => awaits(reason, missing),
+        };
+        Some(OpenRound { round: abandoned.round, age: now.since(abandoned.at), awaits })
     }
 
     fn warnings(&self) -> impl Iterator<Item = String> {

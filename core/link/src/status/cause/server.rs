@@ -155,9 +155,8 @@ fn awaited(view: &ServerView, open: &OpenRound) -> Vec<Cause> {
     let servers = |cause: Cause, missing: &[PeerId]| [cause].into_iter().chain(cut(missing)).collect();
     let of_leader = || vec![cut(silent_leader.as_slice()).unwrap_or(Cause::NoRounds)];
     match &open.awaits {
-        Awaits::HeaderSignatures(missing) | Awaits::Partials(missing)
-            if silent_leader.is_some() && linked(missing).is_empty() =>
-        {
+        Awaits::Servers(missing) if missing.is_empty() => of_leader(),
+        Awaits::HeaderSignatures(missing) | Awaits::Partials(missing) if linked(missing).is_empty() => {
             of_leader()
         }
         Awaits::HeaderSignatures(missing)

@@ -119,7 +119,8 @@ impl fmt::Display for Cause {
             }
             Self::NoRounds => f.write_str(
                 "no round was finalized within the time that this server expects: see the leader's log, \
-                 and compare its ZIPNET_ROUND_PERIOD with this server's",
+                 compare its ZIPNET_ROUND_PERIOD with this server's, and check that ZIPNET_ROUND_DEADLINE \
+                 leaves time for a round",
             ),
             Self::NoAnonymity => f.write_str(
                 "no anonymity: ZIPNET_MIN_PARTICIPANTS is 1, so a round with one participant reveals its \
