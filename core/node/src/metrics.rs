@@ -391,17 +391,12 @@ impl Metrics {
 
     fn applied(&mut self, now: Time, transition: &Transition) {
         match transition {
-            Transition::RoundOpened { index, .. } => {
-                self.committed(*index);
+            Transition::RoundOpened { .. } => {
                 self.add(OPENED, Labels::new());
                 self.opened = Some(now);
             }
-            Transition::AggregateApplied { index, .. } | Transition::PartialApplied { index, .. } => {
-                self.committed(*index)
-            }
-            Transition::RoundFinalized { index, record, rostered, .. } => {
+            Transition::RoundFinalized { record, rostered, .. } => {
                 self.clear(ENVELOPES_MISSING);
-                self.committed(*index);
                 self.add(FINALIZED, Labels::new());
                 self.set(PARTICIPANTS, record.participants.count_ones().into());
                 self.finalized = now;
@@ -410,8 +405,7 @@ impl Metrics {
                     self.durations.add(now.since(opened));
                 }
             }
-            Transition::RoundAbandoned { index, reason, .. } => {
-                self.committed(*index);
+            Transition::RoundAbandoned { reason, .. } => {
                 self.add(ABANDONED, vec![("reason", reason.name().to_owned())]);
                 self.opened = None;
             }
@@ -422,6 +416,8 @@ impl Metrics {
             }
             Transition::LogStarted { .. }
             | Transition::HeaderLive { .. }
+            | Transition::AggregateApplied { .. }
+            | Transition::PartialApplied { .. }
             | Transition::RecordConfirmed { .. }
             | Transition::ServerRegistered { .. }
             | Transition::ServerDeparted { .. }
@@ -734,6 +730,7 @@ mod tests {
             decoded(Verdict::Delivered, true, false),
             decoded(Verdict::Full, false, true),
             decoded(Verdict::Garbled, false, false),
+            Event::Consensus(consensus::Event::Applied { index: 16, term: 1, digest: Digest([0; 32]) }),
         ];
         for (second, event) in events.iter().enumerate() {
             let now = Time(u64::try_from(second).expect("few") * SECOND);

@@ -42,11 +42,13 @@ impl Property for Gauges {
             return Err(format!("{} answers a query with {what}", subject.name));
         }
         match (seen, self.counters.get_mut(&subject.node)) {
-            (Seen::Configured(_), _) => _ = self.counters.insert(subject.node, Counters::default()),
+            (Seen::Configured(config), _) => {
+                _ = self.counters.insert(subject.node, Counters::new(now, config))
+            }
             (Seen::Started(_), _) => _ = self.counters.remove(&subject.node),
-            (Seen::Fact(fact), Some(counters)) => counters.see(subject.peer, fact),
+            (Seen::Fact(fact), Some(counters)) => counters.see(now, subject.peer, fact),
             (Seen::Scraped(page), Some(counters)) => {
-                counters.check(page).map_err(|text| format!("{} {text}", subject.name))?;
+                counters.check(now, page).map_err(|text| format!("{} {text}", subject.name))?;
             }
             _ => {}
         }

@@ -7,22 +7,26 @@
 //! - `progress`: when it must report a stall, and when it must not
 //! - `fields`: the status agrees with what has happened
 //! - `causes`, `notes`: each cause and each note means what the manual says
+//! - `diagnosis`: no cause is left out or added; `texts`: the details and remedies are right
 
 mod causes;
+mod diagnosis;
 mod fields;
 mod notes;
 mod process;
 mod progress;
 #[cfg(test)]
 mod tests;
+mod texts;
 
 use core::fmt::Debug;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::types::id::{LogId, PeerId, Role, UniqueId};
+use zipnet_core::types::id::{LogId, PeerId, Role, Round, UniqueId};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
+use zipnet_link::config::Part;
 use zipnet_link::status::{Diagnostic, Status, View};
 
 use self::process::{Opening, Process};
@@ -42,6 +46,10 @@ pub struct Statuses {
     processes: BTreeMap<usize, Process>,
     /// The newest round of each log.
     openings: BTreeMap<LogId, Opening>,
+    /// The rounds, of any log, for which an aggregator has sent an aggregate.
+    forwarded: BTreeSet<Round>,
+    /// Whether any server has ever set `ZIPNET_MIN_SERVERS`.
+    has_roster_floor: bool,
     faults: Faults,
     checked_at: Time,
     rule: &'static str,
@@ -72,9 +80,12 @@ impl Statuses {
         let reading = Reading { now, view, status: &Status::of(view), own, all: self };
         fields::check(&reading).map_err(|text| ("fields", text))?;
         causes::check(&reading).map_err(|text| ("causes", text))?;
+        diagnosis::check(&reading).map_err(|text| ("diagnosis", text))?;
         notes::check(&reading).map_err(|text| ("notes", text))?;
+        texts::check(&reading).map_err(|text| ("texts", text))?;
         let is_hindered = self.faults.affected_within(node, CONSENSUS_LAG, now);
-        let wrong = fields::check_consensus(&reading).err().filter(|_| !is_hindered);
+        let lagging = fields::check_consensus(&reading).and_then(|()| fields::check_lasting(&reading));
+        let wrong = lagging.err().filter(|_| !is_hindered);
         let own = self.processes.get_mut(&node).expect("it was found above");
         own.wrong.take_if(|(earlier, _)| Some(&*earlier) != wrong.as_ref());
         match wrong.map(|text| own.wrong.get_or_insert((text, now))) {
@@ -86,7 +97,12 @@ impl Statuses {
     fn follow(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), (&'static str, String)> {
         match seen {
             Seen::Configured(config) if !subject.liar => {
+                self.has_roster_floor |=
+                    matches!(&config.part, Part::Server(it) if it.floors.servers.is_some());
                 self.processes.insert(subject.node, Process::new(subject, config));
+            }
+            Seen::Fact(Fact::AggregateForwarded { round, .. }) if self.faults.simulated => {
+                self.forwarded.insert(*round);
             }
             // A server that changes its log starts again within its process, and a stopping node reports nothing new.
             Seen::Started(_)
@@ -162,6 +178,11 @@ fn matters(diagnostics: &[Diagnostic]) -> Matters<'_> {
         matters.entry(name).or_default().extend(peers.iter().map(|peer| peer_of(peer)));
     }
     matters
+}
+
+/// Whether a node has waited for a round for longer than it expects one to take.
+fn is_overdue(view: &View) -> bool {
+    view.finalized.map_or(view.uptime, |last| last.age) > view.patience
 }
 
 /// Reads the 64 hexadecimal digits of a status.

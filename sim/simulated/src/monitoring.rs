@@ -1,18 +1,24 @@
 //! Simulates the periodic queries of operators, and checks the nodes' answers.
 
+mod plans;
+
 use core::time::Duration;
+use std::collections::BTreeSet;
 
 use openraft_rt::AsyncRuntime as _;
 use zipnet_core::crypto::digest::chain_digest;
 use zipnet_core::types::id::{PeerId, Round};
 use zipnet_node::descriptor::{STATEMENTS_FILE, parse_statement};
 use zipnet_node::node::Handle;
+use zipnet_node::server::members::ServerState;
+use zipnet_node::status::{NodeStatus, Nodes, View};
 use zipnet_properties::Seen;
 use zipnet_scenarios_format::node::Role;
 use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_world::disk::DiskImage;
 use zipnet_sim_world::runtime::{SimRuntime, now};
 
+use self::plans::flaw_in_plans;
 use crate::Machines;
 
 /// How often gauges are compared with what servers hold.
@@ -22,22 +28,39 @@ const EVERY: Duration = Duration::from_secs(5);
 const SURVEY_WAIT: Duration = Duration::from_millis(500);
 
 impl Machines {
-    /// Reads every server's gauges if that is due. The operators of a hardened instance also query one node, in turn.
+    /// Reads every server's gauges if that is due, and the status or the plans of one node, in turn. The operators of a
+    /// hardened instance ask that node more.
     pub(super) fn monitor(&mut self) {
         if self.simulation.now() < self.gauged_at.after(EVERY) {
             return;
         }
         self.gauged_at = self.simulation.now();
-        for (node, _) in self.cast.all().filter(|(_, member)| member.role == Role::Server) {
+        self.queried = (self.queried + 1) % self.cast.len();
+        for (node, member) in self.cast.all() {
+            let (is_server, has_turn) = (member.role == Role::Server, node == self.queried);
+            if !is_server && (!has_turn || self.is_hardened) {
+                continue;
+            }
             let (Some(handle), collector) = (self.get(node).handle.clone(), self.collector.clone()) else {
                 continue;
             };
             madsim::task::spawn(async move {
-                handle.view().await.inspect(|view| collector.holds(node, now(), view));
+                let Some(view) = handle.view().await else { return };
+                if !is_server {
+                    return collector.shows(node, now(), &view);
+                }
+                collector.holds(node, now(), &view);
+                // Plans matter most while the committee changes.
+                let is_changing =
+                    !view.members_settled || !view.old_disks.is_empty() || !view.learners.is_empty();
+                if (has_turn || is_changing || !view.votes)
+                    && let Some(flaw) = flaw_in_plans(&view)
+                {
+                    collector.look(node, now(), Seen::Misreports(flaw));
+                }
             });
         }
         if self.is_hardened {
-            self.queried = (self.queried + 1) % self.cast.len();
             self.query(self.queried);
         }
     }
@@ -86,7 +109,12 @@ async fn flaw_in_parts(handle: &Handle, round: Round) -> Option<&'static str> {
 async fn flaw_in_table(handle: &Handle, me: PeerId) -> Option<&'static str> {
     handle.nodes().await?;
     SimRuntime::sleep(SURVEY_WAIT).await;
+    let before = handle.view().await?;
     let table = handle.nodes().await.filter(|table| !table.nodes.is_empty())?;
+    let truth = true_rows(&before);
+    if truth == true_rows(&handle.view().await?) && truth != shown_rows(&table) {
+        return Some("a table of nodes that contradicts its status");
+    }
     let (rows, me) = (&table.nodes, me.to_string());
     let newest = rows.iter().filter_map(|row| row.log_index).max();
     if !rows.iter().any(|row| row.peer == me && row.linked && row.uptime_s.is_some()) {
@@ -94,7 +122,43 @@ async fn flaw_in_table(handle: &Handle, me: PeerId) -> Option<&'static str> {
     } else if rows.iter().filter_map(|row| row.log_index?.checked_add(row.lag?)).any(|sum| Some(sum) < newest)
     {
         Some("a lag that is too small")
+    } else if rows.iter().any(|row| row.build.as_deref() == Some("")) {
+        Some("a build without a name")
     } else {
         (table.to_string().lines().count() != rows.len() + 1).then_some("a table without one line per node")
     }
+}
+
+/// Each node of a table, with the role that is printed for it and whether it is linked.
+type Rows = BTreeSet<(String, String, bool)>;
+
+fn shown_rows(table: &Nodes) -> Rows {
+    let printed = |row: &NodeStatus| {
+        let [_, role, .., uptime] = row.cells();
+        (row.peer.clone(), role, uptime != "no link")
+    };
+    table.nodes.iter().map(printed).collect()
+}
+
+/// A server lists the members and the servers that are not retired, and an aggregator those that it knows.
+fn true_rows(view: &View) -> Rows {
+    let row = |peer: &PeerId, role: &str| {
+        let role = if view.leader == Some(*peer) { "leader" } else { role };
+        (peer.to_string(), role.to_owned(), *peer == view.me || view.linked.contains(peer))
+    };
+    let mut rows = Rows::new();
+    if view.role == Role::Server {
+        let listed = view.servers.iter().filter(|(_, it)| **it != ServerState::Retired).map(|(peer, _)| peer);
+        let servers = listed.chain(&view.voters).chain(&view.learners).chain([&view.me]);
+        rows.extend(servers.map(|peer| row(peer, "server")));
+        rows.extend(view.aggregator.iter().map(|peer| row(peer, "aggregator")));
+        rows.extend(view.standbys.iter().map(|peer| row(peer, "standby")));
+    } else {
+        rows.extend(view.roster.iter().chain(&view.linked).map(|peer| row(peer, "server")));
+        rows.insert(row(&view.me, "aggregator"));
+        rows.extend(
+            view.relays.iter().map(|(peer, it)| (peer.to_string(), "relay".to_owned(), it.is_some())),
+        );
+    }
+    rows
 }

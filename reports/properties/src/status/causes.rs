@@ -98,7 +98,7 @@ fn check_server(reading: &Reading<'_>, part: &ServerPart, shown: &Matters<'_>) -
     // that may be one whose opening the server has not logged.
     let rounds = || own.applied.round.iter().chain(&own.applied.abandoned);
     let was_awaited = |stage, peers: &BTreeSet<PeerId>| {
-        own.applied.missed[1].is_none()
+        own.applied.missed.is_empty()
             || rounds().any(|it| it.stage == stage && peers.is_subset(&it.lacking()))
     };
     let hides_peers = shown.contains_key("evidence-refused");
@@ -107,15 +107,15 @@ fn check_server(reading: &Reading<'_>, part: &ServerPart, shown: &Matters<'_>) -
         "no-quorum" => !has_quorum && (*peers == unable || hides_peers && peers.is_subset(&unable)),
         "majority-lost" => 2 * view.old_disks.len() >= voters.len(),
         "election" => view.leader.is_none() && has_quorum,
-        "link-cut" if now.since(own.relinked_at) < RELINKED => true,
         "link-cut" => {
             // A link that only one end has accepted is still cut.
             let is_linked = |peer: &PeerId| {
-                let is_mutual =
-                    |other: &Process| other.reaches(me) && now.since(other.relinked_at) >= RELINKED;
-                own.reaches(peer) && reading.all.process_of(peer).is_none_or(is_mutual)
+                let has_link =
+                    |one: &Process, other| one.reaches(other) && one.link_age(other, now) >= RELINKED;
+                has_link(own, peer) && reading.all.process_of(peer).is_none_or(|other| has_link(other, me))
             };
-            peers.is_subset(voters) && !(peers.contains(me) && peers.iter().all(is_linked))
+            let are_voters = peers.is_subset(voters) || now.since(own.relinked_at) < RELINKED;
+            are_voters && !(peers.contains(me) && peers.iter().all(is_linked))
         }
         "vote-of-old-disk" => view.old_disks.contains(me),
         "catching-up" => !voters.contains(me),
@@ -133,7 +133,7 @@ fn check_server(reading: &Reading<'_>, part: &ServerPart, shown: &Matters<'_>) -
         }
         "too-few-clients" => status.clients < status.min_participants,
         "too-few-servers" => view.open.is_none() && registered < view.roster_floor,
-        "unlisted-clients" => own.has_client_list,
+        "unlisted-clients" => own.has_client_list && ["registered", "leaving"].contains(&standing(me)),
         "unsigned" => !peers.is_empty() && was_awaited(Stage::Signatures, peers),
         "missing-partial" => !peers.is_empty() && was_awaited(Stage::Partials, peers),
         "no-aggregate" => !is_aggregator_away && was_awaited(Stage::Aggregate, &BTreeSet::new()),

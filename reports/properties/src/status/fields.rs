@@ -3,11 +3,14 @@
 use core::time::Duration;
 use std::collections::BTreeSet;
 
+use zipnet_core::server::LATE;
 use zipnet_core::types::id::Role;
-use zipnet_link::config::Part;
+use zipnet_link::committee::members::ServerState;
+use zipnet_link::config::{Part, ServerPart};
 use zipnet_link::status::{Awaits, ServerStatus};
 
 use super::process::{Opening, Stage};
+use super::progress::DESPITE_ROUNDS;
 use super::{Reading, peer_of, same};
 
 /// How long after a change of its links a node may still act on the earlier ones.
@@ -36,8 +39,12 @@ pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
         same("the number of its rounds", &status.finalized_count, &own.progress.count)?;
     }
     check_table(reading)?;
-    match own.part {
-        Part::Server(_) => check_log(reading),
+    if role == "client" {
+        let records = Vec::from_iter(view.records.iter().map(|it| (it.digest, it.confirmed)));
+        same("its last records and whether they are confirmed", &records, &own.records)?;
+    }
+    match &own.part {
+        Part::Server(part) => check_server(reading, part).and_then(|()| check_log(reading, part)),
         Part::Reader(_) if own.log.is_some() => same("its log", &view.log, &own.log),
         Part::Reader(_) => Ok(()),
         Part::Aggregator(_) | Part::Client(_) => check_header(reading),
@@ -70,7 +77,7 @@ fn check_table(Reading { view, status, own, .. }: &Reading<'_>) -> Result<(), St
         }
         // A server's own entry may be that of an earlier process or key.
         if let Some(truth) = own.applied.standings.get(peer)
-            && (*peer != own.peer || standing != "unknown")
+            && (*peer != own.peer || standing != "unknown" || *truth != "registered")
         {
             same(&format!("the standing of {server}"), &&**standing, truth)?;
         }
@@ -78,14 +85,54 @@ fn check_table(Reading { view, status, own, .. }: &Reading<'_>) -> Result<(), St
     Ok(())
 }
 
+/// Checks what follows from a server's settings and links.
+fn check_server(Reading { now, view, own, all, .. }: &Reading<'_>, part: &ServerPart) -> Result<(), String> {
+    let listed = Vec::from_iter(part.aggregator.iter().chain(&part.standbys).copied());
+    same("its list of aggregators", &&view.listed[..], &if listed.len() > 1 { &listed[..] } else { &[] })?;
+    let is_other = view.aggregator.is_some_and(|it| !listed.is_empty() && !listed.contains(&it));
+    if own.approved.is_none() {
+        same("whether it declines the aggregator", &view.declines_aggregator, &is_other)?;
+    }
+    if view.votes {
+        let has_vote = view.voters.contains(&own.peer) && !view.old_disks.contains(&own.peer);
+        same("whether it has a vote", &true, &has_vote)?;
+    }
+    if let Some(Awaits::HeaderSignatures(missing) | Awaits::Partials(missing) | Awaits::Servers(missing)) =
+        view.abandoned.as_ref().filter(|_| part.round_deadline >= LATE).map(|it| &it.awaits)
+    {
+        same("whether it knows what its abandoned round waited for", &!missing.is_empty(), &true)?;
+    }
+    if view.uptime < LATE {
+        same("the voters that it has learned of a moment ago", &view.new_voters, &view.voters)?;
+    }
+    let is_timely = !own.was_hindered && !all.faults.affect(&own.peer) && now.since(own.led_at) >= LATE;
+    match view.leader.filter(|leader| *leader != own.peer) {
+        None => same("whether its leader is silent", &view.leader_is_silent, &false),
+        Some(leader) if is_timely && !own.reaches(&leader) && own.link_age(&leader, *now) >= LATE => {
+            same("whether its leader is silent", &view.leader_is_silent, &true)
+        }
+        Some(_) => Ok(()),
+    }
+}
+
 /// Checks what a server takes from its log.
-fn check_log(Reading { view, status, own, .. }: &Reading<'_>) -> Result<(), String> {
+fn check_log(Reading { view, status, own, all, .. }: &Reading<'_>, part: &ServerPart) -> Result<(), String> {
     if own.applied.aggregator.is_some() {
         same("the aggregator", &view.aggregator, &own.applied.aggregator)?;
     }
     let Some(opening) = &own.applied.round else { return Ok(()) };
     same("its log", &view.log, &Some(opening.log))?;
-    same("the number of clients", &status.clients, &own.applied.clients.unwrap_or(opening.clients))?;
+    if let Some(clients) = own.applied.clients.or(opening.clients) {
+        same("the number of clients", &status.clients, &clients)?;
+    }
+    let is_registered = view.servers.get(&own.peer) == Some(&ServerState::Registered);
+    match part.floors.servers.filter(|_| is_registered) {
+        Some(floor) => same("the roster floor", &status.min_servers, &status.min_servers.max(Some(floor)))?,
+        None if !all.has_roster_floor && !all.faults.byzantine => {
+            same("the roster floor", &status.min_servers, &None)?
+        }
+        None => {}
+    }
     let shown = view.open.as_ref().map(|open| match &open.awaits {
         Awaits::HeaderSignatures(_) => (open.round, Stage::Signatures),
         Awaits::Aggregate | Awaits::Servers(_) => (open.round, Stage::Aggregate),
@@ -99,7 +146,13 @@ fn check_log(Reading { view, status, own, .. }: &Reading<'_>) -> Result<(), Stri
         Awaits::Partials(missing) => {
             same("the missing partials", &missing.iter().copied().collect(), &opening.lacking())
         }
-        Awaits::Servers(missing) => same("the leader", missing, &Vec::from_iter(view.leader)),
+        Awaits::Servers(missing) => {
+            let is_sent = all.forwarded.contains(&open.round) || all.faults.byzantine;
+            same("whether the aggregate was sent", &true, &is_sent)?;
+            let is_low = view.turnout.as_ref().is_some_and(|turnout| turnout.round == open.round);
+            same("whether a round with an aggregate lacks envelopes", &is_low, &false)?;
+            same("the leader", missing, &Vec::from_iter(view.leader))
+        }
         Awaits::HeaderSignatures(_) | Awaits::Aggregate => Ok(()),
     }
 }
@@ -118,6 +171,25 @@ fn check_header(Reading { view, own, all, .. }: &Reading<'_>) -> Result<(), Stri
     same("the aggregator", &view.aggregator, &Some(opening.aggregator))?;
     same("the roster", &view.roster, &opening.roster)?;
     same("the participant floor", &view.min_participants, &opening.floor)
+}
+
+/// Checks what may be so for a moment, but not for long.
+pub(super) fn check_lasting(Reading { now, view, status, own, .. }: &Reading<'_>) -> Result<(), String> {
+    if let Some(cause) = status.causes.iter().find(|cause| DESPITE_ROUNDS.contains(&&*cause.name))
+        && matches!(own.part, Part::Server(_))
+        && !own.progress.has_logged_stall()
+    {
+        return Err(format!("shows the cause {}, but has logged no stall", cause.name));
+    }
+    if own.appended_at.is_some_and(|at| now.since(at) < Duration::from_secs(1)) {
+        same("whether the leader whose entries it appends is silent", &view.leader_is_silent, &false)?;
+    }
+    match own.members.as_ref().filter(|_| view.members_settled && !view.new_voters.is_empty()) {
+        Some(members) => {
+            Err(format!("keeps taking {:?} for new among {:?}", view.new_voters, members.voters))
+        }
+        None => Ok(()),
+    }
 }
 
 /// Checks a server's leader and membership, which it logs later than it knows them.

@@ -5,11 +5,12 @@
 use std::collections::BTreeSet;
 
 use zipnet_core::types::id::{PeerId, Role};
+use zipnet_core::types::refused::Refused;
 use zipnet_link::config::{AggregatorPart, ClientPart, Part, ServerPart};
 
 use super::fields::RELINKED;
 use super::process::Process;
-use super::{Matters, Reading, matters, same};
+use super::{Matters, Reading, is_overdue, matters, same};
 
 /// The notes that a status must have, and those that may be there or not.
 #[derive(Default)]
@@ -50,7 +51,7 @@ pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
 }
 
 fn of_server(
-    Reading { now, view, status, own, .. }: &Reading<'_>,
+    Reading { view, status, own, .. }: &Reading<'_>,
     part: &ServerPart,
     expected: &mut Expected<'_>,
 ) {
@@ -76,10 +77,10 @@ fn of_server(
     let known = status.servers.iter().filter(|row| row.standing != "unknown").count();
     expected
         .note("roster-incomplete", status.min_servers.is_some() && (1..known).contains(&view.roster.len()));
-    // No fact says whether a coded round is a repeat, which has the participants of its first round.
-    match (own.applied.missed, own.progress.is_stalled(*now), status.parameters.code()) {
-        ([Some(one), Some(other)], Some(is_stalled), None) => {
-            expected.note("clients-missing", one.min(other) > 0 && !is_stalled);
+    let mut missed = own.applied.missed.iter().flatten();
+    match (missed.next(), missed.next()) {
+        (Some(one), Some(other)) => {
+            expected.note("clients-missing", *one.min(other) > 0 && !is_overdue(view))
         }
         _ => _ = expected.undecided.insert("clients-missing"),
     }
@@ -90,7 +91,7 @@ fn of_server(
 }
 
 fn of_aggregator(
-    Reading { view, own, all, .. }: &Reading<'_>,
+    Reading { view, own, .. }: &Reading<'_>,
     part: &AggregatorPart,
     expected: &mut Expected<'_>,
 ) {
@@ -101,12 +102,9 @@ fn of_aggregator(
         expected
             .about(if own.reaches(relay) && is_accepted { "relay" } else { "relay-not-linked" }, [*relay]);
     }
-    if all.faults.byzantine
-        || all.processes.values().any(|client| client.declined.is_some())
-        || !view.declines.is_empty()
-    {
-        expected.undecided.insert("clients-decline");
-    }
+    // A client that waits to be registered does not decline, and a stall has a cause instead.
+    let declines = view.declines.iter().any(|(reason, _)| *reason != Refused::NotInRegistry);
+    expected.note("clients-decline", declines && !is_overdue(view));
 }
 
 fn of_client(Reading { view, own, .. }: &Reading<'_>, part: &ClientPart, expected: &mut Expected<'_>) {

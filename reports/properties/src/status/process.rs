@@ -1,8 +1,10 @@
 //! What has happened to one process, for the `status` property.
 
+use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::types::id::{LogId, PeerId, Role, Round, StoreId};
+use zipnet_core::committee::RECORDS_KEPT;
+use zipnet_core::types::id::{Digest, LogId, PeerId, Role, Round, StoreId};
 use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
 use zipnet_facts::{Fact, Refusal};
@@ -26,6 +28,8 @@ pub(super) struct Process {
     pub(super) links: BTreeMap<PeerId, Role>,
     /// When it last made or lost a link with a server or an aggregator.
     pub(super) relinked_at: Time,
+    /// The same for each of these peers.
+    link_changes: BTreeMap<PeerId, Time>,
     /// The peers whose evidence it has rejected, or that have rejected its own.
     pub(super) unattested: BTreeSet<PeerId>,
     pub(super) progress: Progress,
@@ -35,12 +39,17 @@ pub(super) struct Process {
     pub(super) has_registered: bool,
     pub(super) store: Option<StoreId>,
     pub(super) leader: Option<PeerId>,
+    /// When it logged that leader, and when it last appended entries.
+    pub(super) led_at: Time,
+    pub(super) appended_at: Option<Time>,
     pub(super) members: Option<Members>,
     pub(super) applied: Applied,
     /// The last round for which it has sealed an envelope or forwarded an aggregate.
     pub(super) contributed: Option<Round>,
     /// The log of that round, or of the last record that it has seen.
     pub(super) log: Option<LogId>,
+    /// The records that it has seen last, oldest first, and whether each was confirmed.
+    pub(super) records: Vec<(Digest, bool)>,
     /// Why a client has declined a header since it last sealed.
     pub(super) declined: Option<Refused>,
     /// Whether a client was told since it last sealed that it is refused.
@@ -67,8 +76,10 @@ pub(super) struct Applied {
     /// The last round that was opened, and those that were abandoned since one was finalized.
     pub(super) round: Option<Opening>,
     pub(super) abandoned: Vec<Opening>,
-    /// How many registered clients each of the last two records lacks.
-    pub(super) missed: [Option<u32>; 2],
+    /// How many registered clients each record that a server keeps lacks, newest first. `None` for a repeat.
+    pub(super) missed: Vec<Option<u32>>,
+    /// Whether the next opening is that of a repeat.
+    opens_repeat: bool,
 }
 
 /// A round, and how far it has come.
@@ -77,7 +88,8 @@ pub(super) struct Opening {
     pub(super) log: LogId,
     pub(super) round: Round,
     pub(super) roster: Vec<PeerId>,
-    pub(super) clients: u32,
+    /// The number of registered clients. `None` for a repeat, whose header names the registry of its first round.
+    pub(super) clients: Option<u32>,
     pub(super) floor: u32,
     pub(super) aggregator: PeerId,
     pub(super) stage: Stage,
@@ -103,7 +115,7 @@ impl Opening {
             log: *log,
             round: *round,
             roster: servers.clone(),
-            clients: *clients,
+            clients: Some(*clients),
             floor: *min_participants,
             aggregator: *aggregator,
             stage: Stage::Signatures,
@@ -129,16 +141,20 @@ impl Process {
             was_hindered: false,
             links: BTreeMap::new(),
             relinked_at: Time::default(),
+            link_changes: BTreeMap::new(),
             unattested: BTreeSet::new(),
             progress: Progress::new(config),
             approved: None,
             has_registered: false,
             store: None,
             leader: None,
+            led_at: Time::default(),
+            appended_at: None,
             members: None,
             applied: Applied::default(),
             contributed: None,
             log: None,
+            records: Vec::new(),
             declined: None,
             is_barred: false,
             wrong: None,
@@ -149,6 +165,7 @@ impl Process {
         match seen {
             Seen::Hindered { .. } => self.was_hindered = true,
             Seen::Fact(Fact::ServerRegistered { server, .. }) => self.has_registered |= *server == self.peer,
+            Seen::OpensRepeat(_) => self.applied.opens_repeat = true,
             Seen::Approves(aggregator) => (self.approved, self.reported_at) = (Some(aggregator), now),
             _ => {}
         }
@@ -160,6 +177,7 @@ impl Process {
                 self.links.extend(matches!(fact, Fact::Linked { .. }).then_some((*peer, *role)));
                 if *role != Role::Client {
                     self.relinked_at = now;
+                    self.link_changes.insert(*peer, now);
                 }
             }
             Fact::EvidenceRejected { peer, .. }
@@ -167,7 +185,8 @@ impl Process {
                 self.unattested.insert(*peer);
             }
             Fact::Opened { store, .. } => self.store = Some(*store),
-            Fact::Leader { leader, .. } => self.leader = *leader,
+            Fact::Leader { leader, .. } => (self.leader, self.led_at) = (*leader, now),
+            Fact::Appended { .. } => self.appended_at = Some(now),
             Fact::MembersChanged { voters, stores, learners, joint, .. } => {
                 self.members = Some(Members {
                     voters: voters.iter().copied().zip(stores.iter().copied()).collect(),
@@ -181,6 +200,11 @@ impl Process {
             }
             Fact::AggregateForwarded { round, .. } => self.contributed = Some(*round),
             Fact::RecordSeen { log, .. } if matches!(self.part, Part::Reader(_)) => self.log = Some(*log),
+            Fact::RecordSeen { record, confirmed, .. } => {
+                self.records.retain(|(seen, _)| seen != record);
+                self.records.push((*record, *confirmed));
+                self.records.drain(..self.records.len().saturating_sub(RECORDS_KEPT));
+            }
             Fact::HeaderUntrusted { reason, .. } => self.declined = Some(*reason),
             Fact::ClientBarred { .. } => self.is_barred = true,
             _ => self.applied.see(fact),
@@ -194,6 +218,11 @@ impl Process {
     /// The linked peers of a role.
     pub(super) fn linked(&self, role: Role) -> BTreeSet<PeerId> {
         self.links.iter().filter(|(_, linked)| **linked == role).map(|(peer, _)| *peer).collect()
+    }
+
+    /// For how long it has had, or has lacked, its link with a server or an aggregator.
+    pub(super) fn link_age(&self, peer: &PeerId, now: Time) -> Duration {
+        self.link_changes.get(peer).map_or(Duration::MAX, |at| now.since(*at))
     }
 
     /// Whether a peer is this process, or is linked with it and not a client.
@@ -216,7 +245,10 @@ impl Applied {
             (Fact::ServerLeaving { server }, _) => _ = self.standings.insert(*server, "leaving"),
             (Fact::ServerRetired { server, .. }, _) => _ = self.standings.insert(*server, "retired"),
             (Fact::RoundOpened { aggregator, .. }, round) => {
-                (*round, self.aggregator) = (Opening::of(fact), Some(*aggregator));
+                let is_repeat = core::mem::take(&mut self.opens_repeat);
+                *round =
+                    Opening::of(fact).map(|it| Opening { clients: it.clients.filter(|_| !is_repeat), ..it });
+                self.aggregator = Some(*aggregator);
             }
             (Fact::RoundLive { .. }, Some(open)) => open.stage = Stage::Aggregate,
             (Fact::AggregateApplied { .. }, Some(open)) => open.stage = Stage::Partials,
@@ -228,7 +260,8 @@ impl Applied {
             (Fact::RoundFinalized { end } | Fact::RoundApplied { end }, Some(open)) => {
                 open.stage = Stage::Nothing;
                 self.abandoned.clear();
-                self.missed = [self.missed[1], open.clients.checked_sub(end.participants)];
+                self.missed.insert(0, open.clients.map(|clients| clients.saturating_sub(end.participants)));
+                self.missed.truncate(RECORDS_KEPT);
             }
             _ => {}
         }

@@ -21,7 +21,7 @@ const SLACK: Duration = Duration::from_millis(100);
 /// By how many of its own rounds a client's record may be late, and still count.
 const OWN_ROUNDS: usize = 16;
 /// The causes that a node logs even while rounds are finalized.
-const DESPITE_ROUNDS: [&str; 3] = ["cover-only", "diverged", "unlisted-clients"];
+pub(super) const DESPITE_ROUNDS: [&str; 3] = ["cover-only", "diverged", "unlisted-clients"];
 
 /// The rounds that a process has seen finalized while it took part.
 #[derive(Debug)]
@@ -29,6 +29,8 @@ pub(super) struct Progress {
     source: Source,
     /// Between these times after its last round, a node begins to report a stall.
     patience: [Duration; 2],
+    /// The last two gaps between rounds. `None` if some rounds may be repeats, which do not count.
+    gaps: Option<[Duration; 2]>,
     /// The last such round, and its number of participants.
     pub(super) last: Option<(Round, u32)>,
     pub(super) count: u64,
@@ -65,6 +67,7 @@ impl Progress {
         Self {
             source,
             patience: [patience; 2],
+            gaps: config.build.params.code().is_none().then(Default::default),
             last: None,
             count: 0,
             since: Time::NEVER,
@@ -96,6 +99,10 @@ impl Progress {
                 // The node follows the gaps between rounds, so this is the longest that it may wait.
                 let gap = if self.last.is_some() { now.since(self.since) } else { Duration::ZERO };
                 self.patience[1] = self.patience[1].max(2 * gap).min(PATIENCE_MAX);
+                if let Some(gaps) = &mut self.gaps {
+                    *gaps = [gaps[1], gap];
+                    self.patience = [(2 * gap.min(gaps[0])).clamp(PATIENCE_MIN, PATIENCE_MAX); 2];
+                }
                 self.advance(now, *round, *participants);
             }
             (Seen::Fact(Fact::GoesOn), _) => {
@@ -142,6 +149,10 @@ impl Progress {
             (age > most + if self.last.is_some() { SLACK } else { STARTING } && self.is_known())
                 .then_some(true)
         }
+    }
+
+    pub(super) const fn has_logged_stall(&self) -> bool {
+        self.stall.is_some()
     }
 
     /// Whether the node's facts show its rounds.

@@ -63,7 +63,7 @@ fn a_cause_must_apply() {
     judge.fact("server-1", Fact::ServerRegistered { server: view.me, epoch: Epoch(1) }).unwrap();
     judge.pass(SECOND);
     let servers = [(view.me, ServerState::Registered)].into();
-    let view = View { voters: [view.me].into(), servers, first_voters: 1, ..view };
+    let view = View { voters: [view.me].into(), uptime: 3 * SECOND, servers, first_voters: 1, ..view };
     judge.see("server-1", Seen::Status(&view)).unwrap();
     let unlisted = View { unlisted_clients: Some(3), ..view };
     assert_violates(judge.see("server-1", Seen::Status(&unlisted)), "the cause unlisted-clients");
