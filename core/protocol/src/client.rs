@@ -51,6 +51,7 @@ mod attestation;
 mod baseline;
 mod countersignatures;
 mod header_policy;
+mod invariants;
 mod records;
 mod relays;
 mod requests;

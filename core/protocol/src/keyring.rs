@@ -5,7 +5,7 @@
 //! depends: see [`Keyring::perform`] and section 10 of `docs/protocol.md`.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::marker::PhantomData;
@@ -263,6 +263,7 @@ impl<C: Checks> Keyring<C> {
                     pads.extend(further);
                 }
                 if C::OBSERVES {
+                    self.check_state_of_pairs(clients);
                     let pads: Vec<_> = clients.iter().map(|client| client.peer).zip(pads).collect();
                     let (peer, what) = (self.peer(), Mixture::Partial { aggregate: *aggregate });
                     self.checks.mixed(&Mixed { peer, header, digest, what, pads: &pads, body: &body });
@@ -539,6 +540,9 @@ impl<C: Checks> Keyring<C> {
             Arc::new(Common { secret: round.secret.clone(), public: round.public, own, group, mixing });
         let ends = clients.iter().map(|client| end(&self.checks, *client));
         let known = round.pairs.known(group, ends, mixing.is_some());
+        if C::OBSERVES && mixing.is_some() && self.checks.enforce(Check::PadEnds) {
+            round.pairs.check_state_of_lookup(&known);
+        }
         let share = known.len().div_ceil(threads.max(1)).max(SHARE_MIN);
         let checks = PhantomData::<C>;
         let mut known = known.into_iter().peekable();
@@ -566,6 +570,15 @@ impl<C: Checks> Keyring<C> {
             }
         }
         mixed
+    }
+
+    /// Asserts that the next partial needs no key agreement with the clients of the last one.
+    fn check_state_of_pairs(&self, parties: &[PadParty]) {
+        let Some(round) = self.round.as_ref().filter(|_| self.checks.enforce(Check::PromiseKept)) else {
+            return;
+        };
+        let is_cached = |party: &PadParty| round.pairs.keys.contains_key(&end(&self.checks, *party));
+        assert!(parties.iter().all(is_cached), "a pair key in use is not cached");
     }
 }
 
@@ -724,6 +737,21 @@ impl Pairs {
         };
         self.wipe();
         ends.into_iter().zip(pairs).collect()
+    }
+
+    /// Asserts that a job has found every cached key that it needs, and that only those count as used.
+    fn check_state_of_lookup(&self, known: &[(PadParty, Option<PairKey>)]) {
+        let mut missed = known.iter().filter(|(_, pair)| pair.is_none());
+        assert!(missed.all(|(end, _)| !self.keys.contains_key(end)), "a cached pair key is derived again");
+        self.check_state(known.iter().filter(|(_, pair)| pair.is_some()).map(|(end, _)| *end));
+    }
+
+    /// Asserts that the last job has used the keys of exactly these parties, and that no stale key is left.
+    fn check_state(&self, parties: impl Iterator<Item = PadParty>) {
+        let age = |used: &u64| self.job.saturating_sub(*used);
+        assert!(self.keys.values().all(|(_, used)| age(used) < KEEP_ROUNDS), "a stale pair key is not wiped");
+        let used = self.keys.iter().filter(|(_, (_, used))| age(used) == 0).map(|(end, _)| *end);
+        assert!(used.eq(parties.collect::<BTreeSet<_>>()), "the age of a pair key is wrong");
     }
 
     /// Caches pair keys that a share derived.

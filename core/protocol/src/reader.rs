@@ -635,6 +635,31 @@ impl<C: Checks> Reader<C> {
         }
     }
 
+    /// Asserts that the reader's peers are among its driver's `linked` ones, that its pins are `pins`, and that its
+    /// summaries agree with its chains. Only simulations call it.
+    ///
+    /// # Panics
+    /// If an invariant is broken.
+    pub fn check_state(&self, linked: &BTreeSet<PeerId>, pins: &BTreeSet<PeerId>) {
+        assert!(self.peers.keys().all(|peer| linked.contains(peer)), "an unlinked peer is kept");
+        assert!(self.config.pins.iter().eq(pins), "the reader and its driver disagree on the pins");
+        let mut lacking = BTreeSet::new();
+        for (log, chain) in &self.chains {
+            let position = chain.tip.map(|(tip, _)| tip);
+            let is_ahead =
+                chain.kept.iter().any(|(round, kept)| Some(*round) > position && kept.signed.confirmed());
+            lacking.extend(position.or(chain.from).filter(|_| is_ahead).map(|_| *log));
+        }
+        assert_eq!(self.lacking(), lacking.first().copied(), "archives are not asked exactly for a gap");
+        if let Some((log, newest)) = self.behind_start() {
+            assert!(
+                Some(newest.next()) < self.config.from,
+                "a log that has reached the start counts as behind"
+            );
+            assert!(self.chains[&log].kept.is_empty(), "a log with wanted records counts as behind");
+        }
+    }
+
     /// Asserts the invariants that hold between inputs.
     fn check(&self) {
         assert!(self.chains.len() <= LOGS_MAX, "logs are counted");

@@ -16,11 +16,11 @@ use zipnet_core::wire::message::RosterServer;
 
 use self::relays::{Reach, Routing, SILENCE, by_preference};
 use crate::config::tuning::{ROUND_DEADLINE, count};
-use crate::config::{ClientPart, Config};
+use crate::config::{ClientPart, Config, Part};
 use crate::connection::admit::ConnectionId;
 use crate::connection::admit::evidence::process;
 use crate::control::{Control, Controls, Exit, Fate, Output, Replies};
-use crate::drivers::outbound::{Warnings, dial_targets, finds_aggregator};
+use crate::drivers::outbound::{Warnings, check_state_of_search, dial_targets, finds_aggregator};
 use crate::drivers::runner::Runner;
 use crate::endpoint::driver::{Counterparts, DialTargets, Driver, Handshake, Peers, Status};
 use crate::endpoint::{Endpoint, RESEND, Startup};
@@ -193,6 +193,54 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
 
     fn check(&self, endpoint: &Endpoint<H>, ticked: Time) {
         self.runner.check(endpoint.host.now(), ticked);
+    }
+
+    fn check_state(&self, endpoint: &Endpoint<H>, now: Time) {
+        let client = &self.runner.machine;
+        let aggregators: BTreeSet<PeerId> = endpoint.links.peers(Role::Aggregator).collect();
+        client.check_state(&self.receipts.keys().copied().collect());
+        client.check_state_of_links(&aggregators, &endpoint.links.linked().map(|(peer, _)| *peer).collect());
+        assert!(self.outcomes.is_empty(), "an outcome was not passed on");
+        if let Part::Client(part) = &endpoint.config.part {
+            let relays = part.relays.iter().map(|relay| relay.peer).collect();
+            client.check_state_of_settings(&relays, part.min_participants, part.requires_countersignatures);
+            assert_eq!(self.routing.is_some(), !relays.is_empty(), "only a client with relays has a route");
+            let has_pins = !part.pins.is_empty() || endpoint.config.descriptor.is_some();
+            assert_ne!(self.is_unpinned, has_pins, "the status misstates whether servers are pinned");
+        }
+        let is_connected = client.is_enrolled() && !aggregators.is_empty();
+        let lacks_named = client.named_aggregator().filter(|named| !aggregators.contains(named));
+        if self.is_quiet_until(endpoint, now) {
+            assert!(self.routing.is_none(), "housekeeping pauses although it chooses the route");
+            assert!(is_connected && lacks_named.is_none(), "housekeeping pauses during an outage");
+            assert!(!self.is_stalled(endpoint, now), "housekeeping pauses during a stall");
+        }
+        match &self.routing {
+            None => check_state_of_search(endpoint, self, lacks_named),
+            Some(routing) => {
+                routing.check_state(now);
+                let targets = self.dial_targets(endpoint);
+                assert_eq!(
+                    targets.aggregators,
+                    routing.falls_back(now),
+                    "the aggregator is not the last resort"
+                );
+                let has_direct = aggregators.iter().any(|peer| rank(endpoint, peer).is_none());
+                assert!(
+                    !targets.aggregators || has_direct || targets.servers,
+                    "a client that falls back asks no server"
+                );
+            }
+        }
+        // A verdict on evidence can close a link or admit a header after housekeeping has looked at them.
+        if endpoint.config.attestation.gate.is_none() {
+            self.warnings.check_state(now, is_connected, no_participant_floor(self.floors()).is_some());
+            let in_use = self.routing.as_ref().and_then(|routing| endpoint.uplinks.get(routing.in_use()?));
+            let silence = now.since(client.header_at().max(endpoint.started));
+            let delivers =
+                |relay| client.can_use_relay(relay) && silence <= self.runner.rounds.patience(SILENCE);
+            assert!(in_use.is_none_or(|relay| delivers(&relay.peer)), "the relay in use delivers no headers");
+        }
     }
 }
 

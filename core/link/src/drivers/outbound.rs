@@ -34,6 +34,31 @@ pub(crate) fn finds_aggregator<H: Host>(endpoint: &Endpoint<H>, wanted: Option<P
         || listed.filter_map(|entry| entry.address.as_ref()).any(|address| !endpoint.is_unanswered(address))
 }
 
+/// Asserts that a node asks servers for its aggregator exactly as long as it has to. It needs the `wanted` one or, for
+/// `None`, any.
+pub(crate) fn check_state_of_search<H: Host>(
+    endpoint: &Endpoint<H>,
+    driver: &dyn Peers<H>,
+    wanted: Option<PeerId>,
+) {
+    let DialTargets { servers, expired, .. } = driver.dial_targets(endpoint);
+    let is_wanted = |peer| wanted.is_none() || wanted == Some(peer);
+    let is_linked = endpoint.links.peers(Role::Aggregator).any(is_wanted);
+    let mut entries =
+        endpoint.book.iter().filter(|entry| entry.role == Role::Aggregator && is_wanted(entry.peer));
+    let can_dial = entries.any(|entry| entry.address.as_ref().is_some_and(|it| !endpoint.is_unanswered(it)));
+    assert_eq!(
+        servers,
+        !is_linked && !can_dial,
+        "servers are not dialled exactly without a way to the aggregator"
+    );
+    assert_eq!(
+        expired,
+        servers && !endpoint.has_trusted_server(driver),
+        "expired addresses are not the last resort"
+    );
+}
+
 /// Warns once per outage that the instance does not answer, and once about the role's unsafe setting.
 #[derive(Debug)]
 pub(crate) struct Warnings {
@@ -69,6 +94,18 @@ impl Warnings {
             self.is_outage_logged = true;
             endpoint.host.observe(Event::Warned(connect_timeout(endpoint.config.instance.name(), answers)));
         }
+    }
+
+    /// Asserts that housekeeping has noticed whether the node `is_connected` and `is_unsafe`.
+    pub(crate) fn check_state(&self, now: Time, is_connected: bool, is_unsafe: bool) {
+        assert_eq!(
+            self.disconnected_at.is_none(),
+            is_connected,
+            "the start or the end of an outage was missed"
+        );
+        let is_long = self.disconnected_for(now) >= CONNECT_TIMEOUT;
+        assert_eq!(self.is_outage_logged, is_long, "an outage is not logged exactly when it is long");
+        assert!(self.is_setting_logged || !is_unsafe, "an unsafe setting was not logged");
     }
 
     pub(crate) fn check_setting(&mut self, host: &impl Host, note: Option<Diagnostic>) {

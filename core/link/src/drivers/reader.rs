@@ -14,7 +14,7 @@ use crate::config::{Config, ReaderPart};
 use crate::connection::admit::ConnectionId;
 pub use crate::control::Consumer;
 use crate::control::{Controls, Exit, Output};
-use crate::drivers::outbound::{Warnings, dial_targets, finds_aggregator};
+use crate::drivers::outbound::{Warnings, check_state_of_search, dial_targets, finds_aggregator};
 use crate::drivers::runner::Runner;
 use crate::endpoint::driver::{Counterparts, DialTargets, Driver, Handshake, Peers, Status};
 use crate::endpoint::{Endpoint, RESEND, Startup};
@@ -124,6 +124,20 @@ impl<H: Host> Driver<H> for ReaderDriver<H> {
 
     fn check(&self, endpoint: &Endpoint<H>, ticked: Time) {
         self.runner.check(endpoint.host.now(), ticked);
+    }
+
+    fn check_state(&self, endpoint: &Endpoint<H>, now: Time) {
+        let linked: BTreeSet<PeerId> = endpoint.links.linked().map(|(peer, _)| *peer).collect();
+        self.runner.machine.check_state(&linked, &self.pins);
+        self.warnings.check_state(now, !linked.is_empty(), self.behind_start().is_some());
+        let [servers, aggregators] =
+            [Role::Server, Role::Aggregator].map(|role| endpoint.links.peers(role).count());
+        assert!(aggregators == 0 || servers <= 1, "a reader keeps a spare link to a server");
+        if servers == 0 {
+            assert!(self.dial_targets(endpoint).servers, "a reader relies on its aggregator alone");
+        } else {
+            check_state_of_search(endpoint, self, None);
+        }
     }
 }
 

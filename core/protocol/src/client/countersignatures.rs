@@ -3,7 +3,7 @@
 //!
 //! What is awaited and requested depends on the client's envelopes, never on their content.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -204,5 +204,42 @@ impl<C: Checks> Client<C> {
             }
             is_awaited
         });
+    }
+
+    pub(super) fn check_state_of_countersignatures(&self) {
+        let Some(requirement) = &self.requirement else { return };
+        let awaited = self.awaited.keys().map(|(_, digest)| digest);
+        let needed: BTreeSet<_> =
+            awaited.chain(self.current.as_ref().map(|current| &current.digest)).collect();
+        assert!(requirement.sealed.keys().eq(needed), "the headers are not those of the envelopes");
+        assert!(requirement.recent.len() <= RECENT_MAX, "old countersignatures are kept");
+        let overdue = requirement.overdue.as_ref();
+        assert!(overdue.is_none_or(|(_, servers)| !servers.is_empty()), "no server is to blame for a delay");
+        for (topic, pending) in &requirement.pending {
+            let is_needed = match topic.kind {
+                Kind::Header => {
+                    self.held.as_ref().is_some_and(|(_, live, _)| live.header.round == topic.round)
+                }
+                Kind::Disclaimer | Kind::Record => self.awaited.contains_key(&(topic.round, pending.header)),
+            };
+            assert!(is_needed, "countersignatures are collected for nothing");
+            if pending.missing.is_empty() {
+                assert_ne!(topic.kind, Kind::Disclaimer, "countersigned disclaimers have had no effect");
+            } else {
+                assert!(requirement.is_subscribed, "countersignatures were never requested");
+                assert!(self.deadline().at <= pending.retry.due, "no timer requests countersignatures");
+            }
+        }
+        for (round, header) in self.awaited.keys() {
+            let signed = self.records.get(round).and_then(|kept| kept.unconfirmed.as_ref());
+            if let Some(signed) =
+                signed.filter(|signed| signed.confirmed() && signed.record.header == *header)
+            {
+                let topic = Topic { log: signed.record.log, round: *round, kind: Kind::Record };
+                let waits =
+                    requirement.pending.get(&topic).is_some_and(|pending| !pending.missing.is_empty());
+                assert!(waits, "a record lacks nothing, and is not confirmed");
+            }
+        }
     }
 }

@@ -155,6 +155,22 @@ impl SendQueue {
         assert!(last.is_none_or(|last| last < self.next_number), "every message was published");
     }
 
+    /// `written` are the messages in awaited envelopes, and the publisher waits for the outcomes of `unanswered`.
+    pub(super) fn check_state(&self, written: &BTreeSet<u64>, unanswered: &BTreeSet<RequestId>) {
+        assert_eq!(self.sealed, *written, "a sealed message is in no envelope");
+        let mut taken = self.sealed.iter().chain(&self.sealing);
+        assert!(taken.all(|number| self.entries.contains_key(number)), "a finished message counts as sealed");
+        for (number, entry) in &self.entries {
+            assert!(entry.attempts < ATTEMPTS_MAX, "a message has had too many attempts");
+            assert!(!entry.expired || self.phase(*number) != Phase::Queued, "an expired message is queued");
+        }
+        let open = self.entries.values().filter(|entry| !entry.expired).map(|entry| entry.request);
+        assert!(
+            unanswered.is_subset(&open.collect()),
+            "the publisher waits for an outcome that will not come"
+        );
+    }
+
     #[cfg(test)]
     pub(super) fn corrupt_numbering(&mut self) {
         self.next_number = 0;

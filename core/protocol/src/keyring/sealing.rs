@@ -67,9 +67,12 @@ impl<C: Checks> Keyring<C> {
         let (checks, group) = (&self.checks, header.group);
         let own = end(checks, PadParty { peer: me, round_key: round.public });
         let servers = header.servers.iter().map(|server| end(checks, PadParty::from(server)));
-        round
-            .pairs
-            .with(&round.secret, group, servers, |shared, server| pair_key(shared, &own, server, &group))
+        let derive = |shared: &[u8; 32], server: &PadParty| pair_key(shared, &own, server, &group);
+        let pairs = round.pairs.with(&round.secret, group, servers.clone(), derive)?;
+        if C::OBSERVES {
+            round.pairs.check_state(servers);
+        }
+        Some(pairs)
     }
 
     /// Draws a uniform number below `bound`.

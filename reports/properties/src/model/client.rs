@@ -1,6 +1,8 @@
 //! The reference model of a client: what it seals under which headers, and which outcomes it reports to its publisher.
 
+mod evidence;
 mod series;
+mod traffic;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,7 +11,7 @@ use litemap::LiteMap;
 use zipnet_core::client::{Config, Input};
 use zipnet_core::crypto::pad::PadParty;
 use zipnet_core::layout::slot::{SlotContent, read_slots, trimmed};
-use zipnet_core::machine::{self, Done, Job, Outcome, Report, RequestId};
+use zipnet_core::machine::{self, Done, Effect, Job, Outcome, Report, RequestId};
 use zipnet_core::signatures::countersign::{Exchange, Kind};
 use zipnet_core::signatures::delegation::Delegation;
 use zipnet_core::signatures::descriptor::Pins;
@@ -22,10 +24,12 @@ use zipnet_core::wire::broadcast;
 use zipnet_core::wire::message::{Bundle, Disclaimer, Header, LiveHeader, Message, Proof, Record};
 use zipnet_core::wire::relay::RelayMessage;
 
+use self::evidence::Evidence;
 use self::series::Series;
+use self::traffic::Traffic;
 use super::countersignatures::Required;
 use super::signatures::{is_in_set, is_signed};
-use super::turn::{Broken, PAUSE_MAX, Turn, Verdict, exactly, need};
+use super::turn::{Broken, Turn, Verdict, exactly, need};
 use super::words::{
     Shown, delegates, disclaim, fits, is_delegation, is_farewell, is_live, roster, signatures, signers,
 };
@@ -44,6 +48,8 @@ pub(super) struct Client {
     config: Config,
     told: Told,
     own: Own,
+    traffic: Traffic,
+    evidence: Evidence,
     /// The publisher's messages, oldest first.
     letters: Vec<Letter>,
     /// Empty unless the instance is coded, where a series holds the envelopes in place of a letter.
@@ -79,7 +85,7 @@ struct Told {
 struct Own {
     bundle: Option<Bundle>,
     key_drawn: Time,
-    /// Whether a record has arrived shortly before the key is due, so that it may be replaced early.
+    /// Whether the record of its round has arrived shortly before the key is due, so that it is replaced early.
     is_key_due_soon: bool,
     awaits_bundle: bool,
     enrolled: bool,
@@ -91,11 +97,11 @@ struct Own {
     is_asked_for: bool,
     /// The peer to which the envelope is sent.
     recipient: PeerId,
-    introduced_at: Time,
-    /// The linked aggregators that have its present bundle, and when it last trusted a header.
+    /// With slots: the envelopes whose fate is not known yet, oldest first, with or without a message.
+    in_slots: Vec<Envelope>,
+    /// The linked aggregators that got its present bundle as standbys, and when it last trusted a header.
     introduced: BTreeSet<PeerId>,
     header_at: Time,
-    asked_at: Option<Time>,
 }
 
 #[derive(Clone, Debug)]
@@ -154,6 +160,8 @@ impl Client {
             config: config.clone(),
             told: Told::default(),
             own: Own::default(),
+            traffic: Traffic::default(),
+            evidence: Evidence::default(),
             letters: Vec::new(),
             series: Vec::new(),
             outcomes: Vec::new(),
@@ -162,7 +170,13 @@ impl Client {
 
     pub(super) fn judge(&mut self, turn: &Turn<'_>) -> Verdict {
         self.told.stop |= matches!(turn.common, Some(machine::Input::Stop));
-        let (step::Input::Client(input), false) = (turn.input, self.told.stop) else { return Ok(()) };
+        let (step::Input::Client(input), false) = (turn.input, self.told.stop) else {
+            return need(
+                turn.effects.iter().all(|it| matches!(it, Effect::Stopped)),
+                "acts after it has stopped",
+            );
+        };
+        self.judge_message(turn)?;
         let seals = turn.jobs().find(|job| is_seal(job));
         let shown = self.hear(input, turn)?.ok_or_else(|| Broken::from("it received no new header"));
         if let Input::Publish { .. } = input {
@@ -174,12 +188,20 @@ impl Client {
         if let Input::Expire { request } = input {
             return self.judge_expiry(*request, turn);
         }
+        let considered = shown.as_ref().ok().map(|(live, _)| live.header.digest());
+        let was_enrolled = self.own.enrolled;
         match (shown.and_then(|(live, place)| self.consider(live, place, turn)), seals) {
             (Ok(envelope), Some(job)) => self.seal(envelope, job)?,
             (Ok(_), None) => return Err(Broken::from("fails to seal under a header that it has to trust")),
             (Err(why), Some(_)) => return Err(why.after("seals, although")),
             (Err(_), None) => {}
         }
+        self.judge_answer(considered, turn)?;
+        exactly(
+            &[(self.own.enrolled && !was_enrolled, "its bundle is not new in the client set")],
+            turn.reports().any(|report| matches!(report, Report::Enrolled { .. })),
+            "report its registration",
+        )?;
         for report in turn.reports() {
             if let Report::RecordSeen { record, digest, confirmed, .. } = report {
                 self.believe(record, *digest, *confirmed, turn.now)?;
@@ -189,6 +211,8 @@ impl Client {
         self.settle_series(turn)?;
         self.judge_outcomes(turn)?;
         self.judge_key(turn)?;
+        self.judge_bundles(turn)?;
+        self.judge_subscription(turn)?;
         self.judge_requests(turn)
     }
 
@@ -204,7 +228,12 @@ impl Client {
             Input::Publish { request, payload } if turn.refusal().is_none() => {
                 let waiting = self.letters.iter().filter(|letter| letter.is_waiting()).count();
                 // One of the waiting messages may be in the process of being sealed.
-                need(waiting <= self.config.queue_max, "accepts a message although its queue is full")?;
+                let is_sealing =
+                    own.current.as_ref().is_some_and(|it| it.message.is_some() && it.slot.is_none());
+                need(
+                    waiting < self.config.queue_max + usize::from(is_sealing),
+                    "accepts a message although its queue is full",
+                )?;
                 let is_coded = self.config.params.code().is_some();
                 self.letters.push(Letter {
                     request: *request,
@@ -216,6 +245,7 @@ impl Client {
                 });
             }
             Input::ParticipantFloor(floor) => told.participant_floor = *floor,
+            Input::Relays(relays) => self.traffic.relays.clone_from(relays),
             Input::RequireCountersignatures => told.required = Some(Required::default()),
             Input::Common(machine::Input::Exchanged { from, exchange })
                 if told.aggregators.contains(from) =>
@@ -228,6 +258,7 @@ impl Client {
             }
             Input::ServerJudged { server, admitted } => {
                 told.verdicts.insert(*server, *admitted);
+                self.evidence.judged(*server, *admitted);
                 return Ok(told.held.take());
             }
             Input::Common(machine::Input::Linked { peer, role: Role::Aggregator }) => {
@@ -300,9 +331,12 @@ impl Client {
                 }
                 (own.awaits_bundle, own.enrolled) = (false, false);
                 own.introduced.clear();
+                self.traffic.register_at = now;
             }
             (Done::Sealed { slot, .. }, Some(current)) if own.is_needed => {
                 (current.slot, own.is_asked_for) = (Some(*slot), true);
+                own.in_slots.push(current.clone());
+                own.in_slots.drain(..own.in_slots.len().saturating_sub(ROUNDS_KEPT));
                 let is_sealed =
                     |letter: &&mut Letter| Some(letter.request) == current.message && !letter.is_expired;
                 for letter in self.letters.iter_mut().filter(is_sealed) {
@@ -324,56 +358,80 @@ impl Client {
     ) -> Result<Envelope, Broken> {
         let (header, digest, servers) = (live.header.clone(), live.header.digest(), roster(&live.header));
         self.told.held = None;
+        let wait = self.evidence.wait.take();
         let is_same_log = self.told.log == Some(header.log);
         let newest = self.told.headers.last_key_value().filter(|_| is_same_log);
-        need(
-            newest.is_none_or(|(round, (_, known))| *round < header.round || *known == digest),
-            "the header is not the newest",
+        let (round, known) = newest.map(|(round, (_, known))| (*round, *known)).unzip();
+        self.demand(round <= Some(header.round), Refused::WrongRound, "the header is not the newest")?;
+        let is_only = round < Some(header.round) || known == Some(digest);
+        self.demand(is_only, Refused::Equivocation, "its round has another header")?;
+        self.demand(is_live(&live, digest), Refused::BadSignature, "part of the roster has not signed")?;
+        self.demand(
+            header.params == self.config.params,
+            Refused::ParamsMismatch,
+            "the round parameters differ",
         )?;
-        need(is_live(&live, digest), "part of the roster has not signed")?;
-        need(header.params == self.config.params, "the round parameters differ")?;
-        need(self.has_pins(&servers), "a pinned server is missing")?;
+        self.demand(self.has_pins(&servers), Refused::PinMissing, "a pinned server is missing")?;
         let is_own = |proof: &&Proof| {
             Some(&proof.bundle) == self.own.bundle.as_ref() && is_in_set(proof, &header.clients)
         };
         let own = place.as_ref().filter(is_own).map(|proof| proof.index);
         let is_refused = own.is_some_and(|own| live.signatures.iter().any(|one| one.refused.get(own)));
-        let is_enough = servers.len() >= self.floor(header.log);
-        need(!is_enough || is_same_log || own.is_some(), "the header may belong to an earlier log")?;
-        if !is_enough || !self.has_evidence(&header, turn) {
-            self.told.held = Some((live, place));
-            return Err(Broken::from(if is_enough {
-                "a server has not presented attestation evidence"
-            } else {
-                "the roster is too small"
-            }));
+        if servers.len() < self.floor(header.log) {
+            (self.told.held, self.traffic.objection) = (Some((live, place)), Some(Refused::RosterTooSmall));
+            return Err(Broken::from("the roster is too small"));
         }
+        if !is_same_log && own.is_none() {
+            self.introduce_elsewhere(header.aggregator, turn);
+            self.traffic.objection =
+                Some(self.told.log.map_or(Refused::NotInRegistry, |_| Refused::WrongLog));
+            return Err(Broken::from("the header may belong to an earlier log"));
+        }
+        let keeps_boot_keys = self.told.required.is_none() || !self.evidence.changes_boot_key(&header);
+        self.demand(keeps_boot_keys, Refused::UnfitServer, "a known round key has another boot key")?;
+        let is_convinced = !self.config.gates_servers || self.is_convinced(&live, wait, turn);
+        if !is_convinced && !self.has_evidence(&header, turn) {
+            self.told.held = Some((live, place));
+            return Err(Broken::from("a server has not presented attestation evidence"));
+        }
+        self.evidence.wait = None;
         let covered = live.signatures.iter().map(Signed::signed_digest);
         if self.told.required.as_ref().is_some_and(|shown| !shown.confirm(Kind::Header, &header, covered)) {
             return Err(Broken::from("part of the roster has not countersigned"));
         }
         self.trust(&header, digest, turn.now);
-        self.may_repeat(&header)?;
+        self.may_repeat(&header).inspect_err(|_| self.traffic.objection = Some(Refused::WrongHeader))?;
         self.own.enrolled = own.is_some();
-        let place = own.filter(|_| !is_refused).ok_or("its current key is not admitted to the round")?;
-        need(
+        self.traffic.is_barred &= own.is_none();
+        self.demand(own.is_some(), Refused::NotInRegistry, "its current key is not in the client set")?;
+        self.demand(!is_refused, Refused::RefusedClient, "a server refuses it")?;
+        self.demand(
             self.own.sealed.get(&header.log).map_or(0, |last| last.0) < header.round.0,
+            Refused::AlreadyPromised,
             "it has sealed in that round or a later one",
         )?;
         self.own.recipient = self.told.recipient(&header, self.told.shown_by);
-        need(
+        self.demand(
             self.told.aggregators.contains(&self.own.recipient),
+            Refused::NotAggregator,
             "no aggregator or delegated relay is linked",
         )?;
         Ok(Envelope {
             header,
             digest,
-            place,
+            place: own.unwrap_or_default(),
             slot: None,
             message: None,
             may_end: Time::NEVER,
             must_end: Time::NEVER,
         })
+    }
+
+    /// Like [`need`], and notes the reason that the client gives if the condition does not hold.
+    #[track_caller]
+    fn demand(&mut self, holds: bool, reason: Refused, otherwise: &str) -> Verdict {
+        self.traffic.objection = (!holds).then_some(reason);
+        need(holds, otherwise)
     }
 
     pub(super) fn pin(&mut self, pins: &Pins) {
@@ -403,13 +461,17 @@ impl Client {
                 |sent| matches!(sent, Message::Declined { reason, .. } if *reason != Refused::UnfitServer),
             );
         let is_admitted = |server| self.told.verdicts.get(&PadParty::from(server)) == Some(&true);
-        !self.config.gates_servers || goes_on && header.servers.iter().all(is_admitted)
+        goes_on && header.servers.iter().all(is_admitted)
     }
 
     /// Adopts a header as the newest, which shows which earlier rounds were abandoned.
     fn trust(&mut self, header: &Header, digest: Digest, now: Time) {
+        let is_successor = self.named().is_some_and(|named| named != header.aggregator);
+        self.traffic
+            .introductions
+            .extend(self.told.aggregators.get(&header.aggregator).filter(|_| is_successor));
         if self.told.log.replace(header.log) != Some(header.log) {
-            (self.told.headers, self.told.records) = Default::default();
+            (self.told.headers, self.told.records, self.traffic.asked) = Default::default();
         }
         keep(&mut self.told.headers, header.round, (header.clone(), digest));
         (self.own.current, self.own.is_needed, self.own.header_at) = (None, false, now);
@@ -441,6 +503,7 @@ impl Client {
             self.own.largest = roster(header);
         }
         self.own.sealed.insert(header.log, header.round);
+        self.evidence.sealed.clone_from(&header.servers);
         (self.own.current, self.own.is_needed) = (Some(envelope), true);
         Ok(())
     }
@@ -477,6 +540,7 @@ impl Client {
                 self.letters.iter().filter_map(|letter| letter.envelope.as_ref()).chain(&self.own.current);
             sealed
                 .chain(self.series.iter().flat_map(|series| &series.pending))
+                .chain(&self.own.in_slots)
                 .filter(|envelope| is_signed(envelope))
                 .for_each(|it| required.hold(it.digest, disclaimers));
         }
@@ -487,7 +551,7 @@ impl Client {
         let current = self.own.current.as_ref().filter(|current| is_meant(current));
         self.own.is_needed &= current.is_none();
         let repeat = current.and_then(|current| current.header.repeat);
-        let unread: Vec<_> = self.pending().filter(|it| is_meant(it)).map(|it| it.digest).collect();
+        let unread: Vec<_> = self.awaited().filter(|it| is_meant(it)).map(|it| it.digest).collect();
         for letter in &mut self.letters {
             if letter.envelope.take_if(|envelope| is_meant(envelope)).is_some()
                 && letter.attempts == ATTEMPTS_MAX
@@ -547,6 +611,9 @@ impl Client {
             self.may_believe(record).map_err(|what| what.after("accepts a record"))?;
             self.own.is_needed &=
                 self.own.current.as_ref().is_some_and(|current| current.header.round != record.round);
+            let is_own = |it: &Envelope| it.header.round == record.round && it.slot.is_some();
+            self.own.is_key_due_soon |= self.own.current.as_ref().is_some_and(is_own)
+                && self.own.key_drawn.after(self.config.rekey_after) <= now.after(self.config.rekey_lead());
         }
         let Told { headers, records, .. } = &mut self.told;
         keep(records, record.round, (digest, (!confirmed).then(|| Arc::clone(record))));
@@ -674,49 +741,16 @@ impl Client {
                 last.peer == self.config.me && is_signed(last),
                 "takes its epoch from a bundle that is not its own",
             )?;
-        } else if !has_no_key && !own.awaits_bundle {
+        } else if has_no_key {
+            need(own.awaits_bundle || makes.is_some(), "fails to draw a round key")?;
+        } else if !own.awaits_bundle {
             let is_busy = own.is_needed || self.series.iter().any(|series| series.is_open);
             let age = if is_busy { self.config.key_age_max } else { self.config.rekey_after };
-            own.is_key_due_soon |= matches!(turn.received, Some((_, Message::Record { .. })))
-                && own.key_drawn.after(self.config.rekey_after) <= turn.now.after(self.config.rekey_lead());
-            if is_busy || !own.is_key_due_soon || makes.is_none() {
-                turn.at(own.key_drawn.after(age), makes.is_some(), "replace its round key")?;
-            }
+            let due = if own.is_key_due_soon && !is_busy { turn.now } else { own.key_drawn.after(age) };
+            turn.at(due, makes.is_some(), "replace its round key")?;
             own.is_needed &= makes.is_none();
         }
         own.awaits_bundle |= makes.is_some();
-        Ok(())
-    }
-
-    /// Checks that the client keeps asking for registration, and for overdue records.
-    fn judge_requests(&mut self, turn: &Turn<'_>) -> Verdict {
-        let Self { config, told, own, letters, series, .. } = self;
-        let is_linked = !told.aggregators.is_empty();
-        for (aggregator, _) in turn.sent.iter().filter(|(_, sent)| matches!(**sent, Message::Bundle(_))) {
-            own.introduced.insert(*aggregator);
-            own.introduced_at = turn.now;
-        }
-        if let Some((header, _)) = told.headers.values().next_back().filter(|_| !own.awaits_bundle)
-            && told.aggregators.difference(&own.introduced).any(|other| *other != header.aggregator)
-        {
-            turn.by(own.header_at.after(config.resend * SILENCE), "introduce itself to a standby")?;
-        }
-        if is_linked && !own.enrolled && !own.awaits_bundle {
-            turn.by(own.introduced_at.after(config.resend * PAUSE_MAX), "ask to be registered")?;
-        }
-        let is_late = |envelope: &Envelope| {
-            envelope.may_end.min(envelope.must_end) == Time::NEVER
-                && told.headers.keys().next_back() > Some(&envelope.header.round)
-        };
-        let written = letters.iter().filter_map(|letter| letter.envelope.as_ref());
-        let waits = is_linked && written.chain(series.iter().flat_map(|series| &series.pending)).any(is_late);
-        own.asked_at.take_if(|_| !waits || turn.says(|sent| matches!(sent, Message::RecordsWanted { .. })));
-        if waits {
-            turn.by(
-                own.asked_at.get_or_insert(turn.now).after(config.resend * ASKING_PAUSE),
-                "ask for a record",
-            )?;
-        }
         Ok(())
     }
 }

@@ -24,32 +24,42 @@ impl Required {
         self.shown.push(set.clone());
     }
 
+    /// The first of the received sets that a client still has.
+    pub(super) const fn oldest_kept(&self) -> usize {
+        self.shown.len().saturating_sub(EARLY_KEPT)
+    }
+
     pub(super) fn hold(&mut self, header: Digest, disclaimers: &[Disclaimer]) {
-        let first = self.shown.len().saturating_sub(EARLY_KEPT);
+        let first = self.oldest_kept();
         self.disclaimers.entry(header).or_insert_with(|| (disclaimers.to_vec(), first));
     }
 
     /// Whether the whole roster has disclaimed this header, and countersigned that.
     pub(super) fn is_disclaimed(&self, header: &Header, digest: Digest) -> bool {
         self.disclaimers.get(&digest).is_some_and(|(all, first)| {
-            confirm(&self.shown[*first..], Kind::Disclaimer, header, all.iter().map(Signed::signed_digest))
+            self.confirm_since(*first, Kind::Disclaimer, header, all.iter().map(Signed::signed_digest))
         })
     }
 
     /// Whether each server of the header has countersigned its digest of `covered`.
     pub(super) fn confirm(&self, kind: Kind, header: &Header, covered: impl Iterator<Item = Digest>) -> bool {
-        confirm(&self.shown, kind, header, covered)
+        self.confirm_since(0, kind, header, covered)
     }
-}
 
-fn confirm(
-    sets: &[Countersignatures],
-    kind: Kind,
-    header: &Header,
-    covered: impl Iterator<Item = Digest>,
-) -> bool {
-    let topic = Topic { log: header.log, round: header.round, kind };
-    header.servers.iter().zip(covered).all(|(server, covered)| {
-        sets.iter().rev().any(|set| set.topic == topic && is_countersigned(set, server, &covered))
-    })
+    /// Like [`Self::confirm`], without the sets that were received before the `first`.
+    pub(super) fn confirm_since(
+        &self,
+        first: usize,
+        kind: Kind,
+        header: &Header,
+        covered: impl Iterator<Item = Digest>,
+    ) -> bool {
+        let topic = Topic { log: header.log, round: header.round, kind };
+        header.servers.iter().zip(covered).all(|(server, covered)| {
+            self.shown[first..]
+                .iter()
+                .rev()
+                .any(|set| set.topic == topic && is_countersigned(set, server, &covered))
+        })
+    }
 }

@@ -1,9 +1,11 @@
 //! The reference model of a reader: which records it may show, and in which order.
 
+mod duties;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use litemap::LiteMap;
-use zipnet_core::machine::Report;
+use zipnet_core::machine::{Effect, Input, Report};
 use zipnet_core::reader::Config;
 use zipnet_core::signatures::checkpoint::Note;
 use zipnet_core::signatures::descriptor::Pins;
@@ -12,13 +14,16 @@ use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::wire::broadcast::{Contents, Delivered};
 use zipnet_core::wire::message::{Message, Record, RecordSignature};
 
+use self::duties::Duties;
 use super::turn::{Turn, Verdict, need};
 use super::words::{Shown, are_most, is_roster, signers};
 
 #[derive(Debug)]
 pub(super) struct Reader {
     config: Config,
-    suspended: bool,
+    pins: Pins,
+    has_stopped: bool,
+    duties: Duties,
     signatures: Shown,
     /// The records that it has reason to trust, and their rosters.
     credible: BTreeSet<Digest>,
@@ -30,19 +35,37 @@ pub(super) struct Reader {
 
 impl Reader {
     pub(super) fn new(config: &Config) -> Self {
-        let (signatures, credible, rosters, shown, gaps) = Default::default();
-        Self { config: config.clone(), suspended: false, signatures, credible, rosters, shown, gaps }
+        let (pins, duties, signatures, credible, rosters, shown, gaps) = Default::default();
+        Self {
+            config: config.clone(),
+            pins,
+            has_stopped: false,
+            duties,
+            signatures,
+            credible,
+            rosters,
+            shown,
+            gaps,
+        }
     }
 
     pub(super) fn pin(&mut self, pins: &Pins) {
-        (self.config.pins, self.suspended) = (pins.servers.clone(), pins.suspended);
+        (self.config.pins, self.pins) = (pins.servers.clone(), pins.clone());
     }
 
     pub(super) fn resume(&mut self, log: LogId, round: Round, digest: Digest) {
         self.shown.entry(log).or_default().entry(round).or_insert(digest);
+        self.start_after(log, round, digest);
     }
 
     pub(super) fn judge(&mut self, turn: &Turn<'_>) -> Verdict {
+        self.has_stopped |= matches!(turn.common, Some(Input::Stop));
+        if self.has_stopped {
+            return need(
+                turn.effects.iter().all(|it| matches!(it, Effect::Stopped)),
+                "acts after it has stopped",
+            );
+        }
         if let Some((_, message)) = &turn.received {
             self.signatures.add(message);
             if let Message::Record { record, signatures } = message {
@@ -63,7 +86,7 @@ impl Reader {
                 _ => {}
             }
         }
-        Ok(())
+        self.judge_duties(turn)
     }
 
     fn examine(&mut self, record: &Record, signatures: &[RecordSignature]) {
@@ -78,7 +101,7 @@ impl Reader {
             vouch(pins)
         };
         if is_vouched
-            && !self.suspended
+            && !self.pins.suspended
             && vouch(&record.servers)
             && signed.len() == signatures.len()
             && record.round.0 > 0

@@ -132,6 +132,27 @@ impl Routing {
         self.has_searched_for(now, FALLBACK.saturating_add(FALLBACK_PATIENCE))
     }
 
+    /// Asserts that the route and the relay in use agree, after an update at `now`.
+    pub(super) fn check_state(&self, now: Time) {
+        if let Route::Relay(rank) = self.route {
+            assert!(self.in_use == Some(rank) && self.has_choice, "the relay of the route is not in use");
+            assert!(!self.keeps(now, None), "a client with a relay keeps other links");
+            assert!(!self.keeps(now, rank.checked_add(1)), "a client keeps a relay that it prefers less");
+        }
+        if let Some(rank) = self.in_use {
+            assert!(self.keeps(now, Some(rank)), "the link to the relay in use is closed");
+            assert!(
+                !self.has_choice || !self.keeps_failing(now, rank),
+                "a failing relay is used without need"
+            );
+        }
+        for (rank, failures) in self.failures.iter().enumerate() {
+            let is_avoided = self.has_choice && now < failures.avoided_until;
+            assert!(!is_avoided || !self.keeps(now, Some(rank)), "a client keeps a relay that it avoids");
+            assert!(failures.avoided_until <= failures.watched_until, "an avoided relay is not watched");
+        }
+    }
+
     fn has_searched_for(&self, now: Time, time: Duration) -> bool {
         matches!(self.route, Route::Searching(since) if now.since(since) >= time)
     }

@@ -123,18 +123,19 @@ impl Client {
             self.leave_series(None);
         }
         self.skip_rounds(header.previous.round, header.round, now);
-        for series in &mut self.series {
-            series.give_up(|it| {
-                it.header.log != header.log
-                    || it.must_end == Time::NEVER && it.header.round.0 + ROUNDS_WAITED < header.round.0
-            });
-        }
+        let is_lost = |it: &Envelope| {
+            it.header.log != header.log
+                || it.must_end == Time::NEVER && it.header.round.0 + ROUNDS_WAITED < header.round.0
+        };
+        self.series.iter_mut().for_each(|series| series.give_up(is_lost));
+        self.own.in_slots.retain(|it| !is_lost(it));
     }
 
     /// Notes that the rounds between `before` and `after` were abandoned.
     pub(super) fn skip_rounds(&mut self, before: Round, after: Round, now: Time) {
         let patience = now.after(self.config.resend * DISCLAIMERS_WAITED);
-        let pending = self.series.iter_mut().flat_map(|series| &mut series.pending);
+        let pending =
+            self.series.iter_mut().flat_map(|series| &mut series.pending).chain(&mut self.own.in_slots);
         for envelope in pending.filter(|it| before < it.header.round && it.header.round < after) {
             envelope.must_end = envelope.must_end.min(patience);
         }
@@ -142,6 +143,7 @@ impl Client {
 
     /// Notes that an envelope can never be unblinded. That frees its message only if it belongs to a first round.
     pub(super) fn stays_unread(&mut self, header: Digest) {
+        self.own.in_slots.retain(|it| it.digest != header);
         let has_it = |series: &Series| series.pending.iter().any(|envelope| envelope.digest == header);
         let Some(at) = self.series.iter().position(has_it) else { return };
         let first = self.series[at].first.digest;
@@ -161,6 +163,7 @@ impl Client {
     pub(super) fn tally(&mut self, record: &Record, digest: Digest) -> Verdict {
         let is_its =
             |envelope: &Envelope| (envelope.header.round, envelope.digest) == (record.round, record.header);
+        self.own.in_slots.retain(|it| !is_its(it));
         let Some(envelope) = self.pending().find(|envelope| is_its(envelope)) else { return Ok(()) };
         self.told.is_countersigned(&envelope.header, digest)?;
         if !record.participants.get(envelope.place) {
@@ -184,6 +187,7 @@ impl Client {
     /// Applies the timeouts. An outcome is due once the client has left the series and awaits none of its envelopes.
     pub(super) fn settle_series(&mut self, turn: &Turn<'_>) -> Verdict {
         let timeout = turn.now.after(self.config.resend * REPEAT_WAITED);
+        self.own.in_slots.retain(|it| turn.now < it.must_end);
         for series in &mut self.series {
             series.give_up(|envelope| envelope.must_end <= turn.now);
             series.leaves_at =
@@ -201,7 +205,7 @@ impl Client {
             };
             self.outcomes.extend(series.first.message.map(|request| (request, outcome)));
         }
-        self.pending().try_for_each(|envelope| turn.by(envelope.must_end, "give up on an envelope"))?;
+        self.awaited().try_for_each(|envelope| turn.by(envelope.must_end, "give up on an envelope"))?;
         self.open_series().map_or(Ok(()), |series| turn.by(series.leaves_at, "leave its series"))
     }
 }
