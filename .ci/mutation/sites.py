@@ -16,8 +16,9 @@ from . import Failure, digest
 
 PARSER = Parser(Language(tree_sitter_rust.language()))
 # The simulator's hooks, and calls of functions that only assert invariants.
-HOOK = re.compile(r"\benforce\(|\bOBSERVES\b|\bcfg!|\bchecks(\(\))?\s*\.(mixed|signed|opening)\(")
-NO_EFFECT = re.compile(r"([\w.]+\.check(_indexes)?\(.*\)|drop\(\w+\));", re.DOTALL)
+HOOK = re.compile(r"\benforce\(|\bOBSERVES\b|\bFOLLOWS &&|\bcfg!|\bchecks(\(\))?\s*\.(mixed|signed|opening)\(")
+ONLY_ASSERTS = re.compile(r"check(_indexes|_state\w*)?")
+NO_EFFECT = re.compile(rf"([\w.]+\.{ONLY_ASSERTS.pattern}\(.*\)|drop\(\w+\));", re.DOTALL)
 PREDICATES = {"all", "any", "filter", "find", "is_none_or", "is_ok_and", "is_some_and", "position", "retain"}
 PREDICATES |= {"next_if", "skip_while", "take_if", "take_while"}
 DELETABLE = {"assignment_expression", "await_expression", "call_expression", "compound_assignment_expr"}
@@ -142,7 +143,7 @@ class Finder:
         outer, self.function = self.function, name
         self.add(function, [Slot("entered")], at_start(body), f"fn {name}")
         result = text(function.child_by_field_name("return_type"))
-        only_asserts = not result and name in ("check", "check_indexes")
+        only_asserts = not result and bool(ONLY_ASSERTS.fullmatch(name))
         if not only_asserts and result != "String":
             self.visit(body, result == "bool")
         self.function = outer
