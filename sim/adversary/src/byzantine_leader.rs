@@ -271,7 +271,7 @@ impl Captive {
 }
 
 impl Heard {
-    fn voter(&self, peer: PeerId) -> Option<RaftId> {
+    pub(super) fn voter(&self, peer: PeerId) -> Option<RaftId> {
         self.membership.membership().voter_ids().map(|voter| voter.0).find(|voter| voter.peer == peer)
     }
 

@@ -85,7 +85,8 @@ const HEADERS_MAX: usize = 16;
 /// Whether this deviation needs the shared view of the log, either to read consensus traffic or to pass data between
 /// colluding nodes.
 pub const fn concerns_log(deviation: Deviation) -> bool {
-    matches!(deviation, Deviation::LeadUninvited | Deviation::SignTwoRecords) || plot(deviation).is_some()
+    matches!(deviation, Deviation::LeadUninvited | Deviation::SignTwoRecords | Deviation::ForgeSignatures)
+        || plot(deviation).is_some()
 }
 
 /// What a leader with this deviation rolls back.
@@ -184,7 +185,13 @@ impl Liar {
             shared.forged_rounds = (deviation == Deviation::StageRounds)
                 .then(|| ForgedRounds::new(random.fork("theatre"), ring()));
             shared.series_attack = SeriesAttack::new(deviation, &self.ring);
-            shared.script = Script::new(deviation, random);
+            shared.script = Script::new(deviation, random, &self.overheard);
+            if matches!(deviation, Deviation::LeadUninvited | Deviation::ForkLog)
+                || plot(deviation).is_some()
+                || stranger::is_one(deviation)
+            {
+                self.overheard.with(|heard| heard.is_distorted = true);
+            }
             if shared.script.is_some() {
                 self.ring.begin_forgeries();
             }

@@ -61,6 +61,8 @@ pub(super) struct Heard {
     pub(super) round: Option<Opened>,
     /// A record signature that one Byzantine node hands to another to forward.
     pub(super) handed_on: Option<RecordSignature>,
+    /// Whether a node has had a deviation under which the traffic does not show what the servers' logs hold.
+    pub(super) is_distorted: bool,
 }
 
 /// A round, with snapshots of the state machine at its stages.
@@ -87,7 +89,11 @@ impl Overheard {
     pub(crate) fn serves(&self, config: &committee::Config) {
         self.with(|heard| {
             if heard.config.as_ref().is_none_or(|known| known.group != config.group) {
-                *heard = Heard { config: Some(config.clone()), ..Heard::default() };
+                *heard = Heard {
+                    config: Some(config.clone()),
+                    is_distorted: heard.is_distorted,
+                    ..Heard::default()
+                };
             }
         });
     }
@@ -118,6 +124,11 @@ impl Heard {
     /// Whether the log is quiescent: every entry that was sent is committed.
     pub(super) fn is_quiet(&self) -> bool {
         self.entries.is_empty() && self.committed.is_some()
+    }
+
+    /// The highest index that was sent to any server.
+    pub(super) fn last_index(&self) -> Option<u64> {
+        self.entries.keys().next_back().copied().max(self.committed.map(|committed| committed.index))
     }
 
     fn hear(&mut self, request: Request) {

@@ -2,6 +2,7 @@
 //! stops it. `docs/internals/forgeries.md` lists them.
 //!
 //! - `messages`, `frames`, `snapshots`: copies of what the node sends, with one invalid signature
+//! - `raft`: requests and replies of the replicated log
 //! - `group_proof`: hellos whose proof of the committee secret belongs to another link
 //! - `boot_signature`: round keys that no attested process has signed
 
@@ -9,6 +10,7 @@ mod boot_signature;
 mod frames;
 mod group_proof;
 mod messages;
+mod raft;
 mod snapshots;
 
 use bytes::Bytes;
@@ -21,13 +23,15 @@ use zipnet_sim_world::random::Random;
 use self::boot_signature::BootForger;
 use self::frames::FrameForger;
 use self::group_proof::ProofForger;
+use self::raft::RaftForger;
 use self::snapshots::SnapshotForger;
+use super::overheard::Overheard;
 use super::parts::frame;
 use super::ring::Ring;
 
 /// The state of a node that sends such forgeries.
 pub(super) enum Script {
-    Signatures { random: Random, frames: FrameForger, snapshots: SnapshotForger },
+    Signatures { random: Random, frames: FrameForger, snapshots: SnapshotForger, raft: RaftForger },
     GroupProof(ProofForger),
     BootSignature(BootForger),
 }
@@ -42,12 +46,13 @@ pub(super) struct Forging<'a> {
 
 impl Script {
     /// `None` unless this module implements the deviation.
-    pub(super) fn new(deviation: Deviation, random: &Random) -> Option<Self> {
+    pub(super) fn new(deviation: Deviation, random: &Random, log: &Overheard) -> Option<Self> {
         match deviation {
             Deviation::ForgeSignatures => Some(Self::Signatures {
                 random: random.fork("signatures"),
                 frames: FrameForger::default(),
                 snapshots: SnapshotForger::default(),
+                raft: RaftForger::new(log.clone(), random.fork("raft").below(1 << 40)),
             }),
             Deviation::ForgeGroupProof => Some(Self::GroupProof(ProofForger::default())),
             Deviation::ForgeBootSignature => Some(Self::BootSignature(BootForger::default())),
@@ -58,8 +63,12 @@ impl Script {
     /// Whether an inbound message reaches the node.
     pub(super) fn hears(&mut self, from: PeerId, channel: Channel, message: &[u8]) -> bool {
         match (self, channel) {
-            (Self::Signatures { frames, .. }, Channel::Control) => {
-                frame(message).iter().for_each(|frame| frames.remember(frame));
+            (Self::Signatures { frames, raft, .. }, Channel::Control) => match frame(message) {
+                Some(zipnet_node::frame::Frame::Hello(_)) => raft.greeted(from),
+                other => other.iter().for_each(|frame| frames.remember(frame)),
+            },
+            (Self::Signatures { raft, .. }, Channel::Consensus | Channel::Bulk) => {
+                return raft.hears(from, message);
             }
             (Self::GroupProof(forger), Channel::Control) => {
                 return frame(message).is_none_or(|frame| forger.hears(from, &frame));
@@ -83,8 +92,11 @@ impl Script {
             (Self::Signatures { random, frames, .. }, Channel::Control) => {
                 encode(&frames.forge(to, frame(message)?, random)?)
             }
-            (Self::Signatures { snapshots, .. }, Channel::Bulk) => {
-                vec![snapshots.forge(to, message, node.committee?)?]
+            (Self::Signatures { snapshots, raft, .. }, Channel::Consensus | Channel::Bulk) => {
+                let mut sent = raft.forge(node.own, to, message);
+                let forged = node.committee.and_then(|config| snapshots.forge(to, message, config));
+                sent.push((channel, forged.unwrap_or_else(|| message.clone())));
+                return Some(sent);
             }
             (Self::GroupProof(forger), Channel::Control) => encode(&forger.forge(to, frame(message)?)?),
             (Self::BootSignature(forger), Channel::Protocol) => forger.forge(node, message)?,
