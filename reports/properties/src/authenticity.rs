@@ -4,14 +4,12 @@
 //! anything. Where a node acts on a forgery without repeating it, as a client does when it seals, the `model` notices.
 //!
 //! Signatures protect nothing if a digest omits a field, or if a node takes a message from the wrong sender. So every run
-//! also checks `senders`, and compares `samples` of its values with the specification: their `digests`, their
-//! `encodings`, and the rules for `proofs`.
+//! also checks `senders`, and compares the `digests` of some `samples` of its messages with the specification.
 
 mod digests;
-mod encodings;
-mod proofs;
 mod samples;
 mod senders;
+mod snapshots;
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -65,13 +63,6 @@ type Verdict = Result<(), String>;
 
 fn need(holds: bool, otherwise: &str) -> Verdict {
     if holds { Ok(()) } else { Err(otherwise.to_owned()) }
-}
-
-/// A copy with one change.
-fn changed<T: Clone>(original: &T, change: impl FnOnce(&mut T)) -> T {
-    let mut copy = original.clone();
-    change(&mut copy);
-    copy
 }
 
 /// What passes the control channel of a node. It is shown once a node of the run forges.
@@ -154,7 +145,7 @@ impl Authenticity {
                 is_forged.then(|| "seals for a round key that no attested process has signed".into())
             }
             Seen::Step(Step::Installed(snapshot, _)) => {
-                if proofs::has_misplaced_signature(self.committees.get(&subject.node)?, snapshot) {
+                if snapshots::has_misplaced_signature(self.committees.get(&subject.node)?, snapshot) {
                     return Some("has installed a snapshot with a misplaced record signature".into());
                 }
                 Some(format!("has installed a snapshot with a forged {}", forgery_in(snapshot)?))

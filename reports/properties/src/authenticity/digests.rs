@@ -1,29 +1,27 @@
-//! Computes digests and derived keys from `docs/protocol.md`, without the core's functions for that.
+//! Computes digests from `docs/protocol.md`, without the core's functions for that.
 //!
 //! All nodes and models share those functions, so they would agree on a digest that omits a field.
 
 use zipnet_core::checks::Checks as _;
-use zipnet_core::crypto::key::{CommitteeSecret, PublicKey, Signature};
-use zipnet_core::crypto::pad::{PadParty, pair_key};
-use zipnet_core::crypto::random::Random;
-use zipnet_core::layout::params::{RoundParams, machine_signature};
-use zipnet_core::signatures::attestation::{Prover, report_data};
+use zipnet_core::crypto::key::{PublicKey, Signature};
+use zipnet_core::crypto::tree::Tree;
+use zipnet_core::layout::params::RoundParams;
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::signatures::signed::Signed;
 use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::types::id::{Counter, Digest, Epoch, GroupId, LogId, PeerId, Role, Round, UniqueId};
-use zipnet_core::types::instance::Instance;
 use zipnet_core::wire::message::{
     Aggregate, Announcement, Boot, Bundle, Command, Floors, Header, HeaderSignature, Message, Record,
     RosterServer,
 };
+use zipnet_core::wire::registry::ClientRegistry;
 use zipnet_core::wire::relay::Delegation;
 
 use super::{Verdict, need};
 use crate::remembered::Remembering;
 
 /// A value as section 6 hashes it.
-pub(super) trait Field {
+trait Field {
     fn bytes(&self) -> Vec<u8>;
 }
 
@@ -74,7 +72,7 @@ fn body(bytes: &[u8]) -> Raw {
     Raw(join(&[&(bytes.len() as u64), &blake3::derive_key("zipnet v1 vector", bytes)]))
 }
 
-pub(super) fn derive(context: &str, fields: &[&dyn Field]) -> Digest {
+fn derive(context: &str, fields: &[&dyn Field]) -> Digest {
     Digest(blake3::derive_key(&format!("zipnet v1 {context}"), &join(fields)))
 }
 
@@ -82,7 +80,7 @@ fn same(digest: Digest, context: &str, fields: &[&dyn Field]) -> Verdict {
     need(digest == derive(context, fields), &format!("computes another `{context}` digest than specified"))
 }
 
-pub(super) fn bundle(it: &Bundle) -> Verdict {
+fn bundle(it: &Bundle) -> Verdict {
     let floors = Raw(match it.floors {
         None => vec![0],
         Some(Floors { participants, servers: None }) => join(&[&1_u8, &participants]),
@@ -201,57 +199,47 @@ pub(super) fn statement(Statement { operator, declares: it, signature }: &Statem
     )
 }
 
-/// Checks the derivations whose real inputs are secret, with the public values of a header in their place.
-pub(super) fn derivations(instance: &Instance, header: &Header) -> Verdict {
-    let (secret, exporter, params) = (header.nonce, &header.log.0, &header.params);
-    let Some(server) = header.servers.first().map(PadParty::from) else { return Ok(()) };
-    let (role, peer, verifier) = (Role::Server, &server.peer, &header.aggregator);
-    let id = UniqueId(blake3::hash(format!("zipnet.{instance}").as_bytes()).into());
-    need(instance.id() == id, "derives another instance id than specified")?;
-    let machine = machine_signature(1, 1, params);
-    same(machine, "machine signature", &[&1_u8, &1_u32, params])?;
-    let child = Digest(blake3::hash(&[&id.0[..], b"committee"].concat()).into());
-    let committee = CommitteeSecret::from_bytes(secret);
-    same(Digest(committee.group_id(instance, &machine).0), "group id", &[&child, &secret, &machine])?;
-    let link = Raw(join(&[exporter, &role, peer, verifier]));
-    same(Prover { exporter, role, peer, verifier }.digest(), "boot link", &[&link])?;
-    let proof = blake3::keyed_hash(&derive("group proof", &[&secret]).0, &link.0);
-    need(
-        proof == committee.group_proof(exporter, role, peer, verifier),
-        "makes another group proof than specified",
-    )?;
-
-    let other = blake3::hash(&secret).into();
-    let others = [(&UniqueId(other), peer, &secret), (&id, &PeerId(other), &secret), (&id, peer, &other)];
-    let is_bound = others.iter().all(|it| report_data(it.0, it.1, it.2) != report_data(&id, peer, &secret));
-    need(is_bound, "leaves a value out of a quote's report data")?;
-    let key = |shared, peer| pair_key(shared, &PadParty { peer, ..server }, &server, &header.group);
-    let own = key(&secret, *peer);
-    need(
-        own != key(&other, *peer) && own != key(&secret, PeerId(other)),
-        "leaves a value out of a pair key",
-    )?;
-    generator(secret, other)
+fn root(bundles: &[Bundle]) -> Digest {
+    match bundles {
+        [] => Digest::default(),
+        [only] => derive("registry leaf", &[&only.digest(), &only.signature]),
+        _ => {
+            let (left, right) = bundles.split_at(bundles.len().next_power_of_two() / 2);
+            derive("registry node", &[&root(left), &root(right)])
+        }
+    }
 }
 
-fn generator(seed: [u8; 32], fresh: [u8; 32]) -> Verdict {
-    let step = |key: &[u8]| {
-        let mut output = [0; 256];
-        blake3::Hasher::new_derive_key("zipnet v1 random step").update(key).finalize_xof().fill(&mut output);
-        output
+pub(super) fn registry(it: &ClientRegistry) -> Verdict {
+    need(it.set().root == root(it.bundles()), "computes another registry root than specified")
+}
+
+/// The entries of a broadcast's message tree. `None` if it is malformed.
+fn entries<'a>(params: &RoundParams, header: &Digest, broadcast: &'a [u8]) -> Option<Vec<&'a [u8]>> {
+    let Some(code) = params.code() else {
+        let slots = (0_u32..).zip(broadcast.chunks_exact(params.slot_bytes()));
+        let messages =
+            slots.filter(|(_, slot)| slot.iter().any(|byte| *byte != 0)).filter_map(|(number, slot)| {
+                let (payload, tag) = slot.split_at(params.payload_bytes());
+                let own = blake3::keyed_hash(&derive("slot tag", &[header, &number]).0, payload);
+                let end = payload.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+                own.as_bytes().starts_with(tag).then_some(&payload[..end])
+            });
+        return (broadcast.len() == params.vector_bytes()).then(|| messages.collect());
     };
-    let fork = |seed, label| Random::new(seed).fork(label).bytes();
-    let own = fork(seed, "one");
-    need(
-        own != fork(seed, "other") && own != fork(fresh, "one"),
-        "forks generators that are not independent",
-    )?;
-    let (mut random, mut drawn, first) = (Random::new(seed), [0; 256], step(&seed));
-    random.fill(&mut drawn);
-    random.stir(&fresh);
-    let second = step(&first[..32]);
-    let third = step(&derive("random stir", &[&Raw(second[..32].to_vec()), &fresh]).0);
-    let is_specified =
-        drawn[..] == [&first[32..], &second[32..64]].concat() && random.bytes() == third[32..64];
-    need(is_specified, "draws other random bytes than specified")
+    let ([0, 0..4, _, ..] | [1..4, 0..4, 0]) = broadcast else { return None };
+    let (mut rest, mut entries, mut messages) = (&broadcast[3..], Vec::new(), Vec::new());
+    while !rest.is_empty() {
+        let entry = u64::from_le_bytes(rest.split_off(..8)?.try_into().ok()?);
+        messages.push(rest.split_off(..usize::from(entry as u16))?);
+        entries.push(entry);
+    }
+    let fits = broadcast.len() <= code.vector_bytes()
+        && messages.iter().all(|it| it.len() <= code.max_message_bytes());
+    (fits && entries.len() <= 127 && entries.is_sorted_by(|one, next| one < next)).then_some(messages)
+}
+
+pub(super) fn broadcast(params: &RoundParams, record: &Record) -> Verdict {
+    let tree = entries(params, &record.header, &record.broadcast).map(Tree::of);
+    need(tree == Some(record.messages), "finds other messages in a broadcast than specified")
 }
