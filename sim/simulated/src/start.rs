@@ -1,8 +1,8 @@
 //! Starts a node's process from its variables and files, and tells the properties its settings.
 //!
-//! - `manual`: the values and warnings that its settings must give
-//! - `edits`: the wrong and borderline settings that its operator tries
+//! `manual` has the values and warnings that the settings must give.
 
+#[cfg(test)]
 mod edits;
 mod manual;
 
@@ -62,7 +62,7 @@ impl Machines {
         let build = machine.build;
         let program = Program { role, is_reader: self.cast.reads(node), build };
         let mut configured = program.configure(&env);
-        let mut as_promised = configured.iter().try_for_each(|it| program.check(&env, it, Vec::new()));
+        let as_promised = configured.iter().try_for_each(|it| program.check(&env, it, Vec::new()));
         let group = configured.as_ref().ok().and_then(|(config, _)| config.group());
         if let (Ok((config, _)), Some(group)) = (&configured, group) {
             let instance = config.instance.id();
@@ -119,11 +119,6 @@ impl Machines {
                 part.requires_countersignatures = requires;
             }
             self.collector.look(node, now, Seen::Configured(config));
-        }
-        if self.cast.is_on_trial(node) {
-            let variables = self.cast.variables(node, hint, &|node| self.address(node));
-            let random = &mut self.simulation.random(&format!("edits {}", self.starts));
-            as_promised = as_promised.and_then(|()| edits::try_all(program, variables, random));
         }
         let application = reads.then(|| self.application(node));
         let machine = self.machines.get_mut(node).expect("machines are never taken away");

@@ -326,11 +326,6 @@ impl Cast {
         member.before_trial = Some((member.env.clone(), member.peer));
     }
 
-    /// Whether the node's next or current process is that of a `try-start`.
-    pub fn is_on_trial(&self, node: NodeId) -> bool {
-        self.get(node).before_trial.is_some()
-    }
-
     /// Restores the variables that [`Cast::begin_trial`] saved.
     pub(crate) fn end_trial(&mut self, node: NodeId) {
         let member = self.get_mut(node);

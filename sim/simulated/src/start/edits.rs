@@ -1,5 +1,4 @@
-//! Before a `try-start`, the operator edits the node's settings in the ways of `edits.txt`, most of which a scenario
-//! cannot express. Each attempt ends when the program has read its settings, so it takes no simulated time.
+//! Tests how each program reacts to the wrong and borderline settings of `edits.txt`.
 
 use std::collections::BTreeMap;
 
@@ -7,13 +6,12 @@ use zipnet_core::checks::Strict;
 use zipnet_core::layout::coded::Code;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::signatures::descriptor::{Declaration, Operators};
-use zipnet_core::types::id::PeerId;
+use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::instance::Instance;
 use zipnet_facts::untrusted::is_hidden;
 use zipnet_facts::variable as var;
 use zipnet_node::config::{Build, read_files};
 use zipnet_node::descriptor::{Descriptor, Required};
-use zipnet_sim_world::random::Random;
 use zipnet_sim_world::util::identity_of;
 
 use super::manual::{Env, Program, expect_lines};
@@ -21,28 +19,29 @@ use super::manual::{Env, Program, expect_lines};
 const EDITS: &str = include_str!("edits.txt");
 const GATE: &str = "MANIFEST=./manifest; RELEASE_KEY={a}; COLLATERAL=./collateral; ATTESTATION=tdx";
 
-/// The operator first removes these, because they limit the values of other variables.
-const CONSTRAINING: [&str; 7] = [
-    var::UNIVERSE,
-    var::MESSAGE,
-    var::RELAYS,
-    var::RELAY_OF,
-    var::GATED_CLIENTS,
-    var::GATED_READERS,
-    var::REQUIRE_COUNTERSIGNATURES,
-];
+#[test]
+fn each_program_reacts_to_its_settings_as_documented() {
+    let programs = Role::ALL.map(|role| (role, false)).into_iter().chain([(Role::Client, true)]);
+    for (role, is_reader) in programs {
+        let program = Program { role, is_reader, build: Build::CURRENT };
+        try_all(program).unwrap_or_else(|flaw| panic!("the {} {flaw}", role.name()));
+    }
+}
 
-/// Tries each edit on these variables, which name no files. Returns the first wrong reaction.
-pub(super) fn try_all(program: Program, mut env: Env, random: &mut Random) -> Result<(), String> {
-    let program = Program { build: Build::CURRENT, ..program };
-    env.retain(|name, _| !CONSTRAINING.contains(&name.as_str()));
-    let Ok((config, _)) = program.configure(&env) else { return Ok(()) };
+/// Returns the first wrong reaction.
+fn try_all(program: Program) -> Result<(), String> {
+    let mut env = Env::from([
+        (var::INSTANCE.to_owned(), "acme.mainnet".to_owned()),
+        (var::SECRET.to_owned(), "5a".repeat(32)),
+    ]);
+    if program.role == Role::Server {
+        env.insert(var::COMMITTEE_SECRET.to_owned(), "c3".repeat(32));
+    }
+    let (config, _) = program.configure(&env).expect("these settings are valid");
     let operator = Operator { program, words: words(&config.instance, &env[var::SECRET]), env };
     let letter = if program.is_reader { "r" } else { &program.role.name()[..1] };
     let rows = EDITS.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once(' '));
-    let (slow, quick): (Vec<_>, Vec<_>) =
-        rows.filter(|(who, _)| who.contains(letter)).partition(|(who, _)| who.ends_with('!'));
-    for (_, row) in quick.iter().chain(random.pick(&slow)) {
+    for (_, row) in rows.filter(|(who, _)| who.contains(letter)) {
         let row = row.trim().replace("{gate}", GATE);
         let (edits, reaction) = row.split_once(" -> ").unwrap_or((&row, "warned"));
         let mut edits = Vec::from_iter(edits.split("; ").map(Edit::parse));
