@@ -307,6 +307,15 @@ fn an_edited_position_is_named() {
 }
 
 #[test]
+fn a_position_whose_round_is_too_early_continues_after_its_record() {
+    let log = pinned(1, 1..=6);
+    let mut world = World::new([archive(&log)]);
+    let edited = Position::new(log[0].record.log, Round(2), log[2].digest);
+    assert_eq!(world.read(&[edited], &[&log[5]], &[]), "r4 r5 r6");
+    assert!(world.warnings.starts_with("the saved position does not match"), "{}", world.warnings);
+}
+
+#[test]
 fn a_writer_that_is_killed_at_any_change_loses_nothing() {
     let (all, memory) =
         ([pinned(1, [1, 2, 1024, 1025, 1026]), pinned(2, [1, 2])].concat(), Memory::default());

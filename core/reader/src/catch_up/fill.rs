@@ -124,6 +124,12 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
                         self.deliver_archived(signed, true, fetched.params).await;
                         (searched, missing) = (0, 0);
                     }
+                    // A walk from the position's own record would be empty, and would be repeated forever.
+                    Ok(Some(_)) if matches!(start, Start::After(_, own) if own == entry.digest) => {
+                        self.warn_of_position(log);
+                        let cursor = self.cursor(log);
+                        (cursor.start, cursor.is_resumed) = (Start::After(entry.round, entry.digest), false);
+                    }
                     Ok(Some(_)) => {
                         let anchor = Link { round: entry.round, digest: entry.digest };
                         beyond.anchor =
@@ -183,18 +189,15 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
     async fn read_walk(&mut self, log: LogId, walk: &Walk, anchor: Link) {
         let oldest = walk.spans().next().map_or(after(anchor.round), |span| span.first);
         let name = log.short();
-        match (walk.progress(), self.cursor(log).start) {
-            (Progress::Forked, Start::After(round, _)) if self.cursor(log).is_resumed => self.warn(format!(
-                "the saved position does not match log {name}, which has another record of {round} or none. To read \
-                 rounds again, start from a round instead of editing the position"
-            )),
-            (Progress::Forked, _) => {
+        match walk.progress() {
+            Progress::Forked if self.cursor(log).is_resumed => self.warn_of_position(log),
+            Progress::Forked => {
                 self.warn(format!("{oldest} of log {name} does not descend from the last record that was read"));
             }
-            (Progress::Needs(_), _) if !self.archives.is_empty() => self.warn(format!(
+            Progress::Needs(_) if !self.archives.is_empty() => self.warn(format!(
                 "records before {oldest} of log {name} are unverified: no archive links them to the verified chain"
             )),
-            (Progress::Needs(_) | Progress::Complete, _) => {}
+            Progress::Needs(_) | Progress::Complete => {}
         }
         if walk.progress() != Progress::Complete {
             self.skip(log, oldest).await;
@@ -209,6 +212,16 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
                     }
                 }
             }
+        }
+    }
+
+    fn warn_of_position(&mut self, log: LogId) {
+        if let Start::After(round, _) = self.cursor(log).start {
+            self.warn(format!(
+                "the saved position does not match log {}, which has another record of {round} or none. To read \
+                 rounds again, start from a round instead of editing the position",
+                log.short()
+            ));
         }
     }
 
