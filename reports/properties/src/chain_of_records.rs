@@ -26,6 +26,8 @@ pub struct ChainOfRecords {
     links: Recent<Digest, Digest>,
     /// By node: the log and round of the last record that its process has reported, unless facts are missing since.
     told: LiteMap<usize, (LogId, Round)>,
+    /// By node: the last record that it finalized while it was Byzantine. Perhaps no honest node has reported it.
+    unverified: LiteMap<usize, Digest>,
     /// The nodes whose start was observed.
     started: BTreeSet<usize>,
     /// By reader: the rounds whose records it has shown, in the log of the last one.
@@ -61,6 +63,7 @@ impl ChainOfRecords {
             ));
         }
         let told = self.told.insert(subject.node, (end.log, end.round));
+        let resumes = self.unverified.remove(&subject.node) == Some(end.previous);
         let known = self.known.entry(end.log).or_default();
         let (last, before) =
             known.last_key_value().map(|(round, digest)| (*round, *digest)).unwrap_or_default();
@@ -78,7 +81,7 @@ impl ChainOfRecords {
             self.cases += 1;
             return Ok(());
         }
-        if self.missing && !follows && !is_other {
+        if (self.missing || resumes) && !follows && !is_other {
             return Ok(());
         }
         Err(format!(
@@ -130,6 +133,7 @@ impl Property for ChainOfRecords {
                 self.missing |= !self.started.contains(&subject.node);
                 return self.judge(subject, end);
             }
+            Some(Fact::RoundFinalized { end }) => _ = self.unverified.insert(subject.node, end.record),
             _ => {}
         }
         Ok(())
@@ -206,6 +210,18 @@ mod tests {
         judge.fact("server-1", again(first.finalized())).expect("nobody has seen it happen");
         judge.fact("server-2", record(2, first.0.digest()).finalized()).expect("the next");
         judge.fact("server-1", again(record(3, Digest([1; 32])).finalized())).expect_err("another past");
+    }
+
+    #[test]
+    fn a_server_that_is_honest_again_continues_its_own_chain() {
+        let first = record(1, Digest::default());
+        let second = record(2, first.0.digest());
+        for (previous, is_fine) in [(second.0.digest(), true), (Digest([1; 32]), false)] {
+            let mut judge = judge();
+            judge.fact("server-1", first.finalized()).expect("the first");
+            judge.lie("server-1", second.finalized()).expect("it is not judged");
+            assert_eq!(judge.fact("server-1", record(3, previous).finalized()).is_ok(), is_fine);
+        }
     }
 
     #[test]

@@ -44,6 +44,8 @@ const CHECKED_EVERY: Duration = Duration::from_secs(1);
 pub struct Statuses {
     /// The running processes that have never been Byzantine, by node.
     processes: BTreeMap<usize, Process>,
+    /// The logs that were started or have had a round.
+    logs: BTreeSet<LogId>,
     /// The newest round of each log.
     openings: BTreeMap<LogId, Opening>,
     /// The rounds, of any log, for which an aggregator has sent an aggregate.
@@ -113,9 +115,11 @@ impl Statuses {
                 self.processes.remove(&subject.node);
             }
             Seen::Status(view) => return self.read(now, subject.node, view),
+            Seen::Fact(Fact::LogStarted { log }) if self.faults.simulated => _ = self.logs.insert(*log),
             Seen::Fact(fact @ Fact::RoundOpened { log, round, .. })
                 if self.faults.simulated && self.openings.get(log).is_none_or(|it| it.round < *round) =>
             {
+                self.logs.insert(*log);
                 self.openings.extend(Opening::of(fact).map(|opening| (*log, opening)));
             }
             _ => {}

@@ -154,11 +154,18 @@ fn true_rows(view: &View) -> Rows {
         rows.extend(view.aggregator.iter().map(|peer| row(peer, "aggregator")));
         rows.extend(view.standbys.iter().map(|peer| row(peer, "standby")));
     } else {
-        rows.extend(view.roster.iter().chain(&view.linked).map(|peer| row(peer, "server")));
+        // A server that the operator has named as a relay by mistake is shown as one.
+        let is_relay = |peer: &PeerId| view.relays.iter().any(|(relay, _)| relay == peer);
+        let servers = view.roster.iter().chain(&view.linked).filter(|peer| !is_relay(peer));
+        rows.extend(servers.map(|peer| row(peer, "server")));
         rows.insert(row(&view.me, "aggregator"));
-        rows.extend(
-            view.relays.iter().map(|(peer, it)| (peer.to_string(), "relay".to_owned(), it.is_some())),
-        );
+        for (relay, clients) in &view.relays {
+            rows.insert((
+                relay.to_string(),
+                "relay".to_owned(),
+                clients.is_some() || view.linked.contains(relay),
+            ));
+        }
     }
     rows
 }

@@ -163,7 +163,7 @@ fn check_header(Reading { view, own, all, .. }: &Reading<'_>) -> Result<(), Stri
         own.contributed == Some(it.round) && (own.log == Some(it.log) || it.aggregator == own.peer)
     };
     // An aggregator's facts do not name the log.
-    let is_certain = !all.faults.byzantine && (own.log.is_some() || all.openings.len() == 1);
+    let is_certain = !all.faults.byzantine && (own.log.is_some() || all.logs.len() == 1);
     let Some(opening) = all.openings.values().find(is_own).filter(|_| is_certain) else { return Ok(()) };
     if opening.aggregator == own.peer && view.aggregator != Some(own.peer) && own.was_hindered {
         return Ok(());
