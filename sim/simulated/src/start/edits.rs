@@ -37,7 +37,8 @@ fn try_all(program: Program) -> Result<(), String> {
     if program.role == Role::Server {
         env.insert(var::COMMITTEE_SECRET.to_owned(), "c3".repeat(32));
     }
-    let (config, _) = program.configure(&env).expect("these settings are valid");
+    let (config, _) =
+        program.configure(&env).map_err(|errors| format!("refuses to start with {errors:?}"))?;
     let operator = Operator { program, words: words(&config.instance, &env[var::SECRET]), env };
     let letter = if program.is_reader { "r" } else { &program.role.name()[..1] };
     let rows = EDITS.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once(' '));
