@@ -173,6 +173,7 @@ impl<H: Host> Status<H> for ReaderDriver<H> {
         Some(NodeView::Reader(ReaderView {
             common: endpoint.common_view(progress, endpoint.links.peers(Role::Aggregator).next()),
             linked: endpoint.linked_listeners(),
+            standbys: endpoint.links.peers(Role::Aggregator).skip(1).collect(),
             disconnected_for: self.warnings.disconnected_for(now),
             log: self.runner.machine.tip().map(|(log, ..)| log),
             behind_start: self.behind_start(),

@@ -152,6 +152,7 @@ impl From<NodeView> for View {
             NodeView::Reader(reader) => Self {
                 reads: true,
                 linked: reader.linked,
+                standbys: reader.standbys,
                 unbonded: reader.disconnected_for,
                 log: reader.log,
                 behind_start: reader.behind_start,
@@ -231,6 +232,7 @@ impl From<&View> for NodeView {
             (Role::Client, _) if view.reads => Self::Reader(ReaderView {
                 common,
                 linked: view.linked.clone(),
+                standbys: view.standbys.clone(),
                 disconnected_for: view.unbonded,
                 log: view.log,
                 behind_start: view.behind_start,

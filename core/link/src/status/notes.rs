@@ -226,11 +226,15 @@ fn of_reader(view: &ReaderView, notes: &mut Notes) {
                  only on request"
                     .to_owned(),
             ),
-            Some(aggregator) if view.linked.iter().all(|peer| *peer == aggregator) => notes.add(
-                "no-server-linked",
-                &[aggregator],
-                "no server is linked: the aggregator alone decides which broadcasts are seen".to_owned(),
-            ),
+            Some(aggregator)
+                if view.linked.iter().all(|peer| *peer == aggregator || view.standbys.contains(peer)) =>
+            {
+                notes.add(
+                    "no-server-linked",
+                    &Vec::from_iter(view.linked.iter().copied()),
+                    "no server is linked: the aggregator alone decides which broadcasts are seen".to_owned(),
+                )
+            }
             Some(_) => {}
         }
     }

@@ -14,6 +14,8 @@ pub struct ReaderView {
     pub common: CommonView,
     /// The linked servers and aggregators.
     pub linked: BTreeSet<PeerId>,
+    /// The linked aggregators besides [`CommonView::aggregator`].
+    pub standbys: Vec<PeerId>,
     /// How long the reader has been without any link.
     pub disconnected_for: Duration,
     /// The log that the reader follows.

@@ -63,6 +63,7 @@ pub struct View {
     /// All entries of that variable, if there are several.
     pub listed: Vec<PeerId>,
     /// The entries that may take over. Empty while the operator has approved an aggregator outside the list.
+    /// For a reader, the linked aggregators besides the first.
     pub standbys: Vec<PeerId>,
     /// An aggregator's relays, each with its number of clients if it is linked and accepted.
     pub relays: Vec<(PeerId, Option<usize>)>,
