@@ -157,10 +157,14 @@ impl Counters {
 
     /// Checks a page in the Prometheus text format. A counter that the log does not explain must be zero.
     pub(super) fn check(&self, now: Time, page: &str) -> Result<(), String> {
-        let lines = page.lines().filter(|line| !line.starts_with('#'));
-        let mut shown: BTreeMap<_, _> = lines
-            .map(|line| parse(line).ok_or_else(|| format!("shows the malformed metric {line:?}")))
-            .collect::<Result<_, _>>()?;
+        let mut shown = BTreeMap::new();
+        for line in page.lines().filter(|line| !line.starts_with('#')) {
+            let (series, value) =
+                parse(line).ok_or_else(|| format!("shows the malformed metric {line:?}"))?;
+            if shown.insert(series, value).is_some() {
+                return Err(format!("shows {}{} twice", series.0, series.1));
+            }
+        }
         let sum = |name| {
             shown.iter().filter(|((it, _), _)| *it == name).map(|(_, value)| *value).reduce(|a, b| a + b)
         };
@@ -268,6 +272,10 @@ mod tests {
         counters.see(now, peer("server-1"), &opened(1, 1));
         let page = "# HELP\nzipnet_rounds_opened_total{instance_name=\"a b\"} 1\n";
         assert_eq!(counters.check(now, page), Ok(()));
+        assert_eq!(
+            counters.check(now, &page.repeat(2)).unwrap_err(),
+            "shows zipnet_rounds_opened_total twice"
+        );
         assert_eq!(
             counters.check(now, "").unwrap_err(),
             "lacks zipnet_rounds_opened_total, for which its log gives 1"
