@@ -145,7 +145,8 @@ impl Authenticity {
                 is_forged.then(|| "seals for a round key that no attested process has signed".into())
             }
             Seen::Step(Step::Installed(snapshot, _)) => {
-                if snapshots::has_misplaced_signature(self.committees.get(&subject.node)?, snapshot) {
+                let committee = self.committees.get(&subject.node);
+                if committee.is_some_and(|it| snapshots::has_misplaced_signature(it, snapshot)) {
                     return Some("has installed a snapshot with a misplaced record signature".into());
                 }
                 Some(format!("has installed a snapshot with a forged {}", forgery_in(snapshot)?))
