@@ -12,6 +12,7 @@ use zipnet_core::wire::broadcast;
 use zipnet_core::wire::message::{Message, Record, RecordSignature};
 
 use super::Reader;
+use crate::model::log::rule;
 use crate::model::signatures::is_record_signed;
 use crate::model::turn::{Turn, Verdict, need};
 use crate::model::words::{are_most, is_roster, signers};
@@ -77,10 +78,6 @@ impl Open {
     fn is_confirmed(&self) -> bool {
         self.signers.len() == self.record.servers.len()
     }
-}
-
-fn demand(holds: bool, otherwise: Refused) -> Result<(), Refused> {
-    if holds { Ok(()) } else { Err(otherwise) }
 }
 
 impl Log {
@@ -234,7 +231,7 @@ impl Reader {
 
     fn receive(&mut self, received: Option<&(PeerId, Message)>) -> Result<(), Refused> {
         let (from, message) = received.ok_or(Refused::Malformed)?;
-        demand(self.duties.peers.contains_key(from), Refused::WrongRole)?;
+        rule(self.duties.peers.contains_key(from), Refused::WrongRole)?;
         match message {
             Message::Record { record, signatures } => self.take_record(record, signatures),
             Message::RecordSigned { signatures } => {
@@ -255,14 +252,14 @@ impl Reader {
         let (config, trusted) = (&self.config, self.trusted().unwrap_or(servers).clone());
         let listed = trusted.iter().filter(|server| servers.contains(server)).count();
         let floor = config.min_servers.map_or(config.pins.len(), |floor| floor as usize);
-        demand(broadcast::fits(&config.params, &record.broadcast), Refused::WrongLength)?;
-        demand(round.0 > 0, Refused::WrongRound)?;
-        demand(is_roster(servers), Refused::UnsortedRoster)?;
-        demand(!self.pins.suspended && listed >= config.pins.len(), Refused::PinMissing)?;
-        demand(servers.len() >= floor, Refused::RosterTooSmall)?;
-        demand(are_most(listed, trusted.len()), Refused::WrongRoster)?;
+        rule(broadcast::fits(&config.params, &record.broadcast), Refused::WrongLength)?;
+        rule(round.0 > 0, Refused::WrongRound)?;
+        rule(is_roster(servers), Refused::UnsortedRoster)?;
+        rule(!self.pins.suspended && listed >= config.pins.len(), Refused::PinMissing)?;
+        rule(servers.len() >= floor, Refused::RosterTooSmall)?;
+        rule(are_most(listed, trusted.len()), Refused::WrongRoster)?;
         let signers = signers(signatures, record, digest);
-        demand(signers.len() == signatures.len(), Refused::BadSignature)?;
+        rule(signers.len() == signatures.len(), Refused::BadSignature)?;
         let theirs = Vec::from_iter(trusted.iter().copied().filter(|server| signers.contains(server)));
         if known.is_some() {
             return Err(self.conflict(id, round, digest, &theirs));
@@ -273,14 +270,14 @@ impl Reader {
             && are_most(theirs.len(), trusted.len())
             && (operators.is_empty() || are_most(operators.iter().filter(agrees).count(), operators.len()))
             && (local.is_empty() || agrees(&local));
-        demand(is_believed, Refused::BadSignature)?;
-        demand(broadcast::matches_tree(&config.params, record), Refused::Malformed)?;
+        rule(is_believed, Refused::BadSignature)?;
+        rule(broadcast::matches_tree(&config.params, record), Refused::Malformed)?;
         let (room, duties) = (self.room(), &mut self.duties);
         duties.is_answered = true;
         if duties.logs.len() >= 64 && !duties.logs.contains_key(&id) {
             let newest = duties.newest.as_ref().map(|(newest, ..)| *newest);
             duties.logs.retain(|id, log| log.last.is_some() || Some(*id) == newest);
-            demand(duties.logs.len() < 64, Refused::TooMany)?;
+            rule(duties.logs.len() < 64, Refused::TooMany)?;
         }
         let first =
             if duties.logs.is_empty() { config.from } else { duties.has_position.then_some(Round(1)) };
@@ -292,7 +289,7 @@ impl Reader {
         }
         if log.last.is_some_and(|(last, _)| round < last) {
             let around = log.accepted.range(..round).next_back().zip(log.accepted.range(round..).next());
-            return demand(
+            return rule(
                 around.is_none_or(|((_, before), (_, after))| before.0 != after.1),
                 Refused::WrongRound,
             );
@@ -323,7 +320,7 @@ impl Reader {
             Some(_) => {
                 let roster = self.duties.newest.iter().flat_map(|(.., roster)| roster);
                 let is_trusted = roster.chain(&self.config.pins).any(|server| *server == one.server);
-                demand(is_trusted && is_record_signed(one), Refused::BadSignature)?;
+                rule(is_trusted && is_record_signed(one), Refused::BadSignature)?;
                 Err(self.conflict(one.log, one.round, one.record, &[one.server]))
             }
         }
@@ -334,7 +331,7 @@ impl Reader {
         let Some(log) = self.duties.logs.get_mut(&id) else { return Ok(()) };
         let Some(open) = log.open.get_mut(&round) else { return Ok(()) };
         let added = signers(all, &open.record, open.digest);
-        demand(added.len() == all.len(), Refused::BadSignature)?;
+        rule(added.len() == all.len(), Refused::BadSignature)?;
         open.signers.extend(added);
         let (digest, theirs) = (open.digest, trusted.get_or_insert_default());
         theirs.retain(|server| open.signers.contains(server));
