@@ -5,7 +5,7 @@
 //!
 //! - Every server of the roster has signed it.
 //! - The roster meets the client's floor, contains every pin and, if required, passes attestation.
-//! - The client set contains the client's current keys.
+//! - The client set contains the client's current or next round key.
 //! - The round is above every round that the client has sealed in this log.
 //!
 //! The envelope goes only to the aggregator that the header names, or to a relay of that aggregator, and is sealed only
@@ -26,17 +26,18 @@ use zeroize::Zeroize;
 use self::attestation::Attestations;
 use self::baseline::Baseline;
 use self::countersignatures::Requirement;
+use self::keys::Keys;
 use self::relays::Relays;
 use self::send_queue::{Phase, SendQueue};
 pub use self::series::SERIES_PATIENCE;
 use self::series::{Part, Participation};
 use self::standbys::Standbys;
+use self::timing::{Delay, Streak};
 use crate::checks::Checks;
 use crate::committee::FAREWELLS_KEPT;
 use crate::crypto::pad::PadParty;
 use crate::layout::params::RoundParams;
 use crate::layout::slot::Payload;
-use crate::machine::own_bundle::OwnBundle;
 use crate::machine::{self, Deadline, Done, Effect, Handled, Outbox, RequestId};
 use crate::signatures::descriptor::Pins;
 use crate::signatures::signed::SignedRecord;
@@ -52,12 +53,15 @@ mod baseline;
 mod countersignatures;
 mod header_policy;
 mod invariants;
+mod keys;
 mod records;
 mod relays;
 mod requests;
 mod send_queue;
+mod senders;
 mod series;
 mod standbys;
+mod timing;
 
 /// A client's configuration.
 #[derive(Clone, Debug)]
@@ -84,15 +88,16 @@ pub struct Config {
     pub queue_max: usize,
     /// The resend interval: the delay before an unanswered message is sent again.
     pub resend: Duration,
-    /// The age at which the round key is replaced, between rounds.
+    /// The age of a round key at which the next one is prepared. The first key has between half and all of it.
     pub rekey_after: Duration,
-    /// The age at which the round key is replaced even during a round, so that an aggregator cannot keep it alive by
-    /// never ending one.
+    /// The age at which a round key is wiped even during a round, so that an aggregator cannot keep it alive by never
+    /// registering the next one.
     pub key_age_max: Duration,
 }
 
 impl Config {
-    /// How much earlier than `rekey_after` the round key is replaced if a round ends then: five default round periods.
+    /// An eighth of `rekey_after`, but at most 15 s. The client does not use it.
+    #[deprecated = "a client keeps its round key until a header lists the next one"]
     #[must_use]
     pub fn rekey_lead(&self) -> Duration {
         self.rekey_after.checked_div(8).unwrap_or_default().min(Duration::from_secs(15))
@@ -103,7 +108,8 @@ impl Config {
 #[derive(Clone)]
 #[expect(clippy::large_enum_variant, reason = "an input lives for one call")]
 pub enum Input {
-    /// An input that all roles share. After a stop, the outcomes of pending messages are not reported.
+    /// An input that all roles share. A stop reports the messages that are in no envelope as `Outcome::Dropped`, in
+    /// round 0. The outcomes of the others are not reported.
     Common(machine::Input),
     /// Queues a message. Check [`Client::accepts`] first: an unacceptable message is reported as refused and discarded.
     Publish {
@@ -121,6 +127,9 @@ pub enum Input {
     /// Messages go only into rounds whose header requires at least this many participants (`ZIPNET_MIN_PARTICIPANTS`).
     /// Other rounds get cover traffic.
     ParticipantFloor(u32),
+    /// The mean number of rounds that a message waits (`ZIPNET_SEND_DELAY`). In each round in which the client may
+    /// write, it does so with a probability of one in this number plus one.
+    SendDelay(u32),
     /// Accepts headers, disclaimers and records only with the [countersignatures](crate::signatures::countersign) of
     /// their whole roster (`ZIPNET_REQUIRE_COUNTERSIGNATURES`). Implies [`Config::gates_servers`]. Must precede the
     /// first link.
@@ -149,6 +158,7 @@ impl fmt::Debug for Input {
             Self::Publish { request, payload } => write!(f, "Publish({request:?}, {} bytes)", payload.len()),
             Self::Expire { request } => write!(f, "Expire({request:?})"),
             Self::ParticipantFloor(floor) => write!(f, "ParticipantFloor({floor})"),
+            Self::SendDelay(rounds) => write!(f, "SendDelay({rounds})"),
             Self::RequireCountersignatures => f.write_str("RequireCountersignatures"),
             Self::Relays(relays) => write!(f, "Relays({relays:?})"),
             Self::ServerJudged { server, admitted } => {
@@ -194,9 +204,7 @@ pub struct Client<C> {
     checks: C,
     /// The latest time that this machine was given.
     now: Time,
-    bundle: OwnBundle,
-    rekey_at: Time,
-    key_ends_at: Time,
+    keys: Keys,
     /// The payload of cover traffic.
     blank: Payload,
     /// The linked peers that claim to be aggregators, including relays.
@@ -207,8 +215,6 @@ pub struct Client<C> {
     elsewhere_due: Time,
     standbys: Standbys,
     relays: Relays,
-    /// The current bundle was in a header's client set.
-    enrolled: bool,
     /// The aggregator has said that servers refuse this client.
     barred: bool,
     bundle_due: Time,
@@ -220,9 +226,14 @@ pub struct Client<C> {
     /// A header that is not trusted yet. A late farewell, attestation result or countersignature may make it
     /// acceptable.
     held: Option<(PeerId, LiveHeader, Option<Proof>)>,
+    /// The header that was held last, and until when it has precedence; see [`Client::yields_to_held`].
+    held_until: (Digest, Time),
     attestations: Attestations,
     requirement: Option<Box<Requirement>>,
     queue: SendQueue,
+    delay: Delay,
+    /// `None` after an absence.
+    streak: Option<Streak>,
     /// Envelopes of `log` whose rounds have no confirmed record yet, by round and header.
     awaited: BTreeMap<(Round, Digest), Awaited>,
     current: Option<Current>,
@@ -318,25 +329,25 @@ impl<C: Checks> Client<C> {
             config,
             checks,
             now: Time::default(),
-            bundle: OwnBundle::default(),
-            rekey_at: Time::NEVER,
-            key_ends_at: Time::NEVER,
+            keys: Keys::new(),
             blank,
             aggregators: BTreeSet::new(),
             named: None,
             elsewhere_due: Time::default(),
             standbys: Standbys::default(),
             relays: Relays::default(),
-            enrolled: false,
             barred: false,
             bundle_due: Time::default(),
             log: None,
             sealed: BTreeMap::new(),
             baseline: Baseline::default(),
             held: None,
+            held_until: Default::default(),
             attestations: Attestations::default(),
             requirement: None,
             queue: SendQueue::default(),
+            delay: Delay::default(),
+            streak: None,
             awaited: BTreeMap::new(),
             current: None,
             series: Participation::default(),
@@ -383,6 +394,7 @@ impl<C: Checks> Client<C> {
                 self.aggregators.remove(&peer);
                 self.standbys.introduced.remove(&peer);
                 self.relays.delegations.remove(&peer);
+                self.streak.take_if(|streak| streak.recipient == peer);
             }
             Input::Common(machine::Input::Done(done)) => self.done(done, out),
             Input::Publish { request, mut payload } => {
@@ -397,6 +409,10 @@ impl<C: Checks> Client<C> {
                 return self.check();
             }
             Input::ParticipantFloor(floor) => self.participant_floor = floor,
+            Input::SendDelay(rounds) => {
+                self.delay.rounds = rounds;
+                self.delay.toss(out);
+            }
             Input::Relays(relays) => self.relays.listed = relays,
             Input::RequireCountersignatures => self.require_countersignatures(),
             Input::ServerJudged { server, admitted } => {
@@ -406,6 +422,7 @@ impl<C: Checks> Client<C> {
             }
             Input::Common(machine::Input::Stop) => {
                 self.stopped = true;
+                self.queue.drop_unsent(out);
                 out.push(Effect::Stopped);
                 return;
             }
@@ -436,13 +453,12 @@ impl<C: Checks> Client<C> {
     /// When to call `handle` with `Tick` if nothing else happens first, and what for.
     #[must_use]
     pub fn deadline(&self) -> Deadline {
-        let (now, mut deadline) = (self.now, Deadline::NONE);
+        let mut deadline = Deadline::NONE;
         if self.stopped {
             return deadline;
         }
-        let own_bundle = || self.bundle.awaited();
-        if self.introduces_itself() {
-            deadline = deadline.or_from(now, self.bundle_due, "a place in the client registry", own_bundle);
+        if self.bundle_to_register().is_some() {
+            deadline = deadline.or(self.bundle_due, "a place in the client registry");
         }
         deadline = deadline.or(self.introductions_due(), "a header");
         if self.wanted_records().is_some() {
@@ -454,11 +470,7 @@ impl<C: Checks> Client<C> {
         for until in self.awaited.values().filter_map(|awaited| awaited.disclaimed_until) {
             deadline = deadline.or(until, "the disclaimers of an abandoned round");
         }
-        deadline = deadline.or(self.series.leaves_at(), "a repeat");
-        if self.between_rounds() {
-            deadline = deadline.or(self.rekey_at, "a fresh round key");
-        }
-        deadline.or_from(now, self.key_ends_at, "the end of the round key", own_bundle)
+        self.key_deadline(deadline.or(self.series.leaves_at(), "a repeat"))
     }
 
     /// Checks whether [`Input::Publish`] would accept this message.
@@ -478,16 +490,16 @@ impl<C: Checks> Client<C> {
         }
     }
 
-    /// This process's bundle, once made.
+    /// The bundle of the current round key, once made.
     #[must_use]
     pub fn bundle(&self) -> Option<&Bundle> {
-        self.bundle.get()
+        self.keys.current.get()
     }
 
-    /// Whether the current bundle was in the last header's client set.
+    /// Whether the current round key was in the last header's client set.
     #[must_use]
     pub fn is_enrolled(&self) -> bool {
-        self.enrolled
+        self.keys.listed.is_some()
     }
 
     /// The aggregator that the newest trusted header names, if this client has no link with it.
@@ -566,8 +578,8 @@ impl<C: Checks> Client<C> {
         if let Some(requirement) = &mut self.requirement {
             requirement.linked(self.now);
         }
-        match self.bundle.get().cloned() {
-            Some(bundle) if self.enrolled => {
+        match self.keys.newest().cloned() {
+            Some(bundle) if self.keys.unlisted().is_none() => {
                 if self.addressees().contains(&peer) {
                     out.send(peer, &Message::Bundle(bundle));
                 }
@@ -596,7 +608,7 @@ impl<C: Checks> Client<C> {
         let known = self.aggregators.contains(&from);
         match message {
             Message::LiveFor { live, place } if known => self.live(from, *live, place, out),
-            Message::BundleRefused { reason, last } if known => self.bundle_refused(reason, last, out),
+            Message::BundleRefused { reason, last } if known => self.bundle_refused(from, reason, last, out),
             Message::Record { record, signatures } if known => self.record(record, &signatures, out),
             Message::RecordSigned { signatures } if known => self.record_signed(&signatures, out),
             Message::Retired { announcements } if known => self.farewell(&announcements, out),
@@ -608,19 +620,9 @@ impl<C: Checks> Client<C> {
     #[expect(clippy::wildcard_enum_match_arm, reason = "other results need no action in this role")]
     fn done(&mut self, done: Done, out: &mut Outbox) {
         match done {
-            Done::BundleMade(bundle) => {
-                // Announcing the same key under another epoch does not reset its age.
-                let same = self.bundle.get().is_some_and(|before| before.round_key == bundle.round_key);
-                if self.bundle.made(bundle) {
-                    if !same || self.key_ends_at == Time::NEVER {
-                        self.rekey_at = self.now.after(self.config.rekey_after);
-                        self.key_ends_at = self.now.after(self.config.key_age_max);
-                    }
-                    self.enrolled = false;
-                    self.standbys.introduced.clear();
-                    self.bundle_due = self.now;
-                }
-            }
+            Done::BundleMade(bundle) => self.bundle_made(bundle),
+            Done::KeyPrepared(bundle) => self.key_prepared(bundle),
+            Done::CoinTossed(coin) => self.delay.coin = coin,
             Done::Sealed { envelope, slot } => self.envelope_sealed(*envelope, slot, None, out),
             Done::SealedCoded { envelope, entry } => self.envelope_sealed(*envelope, 0, Some(entry), out),
             Done::Withheld { header, .. } => {
@@ -629,26 +631,11 @@ impl<C: Checks> Client<C> {
                 let is_current = self.current.as_ref().is_some_and(|current| current.digest == header);
                 if is_current {
                     self.withdraw();
-                    if let Some(bundle) = self.bundle.settled() {
-                        self.bundle.request(bundle.epoch.next(), true, out);
-                    }
+                    self.keys.replace(out);
                 }
             }
             _ => {}
         }
-    }
-
-    /// Handles the aggregator's rejection of the bundle. A stale one is superseded if `last` is a valid bundle of this
-    /// node.
-    fn bundle_refused(&mut self, reason: Refused, last: Option<Bundle>, out: &mut Outbox) -> Handled {
-        if reason == Refused::Barred {
-            // The aggregator repeats this at every attempt to register, so it is reported only once.
-            return if core::mem::replace(&mut self.barred, true) { Ok(()) } else { Err(("bundle", reason)) };
-        }
-        if reason != Refused::StaleEpoch {
-            return Err(("bundle", reason));
-        }
-        self.bundle.supersede(last, &self.checks, out)
     }
 
     /// Switches to another log. The outcomes of the envelopes pending in the previous one become unknown.
@@ -724,22 +711,16 @@ impl<C: Checks> Client<C> {
         if self.named.is_some_and(|named| named != aggregator)
             && self.aggregators.contains(&aggregator)
             && self.elsewhere_due <= self.now
-            && let Some(bundle) = self.bundle.settled().cloned()
+            && let Some(bundle) = self.keys.newest().cloned()
         {
             self.elsewhere_due = self.now.after(self.config.resend);
             out.send(aggregator, &Message::Bundle(bundle));
         }
     }
 
-    fn introduces_itself(&self) -> bool {
-        self.bundle.get().is_some() && !self.enrolled && !self.aggregators.is_empty()
-    }
-
-    /// Whether no envelope of this client is under way, so that its round key may change.
-    fn between_rounds(&self) -> bool {
-        self.bundle.awaited().is_none()
-            && !self.series.is_open()
-            && self.current.as_ref().is_none_or(|current| current.over)
+    /// The bundle that is repeated until a header lists it.
+    fn bundle_to_register(&self) -> Option<&Bundle> {
+        self.keys.unlisted().filter(|_| !self.aggregators.is_empty())
     }
 
     /// Runs the timers and retries that are due.
@@ -747,15 +728,14 @@ impl<C: Checks> Client<C> {
         // Give up on abandoned rounds whose disclaimers are overdue.
         let now = self.now;
         self.lose(|_, awaited| awaited.disclaimed_until.is_some_and(|until| until <= now), out);
-        self.bundle.start(self.config.epoch, out);
-        if self.key_ends_at <= now {
+        self.keys.current.start(self.config.epoch, out);
+        if self.keys.ends_at <= now {
             self.leave_series();
         }
         self.settle_series(out);
         self.renew_key(out);
-        if self.introduces_itself()
-            && self.bundle_due <= self.now
-            && let Some(bundle) = self.bundle.settled().cloned()
+        if self.bundle_due <= self.now
+            && let Some(bundle) = self.bundle_to_register().cloned()
         {
             self.bundle_due = self.now.after(self.config.resend);
             out.send_all(&self.addressees(), &Message::Bundle(bundle));
@@ -763,21 +743,6 @@ impl<C: Checks> Client<C> {
         self.introduce_to_standbys(out);
         self.request_records(out);
         self.request_countersignatures(out);
-    }
-
-    /// Replaces the round key between rounds when it is due, and at any moment when it reaches its maximum age.
-    fn renew_key(&mut self, out: &mut Outbox) {
-        let overdue = self.key_ends_at <= self.now && self.bundle.awaited().is_none();
-        if (overdue || (self.between_rounds() && self.rekey_at <= self.now))
-            && let Some(bundle) = self.bundle.get()
-            && let Some(epoch) = bundle.epoch.0.checked_add(1).map(Epoch)
-        {
-            (self.rekey_at, self.key_ends_at) = (Time::NEVER, Time::NEVER);
-            if overdue && let Some(current) = &mut self.current {
-                current.over = true;
-            }
-            self.bundle.request(epoch, true, out);
-        }
     }
 
     /// Asks for the first missing record, with exponential backoff.
@@ -807,10 +772,7 @@ impl<C: Checks> Client<C> {
         assert!(self.sealed.len() <= LOGS_MAX, "logs are counted");
         self.attestations.check();
         assert!(self.named.is_none() || self.log.is_some(), "a header of the log names the aggregator");
-        self.bundle.check();
-        let settled = self.bundle.settled().is_some();
-        assert!(!settled || self.key_ends_at < Time::NEVER, "every round key has an end");
-        assert!(!self.enrolled || self.bundle.get().is_some(), "only a bundle can be enrolled");
+        self.keys.check();
         assert!(self.log.is_some() || self.awaited.is_empty(), "envelopes are under way in a log");
         assert!(self.awaited.len() <= ROUNDS_KEPT, "old envelopes are forgotten");
         assert_eq!(self.backlog().1, self.written().count(), "a sealed message is in one envelope");
@@ -839,7 +801,7 @@ impl<C> fmt::Debug for Client<C> {
         f.debug_struct("Client")
             .field("me", &self.config.me)
             .field("log", &self.log)
-            .field("enrolled", &self.enrolled)
+            .field("enrolled", &self.keys.listed.is_some())
             .field("requests", &self.queue.len())
             .finish_non_exhaustive()
     }

@@ -60,6 +60,7 @@ pub async fn run<H: Host>(
     let mut driver = ClientDriver {
         runner: Runner::with_params(Client::new(settings, host.checks().clone()), endpoint.own.params),
         min_participants: part.min_participants,
+        send_delay: part.send_delay,
         local_pins: part.pins.clone(),
         is_unpinned: part.pins.is_empty() && config.descriptor.is_none(),
         receipts: BTreeMap::new(),
@@ -78,6 +79,10 @@ pub async fn run<H: Host>(
         driver.runner.step(host, client::Input::ParticipantFloor(part.min_participants));
         endpoint.run_effects(&mut driver);
     }
+    if part.send_delay > 0 {
+        driver.runner.step(host, client::Input::SendDelay(part.send_delay));
+        endpoint.run_effects(&mut driver);
+    }
     if part.requires_countersignatures {
         driver.runner.step(host, client::Input::RequireCountersignatures);
         endpoint.run_effects(&mut driver);
@@ -92,6 +97,7 @@ pub async fn run<H: Host>(
 struct ClientDriver<H: Host> {
     runner: Runner<Client<H::Checks>>,
     min_participants: u32,
+    send_delay: u32,
     /// `ZIPNET_SERVERS`.
     local_pins: BTreeSet<PeerId>,
     is_unpinned: bool,
@@ -379,6 +385,8 @@ impl<H: Host> Status<H> for ClientDriver<H> {
             is_refused: client.is_barred(),
             is_unpinned: self.is_unpinned,
             floors: self.floors(),
+            rounds_in_a_row: client.rounds_in_a_row(now),
+            send_delay: self.send_delay,
             roster: client.last_roster().to_vec(),
             declined: client.untrusted().map(|untrusted| Declined {
                 reason: untrusted.reason,

@@ -18,8 +18,8 @@ use crate::types::refused::Refused;
 use crate::types::time::Time;
 use crate::wire::message::{Disclaimer, Header, LiveHeader, Record, RosterServer};
 
-/// How many received sets are kept. They use a different channel from the values that they cover, and usually arrive
-/// first.
+/// How many received sets are kept of each kind of sender. They use a different channel from the values that they
+/// cover, and usually arrive first.
 const RECENT_MAX: usize = 8;
 
 /// A server, and the digest of the value that its boot key has to countersign.
@@ -31,8 +31,9 @@ pub(super) struct Requirement {
     /// The headers of the envelopes under way, by digest. They list the boot keys.
     sealed: BTreeMap<Digest, Arc<Header>>,
     pending: BTreeMap<Topic, Pending>,
-    /// The recently received sets, unverified and oldest first.
-    recent: VecDeque<Countersignatures>,
+    /// The recently received sets, unverified and oldest first. Those of the peers that the client relies on are in the
+    /// second queue, where no other peer can evict them.
+    recent: [VecDeque<Countersignatures>; 2],
     /// Whether the linked aggregators have been asked, so that they send later countersignatures unasked.
     is_subscribed: bool,
     /// See [`Client::uncountersigned`].
@@ -146,7 +147,7 @@ impl<C: Checks> Client<C> {
         }
         let due = if requirement.is_subscribed { self.now.after(self.config.resend) } else { self.now };
         let mut pending = Pending { header: digest, missing: claims.clone(), claims, retry: Retry::at(due) };
-        for set in requirement.recent.iter().filter(|set| set.topic == topic) {
+        for set in requirement.recent.iter().flatten().filter(|set| set.topic == topic) {
             pending.add(set, &self.checks);
         }
         let is_complete = pending.missing.is_empty();
@@ -156,14 +157,16 @@ impl<C: Checks> Client<C> {
 
     /// Verifies countersignatures that something waits for, and resumes it if they are complete.
     pub(super) fn exchanged(&mut self, from: PeerId, exchange: &Exchange, out: &mut Outbox) -> Handled {
+        let queue = usize::from(self.relies_on(&from));
         let requirement = self.requirement.as_mut().filter(|_| self.aggregators.contains(&from));
         let (Exchange::Signatures(set), Some(requirement)) = (exchange, requirement) else {
             return Err(("countersignatures", Refused::WrongRole));
         };
-        if requirement.recent.len() == RECENT_MAX {
-            requirement.recent.pop_front();
+        let recent = &mut requirement.recent[queue];
+        if recent.len() == RECENT_MAX {
+            recent.pop_front();
         }
-        requirement.recent.push_back(set.clone());
+        recent.push_back(set.clone());
         let Some(pending) = requirement.pending.get_mut(&set.topic) else { return Ok(()) };
         pending.add(set, &self.checks);
         let (Topic { round, kind, .. }, header) = (set.topic, pending.header);
@@ -212,7 +215,10 @@ impl<C: Checks> Client<C> {
         let needed: BTreeSet<_> =
             awaited.chain(self.current.as_ref().map(|current| &current.digest)).collect();
         assert!(requirement.sealed.keys().eq(needed), "the headers are not those of the envelopes");
-        assert!(requirement.recent.len() <= RECENT_MAX, "old countersignatures are kept");
+        assert!(
+            requirement.recent.iter().all(|sets| sets.len() <= RECENT_MAX),
+            "old countersignatures are kept"
+        );
         let overdue = requirement.overdue.as_ref();
         assert!(overdue.is_none_or(|(_, servers)| !servers.is_empty()), "no server is to blame for a delay");
         for (topic, pending) in &requirement.pending {

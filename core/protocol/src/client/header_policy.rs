@@ -44,9 +44,12 @@ impl<C: Checks> Client<C> {
             }
             return Ok(());
         }
+        if self.yields_to_held(from, &live.header) {
+            return Ok(());
+        }
+        self.held.take_if(|_| !self.checks.enforce(Check::HeldVerified));
         let round = live.header.round;
         let roster = live.header.roster().collect();
-        self.held = None;
         if let Err(reason) = self.join(from, live, digest, place, out) {
             if reason == Refused::WrongRound {
                 return Err(("live", reason));
@@ -76,14 +79,14 @@ impl<C: Checks> Client<C> {
         let same_log = self.log == Some(header.log);
         let refused = match self.validate_header(&live, digest) {
             Err(Refused::RosterTooSmall) => {
-                self.held = Some((from, live, place));
+                self.hold(from, live, digest, place);
                 return Err(Refused::RosterTooSmall);
             }
             validated => validated?,
         };
         let own = self.own_place(header, place.as_ref());
-        if !same_log && own.is_err() {
-            // Only a header that lists the current key is provably fresh, so no other may switch the client to another
+        if !same_log && own.is_none() {
+            // Only a header that lists one of its keys is provably fresh, so no other may switch the client to another
             // log.
             self.introduce_elsewhere(header.aggregator, out);
             return Err(if self.log.is_some() { Refused::WrongLog } else { Refused::NotInRegistry });
@@ -94,13 +97,13 @@ impl<C: Checks> Client<C> {
         if self.config.gates_servers && self.checks.enforce(Check::ServersJudged) {
             let admitted = self.attestations.admit(header, digest);
             if admitted != Some(true) {
-                self.held = Some((from, live, place));
+                self.hold(from, live, digest, place);
                 // A missing result is no reason to decline: a restarted server is verified within moments.
                 return if admitted.is_none() { Ok(()) } else { Err(Refused::UnfitServer) };
             }
         }
         if !self.is_header_countersigned(&live, digest) {
-            self.held = Some((from, live, place));
+            self.hold(from, live, digest, place);
             return Ok(());
         }
         self.adopt_header(header, digest, out);
@@ -112,12 +115,14 @@ impl<C: Checks> Client<C> {
             );
             return Ok(());
         }
-        let place = own.inspect_err(|_| self.enrolled = false)?;
-        self.barred = false;
-        if !self.enrolled {
-            self.enrolled = true;
-            out.report(Report::Enrolled { version: header.clients.version });
-        }
+        let Some((place, epoch)) = own else {
+            // Any peer can show a genuine header without the client's place.
+            if self.relies_on(&from) {
+                self.keys.listed = None;
+            }
+            return Err(Refused::NotInRegistry);
+        };
+        self.enroll(header, epoch, out);
         if refused.get(place) {
             return Err(Refused::RefusedClient);
         }
@@ -155,13 +160,14 @@ impl<C: Checks> Client<C> {
         if self.log != Some(header.log) {
             self.start_log(header.log, out);
         }
+        self.held = None;
         self.standbys.header_at = self.now;
         let is_successor =
             self.named.replace(header.aggregator).is_some_and(|last| last != header.aggregator);
         // It may know this client from the registry alone, which another log would not have.
         if is_successor
             && self.aggregators.contains(&header.aggregator)
-            && let Some(bundle) = self.bundle.get().cloned()
+            && let Some(bundle) = self.keys.newest().cloned()
         {
             out.send(header.aggregator, &Message::Bundle(bundle));
         }
@@ -195,7 +201,8 @@ impl<C: Checks> Client<C> {
         }
         // Every rostered server has signed the header's floor, and an honest one unblinds no round below it.
         self.round_floor = Some(header.min_participants);
-        let epoch = self.bundle.get().expect("its bundle stands in the client set").epoch;
+        let epoch = self.keys.listed.expect("its bundle stands in the client set");
+        self.count_round(&header, recipient);
         let header = Arc::new(header);
         if let Some(requirement) = &mut self.requirement {
             requirement.sealed_under(&header, digest);
@@ -205,6 +212,9 @@ impl<C: Checks> Client<C> {
             Some(_) => self.repeat_job(Arc::clone(&header), epoch),
         };
         out.push(Effect::Work(job));
+        if header.repeat.is_none() {
+            self.delay.toss(out);
+        }
         self.current = Some(Current { header, digest, place, recipient, envelope: None, over: false });
     }
 
@@ -218,7 +228,8 @@ impl<C: Checks> Client<C> {
             && self.checks.enforce(Check::ClientParticipantFloor);
         let is_held_back = !self.checks.enforce(Check::NoSelection)
             && self.queue.peek().is_some_and(|next| next.text_len() > usize::from(header.nonce[0]));
-        let skipped = too_small || !is_due || is_held_back || self.has_written_in(round);
+        let is_delayed = self.delay.holds_back(&self.checks);
+        let skipped = too_small || !is_due || is_delayed || is_held_back || self.has_written_in(round);
         let message = if skipped { None } else { self.queue.start_sealing() };
         // Cover traffic takes the same path as a message, so the time from header to envelope does not distinguish
         // them.
@@ -238,16 +249,5 @@ impl<C: Checks> Client<C> {
             return Err(Refused::RosterTooSmall);
         }
         Ok(())
-    }
-
-    /// This client's place in the client set of the header, with its present keys.
-    fn own_place(&self, header: &Header, place: Option<&Proof>) -> Result<u32, Refused> {
-        let (Some(proof), Some(own)) = (place, self.bundle.settled()) else {
-            return Err(Refused::NotInRegistry);
-        };
-        if proof.bundle != *own || !proof.verify(&header.clients) {
-            return Err(Refused::NotInRegistry);
-        }
-        Ok(proof.index)
     }
 }

@@ -18,8 +18,7 @@ impl<C: Checks> Client<C> {
         if self.stopped || !needed.into_iter().all(|check| self.checks.enforce(check)) {
             return;
         }
-        assert!(self.bundle.awaited().is_none(), "a bundle that was made is still awaited");
-        assert!(self.rekey_at <= self.key_ends_at, "the round key outlives its end");
+        self.check_state_of_keys();
         assert_eq!(self.named.is_some(), !self.headers.is_empty(), "no trusted header names the aggregator");
         self.queue.check_state(&self.written().map(|(number, _)| number).collect(), unanswered);
         self.check_state_of_rounds();

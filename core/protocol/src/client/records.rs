@@ -44,11 +44,6 @@ impl<C: Checks> Client<C> {
             && current.envelope.is_some()
         {
             current.over = true;
-            // A key that is replaced just before the next round opens is not registered in time, and the client misses
-            // that round. The arrival of a record leaves the most time.
-            if self.rekey_at <= self.now.after(self.config.rekey_lead()) {
-                self.rekey_at = self.rekey_at.min(self.now);
-            }
         }
         if self.records.len() == ROUNDS_KEPT {
             self.records.pop_first();

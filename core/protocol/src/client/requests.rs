@@ -193,6 +193,7 @@ impl<C: Checks> Client<C> {
     /// Derives an envelope's outcome from its confirmed record. The slot is compared for cover traffic too: the
     /// aggregator chooses when this runs, and could otherwise identify writers by the delay until their next envelope.
     pub(super) fn decide(&mut self, awaited: &Awaited, record: &Record, out: &mut Outbox) {
+        self.streak.take_if(|_| !record.participants.get(awaited.index));
         if let Some(part) = awaited.part {
             return self.tally_record(part, awaited.index, record, out);
         }

@@ -142,6 +142,14 @@ impl SendQueue {
         });
     }
 
+    /// Reports every message as dropped that is in no envelope that could be read.
+    pub(super) fn drop_unsent(&mut self, out: &mut Outbox) {
+        self.sealing = None;
+        while let Some(number) = self.oldest_queued() {
+            self.complete(number, Outcome::Dropped, Round::default(), out);
+        }
+    }
+
     /// Removes a message and reports its outcome, unless its expiry was reported.
     pub(super) fn complete(&mut self, number: u64, outcome: Outcome, round: Round, out: &mut Outbox) {
         self.sealed.remove(&number);

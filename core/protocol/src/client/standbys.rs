@@ -19,13 +19,13 @@ const SILENCE: u32 = 10;
 pub(super) struct Standbys {
     /// When the last trusted header arrived.
     pub(super) header_at: Time,
-    /// The linked aggregators that were sent the present bundle for this reason.
+    /// The linked aggregators that were sent the newest bundle for this reason.
     pub(super) introduced: BTreeSet<PeerId>,
 }
 
 impl<C: Checks> Client<C> {
     fn unintroduced(&self) -> impl Iterator<Item = PeerId> {
-        let applies = self.named.is_some() && self.bundle.settled().is_some();
+        let applies = self.named.is_some() && self.keys.newest().is_some();
         let others = self.aggregators.difference(&self.standbys.introduced).copied();
         others.filter(move |peer| applies && self.named != Some(*peer))
     }
@@ -37,7 +37,7 @@ impl<C: Checks> Client<C> {
 
     pub(super) fn introduce_to_standbys(&mut self, out: &mut Outbox) {
         if self.introductions_due() <= self.now
-            && let Some(bundle) = self.bundle.settled().cloned()
+            && let Some(bundle) = self.keys.newest().cloned()
         {
             let others: BTreeSet<PeerId> = self.unintroduced().collect();
             out.send_all(&others, &Message::Bundle(bundle));

@@ -67,10 +67,10 @@ fn every_flaw_of_a_client_is_noticed() {
         }),
         ("a header of the log names the aggregator", |it| it.log = None),
         ("each bundle has a later epoch than the one before", |it| {
-            it.bundle.request(Epoch(1), false, &mut Outbox::new())
+            it.keys.current.request(Epoch(1), false, &mut Outbox::new())
         }),
-        ("every round key has an end", |it| it.key_ends_at = Time::NEVER),
-        ("only a bundle can be enrolled", |it| it.bundle = OwnBundle::default()),
+        ("every round key has an end", |it| it.keys.ends_at = Time::NEVER),
+        ("only a bundle can be enrolled", |it| it.keys.current = Default::default()),
         ("envelopes are under way in a log", |it| {
             (it.log, it.named) = (None, None);
             it.awaited.insert((Round(1), Digest::default()), cover());
@@ -86,12 +86,9 @@ fn every_flaw_of_a_client_is_noticed() {
         ("a round is counted as sealed before its envelope is made", |it| it.sealed.clear()),
         ("a message is sealed for the current round", |it| it.current = None),
         ("every message was published", |it| it.queue.corrupt_numbering()),
-        ("a fresh round key is due and was left undone", |it| {
-            (it.current, it.rekey_at) = (None, it.now);
-            it.queue = SendQueue::default();
-        }),
+        ("a fresh round key is due and was left undone", |it| it.keys.renew_at = it.now),
         ("a place in the client registry is due and was left undone", |it| {
-            (it.enrolled, it.bundle_due) = (false, it.now);
+            (it.keys.listed, it.bundle_due) = (None, it.now);
         }),
     ];
     for (flaw, change) in changes {

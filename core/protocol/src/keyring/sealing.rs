@@ -56,6 +56,11 @@ impl<C: Checks> Keyring<C> {
         Done::SealedCoded { envelope, entry }
     }
 
+    /// The coin comes from the generator of the slots, which is secret and reseeded at every key change.
+    pub(super) fn toss_coin(&mut self, sides: u32) -> Done {
+        Done::CoinTossed(self.slots.below(sides.max(1).into()) == 0)
+    }
+
     /// The pair keys with the header's servers. `None` if the header is of another group, the round key is not that of
     /// `epoch`, or a server's key has small order.
     fn roster_pairs(&mut self, header: &Header, epoch: Epoch) -> Option<Vec<PairKey>> {
@@ -96,8 +101,8 @@ impl<C: Checks> Keyring<C> {
     ) -> Box<Envelope> {
         if C::OBSERVES {
             let pads: Vec<_> = header.roster().zip(heads.pads()).collect();
-            let (peer, what) = (self.peer(), Mixture::Envelope { payload });
-            self.checks.mixed(&Mixed { peer, header, digest, what, pads: &pads, body: &body });
+            let (peer, key, what) = (self.peer(), self.round_key(), Mixture::Envelope { payload });
+            self.checks.mixed(&Mixed { peer, key, header, digest, what, pads: &pads, body: &body });
         }
         let (log, round, signature) = (header.log, header.round, Signature::default());
         let mut envelope = Envelope { log, round, header: digest, epoch, body, signature };

@@ -50,22 +50,21 @@ impl OwnBundle {
         is_requested
     }
 
-    /// Handles a peer's rejection of the bundle as stale. If `last` is another bundle that this node signed, of the
-    /// same or a later epoch, this requests a bundle with the epoch after it.
+    /// Takes the bundle of a prepared key that becomes current.
+    pub(crate) fn replace(&mut self, bundle: Bundle) {
+        self.current = Some(bundle);
+    }
+
+    /// Handles a peer's rejection of the bundle as stale, by announcing the same key under [`epoch_after`].
     pub(crate) fn supersede(
         &mut self,
         last: Option<Bundle>,
         checks: &impl Checks,
         out: &mut Outbox,
     ) -> Handled {
-        let (Some(own), Some(last)) = (self.settled(), last) else { return Ok(()) };
-        if last.epoch < own.epoch || last == *own {
-            return Ok(());
+        if let Some(epoch) = epoch_after(self.settled(), last, checks)? {
+            self.request(epoch, false, out);
         }
-        let is_own = last.peer == own.peer && last.role == own.role && last.verified(checks).is_ok();
-        let epoch =
-            last.epoch.0.checked_add(1).filter(|_| is_own).ok_or(("bundle", Refused::BadSignature))?;
-        self.request(Epoch(epoch), false, out);
         Ok(())
     }
 
@@ -73,4 +72,24 @@ impl OwnBundle {
         let later = |epoch| self.get().is_none_or(|bundle| bundle.epoch < epoch);
         assert!(self.making.is_none_or(later), "each bundle has a later epoch than the one before");
     }
+}
+
+/// The epoch after that of `last`, if that is another bundle than `own`, of the same or a later epoch. Fails if this
+/// node has not signed such a bundle.
+pub(crate) fn epoch_after(
+    own: Option<&Bundle>,
+    last: Option<Bundle>,
+    checks: &impl Checks,
+) -> Result<Option<Epoch>, (&'static str, Refused)> {
+    let Some((own, last)) = own.zip(last).filter(|(own, last)| last.epoch >= own.epoch && last != *own)
+    else {
+        return Ok(None);
+    };
+    let epoch = last.epoch.0.checked_add(1).filter(|_| is_signed_like(own, &last, checks));
+    epoch.map(|epoch| Some(Epoch(epoch))).ok_or(("bundle", Refused::BadSignature))
+}
+
+/// Whether the node of `own` has signed `other`, in the same role.
+pub(crate) fn is_signed_like(own: &Bundle, other: &Bundle, checks: &impl Checks) -> bool {
+    other.peer == own.peer && other.role == own.role && other.verified(checks).is_ok()
 }

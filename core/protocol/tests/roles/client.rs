@@ -15,7 +15,7 @@ use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
 use zipnet_core::wire;
 use zipnet_core::wire::message::{
-    AnnouncedState, Disclaimer, LiveHeader, Message, Proof, Record, RecordSignature,
+    AnnouncedState, Bundle, Disclaimer, LiveHeader, Message, Proof, Record, RecordSignature,
 };
 
 use super::cast::{Cast, Plan, Play, RESEND, aggregator, receivers, refusals, sent};
@@ -778,17 +778,186 @@ fn rounds_that_are_shown_all_at_once_cost_the_oldest_message_and_not_the_client(
     assert_eq!(outcomes(&effects).iter().filter(|(_, outcome)| *outcome == Outcome::Unknown).count(), 1);
 }
 
+fn bundles(effects: &[Effect]) -> Vec<Bundle> {
+    let bundle = |(_, message)| if let Message::Bundle(bundle) = message { Some(bundle) } else { None };
+    sent(effects).into_iter().filter_map(bundle).collect()
+}
+
+/// The epochs of the envelopes that the client sends under a header that lists this bundle.
+fn sealed_as(play: &mut Play<Client<Strict>>, round: u64, bundle: &Bundle) -> Vec<u64> {
+    play.cast.clients[0].bundle = bundle.clone();
+    let epoch = |(_, message)| if let Message::Envelope(it) = message { Some(it.epoch.0) } else { None };
+    sent(&join(play, &Plan::round(round)).1).into_iter().filter_map(epoch).collect()
+}
+
+/// A client at 100 s, the lifetime of its keys, with its first and its next bundle. The maximum age is 150 s.
+fn renewing() -> (Play<Client<Strict>>, Bundle, Bundle) {
+    let ages = (Duration::from_secs(100), Duration::from_secs(150));
+    let mut play = linked(Strict, |_, config| (config.rekey_after, config.key_age_max) = ages);
+    let first = play.cast.clients[0].bundle.clone();
+    join(&mut play, &Plan::round(1));
+    let next = bundles(&play.wait(ages.0)).remove(0);
+    (play, first, next)
+}
+
+/// A refusal with a bundle of an earlier process of the client.
+fn stale(epoch: u64) -> Message {
+    let last = Some(Cast::new().clients[0].make_bundle(epoch, true));
+    Message::BundleRefused { reason: Refused::StaleEpoch, last }
+}
+
 #[test]
-fn a_key_that_is_nearly_due_is_replaced_when_a_round_ends_and_not_just_before_the_next() {
-    for (age, is_replaced) in [(104, false), (106, true)] {
-        let mut play = linked(Strict, |_, config| config.rekey_after = Duration::from_secs(120));
-        let (key, plan) = (play.cast.clients[0].keyring.round_key(), Plan::round(1));
-        play.wait(Duration::from_secs(age));
-        let (live, effects) = join(&mut play, &plan);
-        assert_eq!(play.cast.clients[0].keyring.round_key(), key);
-        let record = record(&mut play, &plan, &live, &bodies(&effects)[0]);
-        hear_record(&mut play, &record, &[0, 1, 2]);
-        assert_eq!(play.cast.clients[0].keyring.round_key() != key, is_replaced, "at {age} s");
+fn a_client_seals_with_its_old_key_until_a_header_lists_the_next() {
+    let (mut play, first, next) = renewing();
+    assert_eq!(sealed_as(&mut play, 2, &first), [1]);
+    assert_eq!(bundles(&play.wait(RESEND)), std::slice::from_ref(&next), "it repeats only the newest bundle");
+    assert_eq!(bundles(&play.feed(play.cast.link("aggregator"))), std::slice::from_ref(&next));
+    assert_eq!(sealed_as(&mut play, 2, &next), [0; 0], "one envelope per round, across both keys");
+    assert_eq!(sealed_as(&mut play, 3, &next), [2]);
+    assert_eq!(play.cast.clients[0].keyring.round_key(), Some(next.round_key));
+    assert_eq!(bundles(&play.wait(RESEND)), []);
+    assert_eq!(sealed_as(&mut play, 4, &first), [0; 0], "the old key is gone");
+}
+
+#[test]
+fn each_key_ends_at_its_own_maximum_age_even_if_a_header_comes_before_the_timer() {
+    for (seconds, lists_next, seals) in [(149, false, 1), (150, false, 0), (249, true, 1), (250, true, 0)] {
+        let (mut play, first, next) = renewing();
+        play.now = Time::default().after(Duration::from_secs(seconds));
+        let listed = if lists_next { next } else { first };
+        assert_eq!(sealed_as(&mut play, 2, &listed).len(), seals, "at {seconds} s");
+        let is_held = play.cast.clients[0].keyring.round_key() == Some(listed.round_key);
+        assert_eq!(usize::from(is_held), seals, "at {seconds} s");
+    }
+}
+
+#[test]
+fn a_stale_next_key_is_replaced_while_the_current_one_works() {
+    let (mut play, first, next) = renewing();
+    for held in [&first, &next] {
+        let refusal = Message::BundleRefused { reason: Refused::StaleEpoch, last: Some(held.clone()) };
+        assert!(hear(&mut play, &refusal).is_empty());
+    }
+    let third = bundles(&hear(&mut play, &stale(7))).remove(0);
+    assert_eq!(sealed_as(&mut play, 2, &first), [1]);
+    assert_eq!(sealed_as(&mut play, 3, &next), [0; 0]);
+    assert_eq!(sealed_as(&mut play, 4, &third), [8]);
+    assert_eq!(
+        refusals(&hear(&mut play, &stale(u64::MAX - 1))),
+        [Refused::Malformed],
+        "no epoch would be left"
+    );
+}
+
+#[test]
+fn first_keys_live_between_half_and_all_of_the_lifetime() {
+    for (byte, seconds) in [(0, 1000), (0x80, 749), (0xff, 500)] {
+        let cast = Cast::new();
+        let config = Config { rekey_after: Duration::from_secs(1000), ..cast.client_config() };
+        let (mut client, mut bundle) = (Client::new(config, Strict), cast.clients[0].bundle.clone());
+        bundle.round_key = PublicKey([byte; 32]);
+        for input in [machine::Input::Tick, machine::Input::Done(Done::BundleMade(bundle))] {
+            client.handle(Time::default(), input.into(), &mut Outbox::new());
+        }
+        assert_eq!(client.deadline().at.since(Time::default()).as_secs(), seconds);
+    }
+}
+
+#[test]
+fn replayed_bundles_cost_no_round() {
+    let mut play = plain();
+    let first = play.cast.clients[0].bundle.clone();
+    play.feed(machine::Input::Linked { peer: FALSE, role: Role::Aggregator });
+    assert_eq!(bundles(&play.hear(FALSE, &stale(4)))[0].epoch, Epoch(5), "no aggregator is named yet");
+    assert_eq!(sealed_as(&mut play, 1, &first), [1], "the key is the same");
+    let barred = Message::BundleRefused { reason: Refused::Barred, last: None };
+    assert!(play.hear(FALSE, &stale(9)).is_empty() && play.hear(FALSE, &barred).is_empty());
+    assert!(!play.machine.is_barred());
+    play.feed(machine::Input::Unlinked { peer: aggregator(&play) });
+    assert_eq!(bundles(&play.hear(FALSE, &stale(9)))[0].epoch, Epoch(10), "it may have taken over");
+}
+
+#[test]
+fn a_held_header_survives_junk_and_the_replays_of_other_peers() {
+    let mut play = linked(Strict, |_, config| config.gates_servers = true);
+    play.feed(machine::Input::Linked { peer: FALSE, role: Role::Aggregator });
+    let (live, _) = join(&mut play, &Plan::round(1));
+    show(&mut play, changed(&live, |it| it.header.nonce[0] ^= 1), None);
+    let invented = live_for(&mut play, &Plan { roster: vec![3], ..Plan::round(9) });
+    for message in [Message::LiveFor { live: Box::new(live), place: None }, invented] {
+        assert!(play.hear(FALSE, &message).is_empty());
+    }
+    let servers = play.machine.unjudged();
+    let admit = |server| play.feed(Input::ServerJudged { server, admitted: true });
+    let effects: Vec<_> = servers.into_iter().flat_map(admit).collect();
+    assert_eq!(bodies(&effects).len(), 1);
+}
+
+#[test]
+fn each_round_has_a_coin_of_its_own_whatever_the_client_has_missed() {
+    let mut play = plain();
+    let mut tosses = play.feed(Input::SendDelay(3));
+    let (mut rounds, mut written) = (0, 0);
+    // It sees only every hundredth round, so each one is its first after an absence.
+    for round in (100..=20_000).step_by(100) {
+        if play.machine.backlog().0 == 0 {
+            publish(&mut play, round, "hello");
+        }
+        let plan = Plan { roster: vec![0], previous: (round - 1, Digest::default()), ..Plan::round(round) };
+        let shown = live_for(&mut play, &plan);
+        tosses.extend([hear(&mut play, &shown), hear(&mut play, &shown)].concat());
+        (rounds, written) = (rounds + 1, written + play.machine.backlog().1);
+    }
+    tosses.retain(|effect| matches!(effect, Effect::Work(Job::TossCoin { sides: 4 })));
+    assert_eq!(tosses.len(), rounds + 1, "a resend tosses nothing");
+    // A quarter of 200, within four standard deviations.
+    assert!((26..=74).contains(&written), "{written}");
+}
+
+#[test]
+fn any_absence_ends_the_rounds_in_a_row() {
+    type Absence = fn(&mut Play<Client<Strict>>);
+    let table: [(&str, Absence, u64); 5] = [
+        ("none", |_| (), 3),
+        ("a lost link", |play| drop(play.feed(machine::Input::Unlinked { peer: aggregator(play) })), 0),
+        ("a frozen process", |play| play.now = play.now.after(RESEND * 7), 0),
+        ("a declined round", |play| drop(join(play, &Plan { clients: vec![1, 2], ..Plan::round(4) })), 0),
+        (
+            "a missed round",
+            |play| drop(join(play, &Plan { previous: (4, Digest::default()), ..Plan::round(5) })),
+            1,
+        ),
+    ];
+    for (what, absence, left) in table {
+        let mut play = plain();
+        for round in 1..=3 {
+            play.wait(RESEND * 3);
+            join(&mut play, &Plan { previous: (round - 1, Digest::default()), ..Plan::round(round) });
+        }
+        absence(&mut play);
+        assert_eq!(play.machine.rounds_in_a_row(play.now), left, "{what}");
+    }
+    let (mut play, plan) = (plain(), Plan::round(1));
+    let (live, _) = join(&mut play, &plan);
+    let without = play.cast.record(&plan, &live, &[]);
+    hear_record(&mut play, &without, &[0, 1, 2]);
+    assert_eq!(play.machine.rounds_in_a_row(play.now), 0, "a record without the client");
+}
+
+#[test]
+fn a_stop_drops_only_the_messages_that_cannot_have_been_read() {
+    for (is_disclaimed, dropped) in [(false, &[2][..]), (true, &[1, 2])] {
+        let mut play = plain();
+        publish(&mut play, 1, "sealed");
+        publish(&mut play, 2, "queued");
+        let (live, _) = join(&mut play, &Plan::round(1));
+        if is_disclaimed {
+            let disclaimers = play.cast.disclaim(&live.header, &[0, 1, 2]);
+            disclaim(&mut play, disclaimers);
+        }
+        let effects = play.feed(machine::Input::Stop);
+        assert_eq!(outcomes(&effects), Vec::from_iter(dropped.iter().map(|it| (*it, Outcome::Dropped))));
+        assert!(sent(&effects).is_empty());
     }
 }
 

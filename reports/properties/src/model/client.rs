@@ -1,6 +1,7 @@
 //! The reference model of a client: what it seals under which headers, and which outcomes it reports to its publisher.
 
 mod evidence;
+mod keys;
 mod series;
 mod traffic;
 
@@ -21,14 +22,14 @@ use zipnet_core::types::id::{Digest, LogId, PeerId, Role, Round};
 use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::broadcast;
-use zipnet_core::wire::message::{Bundle, Disclaimer, Header, LiveHeader, Message, Proof, Record};
+use zipnet_core::wire::message::{Disclaimer, Header, LiveHeader, Message, Proof, Record};
 use zipnet_core::wire::relay::RelayMessage;
 
 use self::evidence::Evidence;
+use self::keys::Keys;
 use self::series::Series;
 use self::traffic::Traffic;
 use super::countersignatures::Required;
-use super::signatures::{is_in_set, is_signed};
 use super::turn::{Broken, Turn, Verdict, exactly, need};
 use super::words::{
     Shown, delegates, disclaim, fits, is_delegation, is_farewell, is_live, roster, signatures, signers,
@@ -42,12 +43,15 @@ const DISCLAIMERS_WAITED: u32 = 5;
 const ASKING_PAUSE: u32 = 8;
 /// How many such intervals without a header make it introduce itself to standbys, one of which may begin a new log.
 const SILENCE: u32 = 10;
+/// For how many such intervals a held header keeps out those of less reliable senders.
+const PRECEDENCE: u32 = 10;
 
 #[derive(Debug)]
 pub(super) struct Client {
     config: Config,
     told: Told,
     own: Own,
+    keys: Keys,
     traffic: Traffic,
     evidence: Evidence,
     /// The publisher's messages, oldest first.
@@ -61,11 +65,12 @@ pub(super) struct Client {
 #[derive(Debug, Default)]
 struct Told {
     participant_floor: u32,
+    send_delay: u32,
     suspended: bool,
     aggregators: BTreeSet<PeerId>,
     /// The latest delegation of each linked relay.
     delegations: LiteMap<PeerId, Delegation>,
-    /// The peer that sent the header that is held or being considered.
+    /// The peer that sent the header that is being considered.
     shown_by: PeerId,
     farewells: BTreeSet<(LogId, PeerId)>,
     verdicts: LiteMap<PadParty, bool>,
@@ -73,22 +78,19 @@ struct Told {
     /// Set if it requires countersignatures.
     required: Option<Required>,
     /// A header that a retirement notice, an attestation verdict or a countersignature may still justify.
-    held: Option<(LiveHeader, Option<Proof>)>,
+    held: Option<(PeerId, LiveHeader, Option<Proof>)>,
+    /// The header that was held last, and since when.
+    held_since: (Digest, Time),
     /// The log, with the headers and records that it trusts.
     log: Option<LogId>,
     headers: BTreeMap<Round, (Header, Digest)>,
     records: BTreeMap<Round, (Digest, Option<Arc<Record>>)>,
-    stop: bool,
 }
 
 #[derive(Debug, Default)]
 struct Own {
-    bundle: Option<Bundle>,
-    key_drawn: Time,
-    /// Whether the record of its round has arrived shortly before the key is due, so that it is replaced early.
-    is_key_due_soon: bool,
-    awaits_bundle: bool,
-    enrolled: bool,
+    /// Whether it has an unused coin that allows a message.
+    has_coin: bool,
     sealed: LiteMap<LogId, Round>,
     largest: Vec<PeerId>,
     current: Option<Envelope>,
@@ -99,7 +101,7 @@ struct Own {
     recipient: PeerId,
     /// With slots: the envelopes whose fate is not known yet, oldest first, with or without a message.
     in_slots: Vec<Envelope>,
-    /// The linked aggregators that got its present bundle as standbys, and when it last trusted a header.
+    /// The linked aggregators that got its newest bundle as standbys, and when it last trusted a header.
     introduced: BTreeSet<PeerId>,
     header_at: Time,
 }
@@ -137,6 +139,21 @@ impl Letter {
 }
 
 impl Told {
+    fn hold(&mut self, live: LiveHeader, place: Option<Proof>, now: Time) {
+        let digest = live.header.digest();
+        if self.held_since.0 != digest {
+            self.held_since = (digest, now);
+        }
+        self.held = Some((self.shown_by, live, place));
+    }
+
+    /// Takes the held header, to be considered again.
+    fn take_held(&mut self) -> Option<(LiveHeader, Option<Proof>)> {
+        let (from, live, place) = self.held.take()?;
+        self.shown_by = from;
+        Some((live, place))
+    }
+
     /// The peer that gets the envelope if `from` sends the header.
     fn recipient(&self, header: &Header, from: PeerId) -> PeerId {
         let is_delegated = self.delegations.get(&from).is_some_and(|it| delegates(it, &from, header));
@@ -160,6 +177,7 @@ impl Client {
             config: config.clone(),
             told: Told::default(),
             own: Own::default(),
+            keys: Keys::default(),
             traffic: Traffic::default(),
             evidence: Evidence::default(),
             letters: Vec::new(),
@@ -169,13 +187,7 @@ impl Client {
     }
 
     pub(super) fn judge(&mut self, turn: &Turn<'_>) -> Verdict {
-        self.told.stop |= matches!(turn.common, Some(machine::Input::Stop));
-        let (step::Input::Client(input), false) = (turn.input, self.told.stop) else {
-            return need(
-                turn.effects.iter().all(|it| matches!(it, Effect::Stopped)),
-                "acts after it has stopped",
-            );
-        };
+        let step::Input::Client(input) = turn.input else { return Ok(()) };
         self.judge_message(turn)?;
         let seals = turn.jobs().find(|job| is_seal(job));
         let shown = self.hear(input, turn)?.ok_or_else(|| Broken::from("it received no new header"));
@@ -189,16 +201,21 @@ impl Client {
             return self.judge_expiry(*request, turn);
         }
         let considered = shown.as_ref().ok().map(|(live, _)| live.header.digest());
-        let was_enrolled = self.own.enrolled;
+        let was_listed = self.keys.listed;
         match (shown.and_then(|(live, place)| self.consider(live, place, turn)), seals) {
             (Ok(envelope), Some(job)) => self.seal(envelope, job)?,
             (Ok(_), None) => return Err(Broken::from("fails to seal under a header that it has to trust")),
             (Err(why), Some(_)) => return Err(why.after("seals, although")),
             (Err(_), None) => {}
         }
+        self.evidence.wait.take_if(|_| self.told.held.is_none());
+        self.judge_coin(input, turn)?;
         self.judge_answer(considered, turn)?;
         exactly(
-            &[(self.own.enrolled && !was_enrolled, "its bundle is not new in the client set")],
+            &[(
+                self.keys.listed.is_some() && self.keys.listed != was_listed,
+                "its bundle is not new in the client set",
+            )],
             turn.reports().any(|report| matches!(report, Report::Enrolled { .. })),
             "report its registration",
         )?;
@@ -210,7 +227,7 @@ impl Client {
         self.judge_envelopes(turn)?;
         self.settle_series(turn)?;
         self.judge_outcomes(turn)?;
-        self.judge_key(turn)?;
+        self.judge_keys(turn)?;
         self.judge_bundles(turn)?;
         self.judge_subscription(turn)?;
         self.judge_requests(turn)
@@ -222,6 +239,8 @@ impl Client {
         input: &Input,
         turn: &Turn<'_>,
     ) -> Result<Option<(LiveHeader, Option<Proof>)>, Broken> {
+        let is_reliable =
+            matches!(turn.common, Some(machine::Input::Exchanged { from, .. }) if self.relies_on(from));
         let (told, own) = (&mut self.told, &mut self.own);
         let named = own.current.as_ref().map(|current| current.header.aggregator);
         match input {
@@ -245,28 +264,30 @@ impl Client {
                 });
             }
             Input::ParticipantFloor(floor) => told.participant_floor = *floor,
+            Input::SendDelay(rounds) => told.send_delay = *rounds,
             Input::Relays(relays) => self.traffic.relays.clone_from(relays),
             Input::RequireCountersignatures => told.required = Some(Required::default()),
             Input::Common(machine::Input::Exchanged { from, exchange })
                 if told.aggregators.contains(from) =>
             {
                 if let (Some(required), Exchange::Signatures(set)) = (&mut told.required, &**exchange) {
-                    required.add(set);
+                    required.add(set, is_reliable);
                     self.disclaimed(&[]);
-                    return Ok(self.told.held.take());
+                    return Ok(self.told.take_held());
                 }
             }
             Input::ServerJudged { server, admitted } => {
                 told.verdicts.insert(*server, *admitted);
                 self.evidence.judged(*server, *admitted);
-                return Ok(told.held.take());
+                return Ok(told.take_held());
             }
             Input::Common(machine::Input::Linked { peer, role: Role::Aggregator }) => {
                 told.aggregators.insert(*peer);
                 (own.is_asked_for, own.recipient) = (named == Some(*peer), *peer);
                 let introduces = turn.tells(peer, |sent| matches!(sent, Message::Bundle(_)));
-                let may_wait =
-                    own.awaits_bundle || turn.jobs().next().is_some() || told.aggregators.len() > 1;
+                let may_wait = self.keys.newest().is_none()
+                    || turn.jobs().next().is_some()
+                    || told.aggregators.len() > 1;
                 need(introduces || may_wait, "fails to send its bundle on a new link")?;
             }
             Input::Common(machine::Input::Unlinked { peer }) => {
@@ -295,6 +316,7 @@ impl Client {
                 self.own.recipient = self.told.recipient(&live.header, *from);
                 self.own.is_asked_for = self.own.recipient == *from;
             }
+            Message::LiveFor { live, .. } if self.yields_to_held(*from, &live.header, turn.now) => {}
             Message::LiveFor { live, place } => {
                 self.told.shown_by = *from;
                 return Ok(Some(((**live).clone(), place.clone())));
@@ -305,7 +327,7 @@ impl Client {
                     farewells.contains(&(said.log, said.server))
                         || is_farewell(said) && farewells.insert((said.log, said.server))
                 });
-                return Ok(self.told.held.take_if(|_| are_true));
+                return Ok(if are_true { self.told.take_held() } else { None });
             }
             Message::Disclaimed { disclaimers } => self.disclaimed(disclaimers),
             Message::Record { .. } | Message::RecordSigned { .. } => {
@@ -322,14 +344,23 @@ impl Client {
         Ok(None)
     }
 
+    /// Whether a more reliable peer has lately shown a header that is still held.
+    fn yields_to_held(&self, from: PeerId, header: &Header, now: Time) -> bool {
+        let rank = |from, header| (self.relies_on(&from), self.told.recipient(header, from) == from);
+        now < self.told.held_since.1.after(self.config.resend * PRECEDENCE)
+            && self
+                .told
+                .held
+                .as_ref()
+                .is_some_and(|(by, held, _)| rank(from, header) < rank(*by, &held.header))
+    }
+
     fn finish(&mut self, done: &Done, now: Time) {
         let own = &mut self.own;
         match (done, &mut own.current) {
-            (Done::BundleMade(bundle), _) => {
-                if own.bundle.replace(bundle.clone()).is_none_or(|last| last.round_key != bundle.round_key) {
-                    (own.key_drawn, own.is_key_due_soon) = (now, false);
-                }
-                (own.awaits_bundle, own.enrolled) = (false, false);
+            (Done::CoinTossed(coin), _) => own.has_coin = *coin,
+            (Done::BundleMade(bundle) | Done::KeyPrepared(bundle), _) => {
+                self.keys.made(bundle, matches!(done, Done::KeyPrepared(_)), now);
                 own.introduced.clear();
                 self.traffic.register_at = now;
             }
@@ -357,8 +388,6 @@ impl Client {
         turn: &Turn<'_>,
     ) -> Result<Envelope, Broken> {
         let (header, digest, servers) = (live.header.clone(), live.header.digest(), roster(&live.header));
-        self.told.held = None;
-        let wait = self.evidence.wait.take();
         let is_same_log = self.told.log == Some(header.log);
         let newest = self.told.headers.last_key_value().filter(|_| is_same_log);
         let (round, known) = newest.map(|(round, (_, known))| (*round, *known)).unzip();
@@ -372,13 +401,12 @@ impl Client {
             "the round parameters differ",
         )?;
         self.demand(self.has_pins(&servers), Refused::PinMissing, "a pinned server is missing")?;
-        let is_own = |proof: &&Proof| {
-            Some(&proof.bundle) == self.own.bundle.as_ref() && is_in_set(proof, &header.clients)
-        };
-        let own = place.as_ref().filter(is_own).map(|proof| proof.index);
+        let listed = place.as_ref().filter(|proof| self.is_own_place(proof, &header, turn.now));
+        let (own, epoch) = listed.map(|proof| (proof.index, proof.bundle.epoch)).unzip();
         let is_refused = own.is_some_and(|own| live.signatures.iter().any(|one| one.refused.get(own)));
         if servers.len() < self.floor(header.log) {
-            (self.told.held, self.traffic.objection) = (Some((live, place)), Some(Refused::RosterTooSmall));
+            self.told.hold(live, place, turn.now);
+            (self.evidence.wait, self.traffic.objection) = (None, Some(Refused::RosterTooSmall));
             return Err(Broken::from("the roster is too small"));
         }
         if !is_same_log && own.is_none() {
@@ -389,21 +417,24 @@ impl Client {
         }
         let keeps_boot_keys = self.told.required.is_none() || !self.evidence.changes_boot_key(&header);
         self.demand(keeps_boot_keys, Refused::UnfitServer, "a known round key has another boot key")?;
+        let wait = self.evidence.wait.take();
         let is_convinced = !self.config.gates_servers || self.is_convinced(&live, wait, turn);
         if !is_convinced && !self.has_evidence(&header, turn) {
-            self.told.held = Some((live, place));
+            self.told.hold(live, place, turn.now);
             return Err(Broken::from("a server has not presented attestation evidence"));
         }
-        self.evidence.wait = None;
+        (self.evidence.wait, self.told.held) = (None, None);
         let covered = live.signatures.iter().map(Signed::signed_digest);
         if self.told.required.as_ref().is_some_and(|shown| !shown.confirm(Kind::Header, &header, covered)) {
             return Err(Broken::from("part of the roster has not countersigned"));
         }
         self.trust(&header, digest, turn.now);
         self.may_repeat(&header).inspect_err(|_| self.traffic.objection = Some(Refused::WrongHeader))?;
-        self.own.enrolled = own.is_some();
+        if epoch.is_some() || self.relies_on(&self.told.shown_by) {
+            self.keys.list(epoch);
+        }
         self.traffic.is_barred &= own.is_none();
-        self.demand(own.is_some(), Refused::NotInRegistry, "its current key is not in the client set")?;
+        self.demand(own.is_some(), Refused::NotInRegistry, "none of its keys is in the client set")?;
         self.demand(!is_refused, Refused::RefusedClient, "a server refuses it")?;
         self.demand(
             self.own.sealed.get(&header.log).map_or(0, |last| last.0) < header.round.0,
@@ -525,12 +556,26 @@ impl Client {
                 "its cadence excludes this round",
             ),
             (header.min_participants >= self.told.participant_floor, "the round's floor is below its own"),
+            (self.told.send_delay == 0 || self.own.has_coin, "its coin delays the message"),
         ];
         exactly(&conditions, !cover, "write in this round")?;
         let letter = letter.filter(|_| !cover);
         let text = letter.map(|letter| &*letter.text).unwrap_or_default();
         need(sealed == text, "seals something other than the oldest message that cannot have been read yet")?;
         Ok(letter.map(|letter| letter.request))
+    }
+
+    /// With a send delay, each first round uses up a coin, whether or not a message waits.
+    fn judge_coin(&mut self, input: &Input, turn: &Turn<'_>) -> Verdict {
+        let is_first = |job: &Job| matches!(job, Job::Seal { header, .. } | Job::SealCoded { header, .. } if header.repeat.is_none());
+        let needs_one = matches!(input, Input::SendDelay(_)) || turn.jobs().any(is_first);
+        self.own.has_coin &= !needs_one;
+        let delay = self.told.send_delay;
+        let due = (needs_one && delay > 0).then_some(Job::TossCoin { sides: delay.saturating_add(1) });
+        need(
+            turn.jobs().filter(|job| matches!(job, Job::TossCoin { .. })).eq(&due),
+            "does not toss one coin for each first round, with the odds of its send delay",
+        )
     }
 
     fn disclaimed(&mut self, disclaimers: &[Disclaimer]) {
@@ -611,9 +656,6 @@ impl Client {
             self.may_believe(record).map_err(|what| what.after("accepts a record"))?;
             self.own.is_needed &=
                 self.own.current.as_ref().is_some_and(|current| current.header.round != record.round);
-            let is_own = |it: &Envelope| it.header.round == record.round && it.slot.is_some();
-            self.own.is_key_due_soon |= self.own.current.as_ref().is_some_and(is_own)
-                && self.own.key_drawn.after(self.config.rekey_after) <= now.after(self.config.rekey_lead());
         }
         let Told { headers, records, .. } = &mut self.told;
         keep(records, record.round, (digest, (!confirmed).then(|| Arc::clone(record))));
@@ -690,6 +732,18 @@ impl Client {
         need(reported.eq(due), "fails to report the right outcome at the deadline of a message")
     }
 
+    /// A stop drops the messages that cannot have been read, and sends none of them.
+    pub(super) fn judge_stop(&self, turn: &Turn<'_>) -> Verdict {
+        let waiting =
+            self.letters.iter().filter(|letter| letter.is_waiting()).map(|letter| Some(letter.request));
+        let effects = turn.effects.iter().filter(|effect| !matches!(effect, Effect::Stopped));
+        let dropped = effects.map(|effect| match effect {
+            Effect::Report(Report::Published { request, outcome: Outcome::Dropped, .. }) => Some(*request),
+            _ => None,
+        });
+        need(dropped.eq(waiting), "does not drop exactly its waiting messages when it stops")
+    }
+
     /// Drops the outcomes of expired messages, and forgets those that no envelope or series holds.
     fn forget_expired(&mut self) {
         let Self { letters, outcomes, own, series, .. } = self;
@@ -724,34 +778,6 @@ impl Client {
         need(self.outcomes.is_empty(), "fails to report the outcome of a message")?;
         let mut envelopes = self.letters.iter().filter_map(|letter| letter.envelope.as_ref());
         envelopes.try_for_each(|envelope| turn.by(envelope.must_end, "give up on a message"))
-    }
-
-    fn judge_key(&mut self, turn: &Turn<'_>) -> Verdict {
-        let own = &mut self.own;
-        let makes = turn.jobs().find_map(|job| {
-            if let Job::MakeBundle { fresh_key, .. } = job { Some(*fresh_key) } else { None }
-        });
-        let has_no_key =
-            own.bundle.is_none() || matches!(turn.common, Some(machine::Input::Done(Done::Withheld { .. })));
-        if makes == Some(false) {
-            let Some((_, Message::BundleRefused { last: Some(last), .. })) = &turn.received else {
-                return Err(Broken::from("announces its old round key again"));
-            };
-            need(
-                last.peer == self.config.me && is_signed(last),
-                "takes its epoch from a bundle that is not its own",
-            )?;
-        } else if has_no_key {
-            need(own.awaits_bundle || makes.is_some(), "fails to draw a round key")?;
-        } else if !own.awaits_bundle {
-            let is_busy = own.is_needed || self.series.iter().any(|series| series.is_open);
-            let age = if is_busy { self.config.key_age_max } else { self.config.rekey_after };
-            let due = if own.is_key_due_soon && !is_busy { turn.now } else { own.key_drawn.after(age) };
-            turn.at(due, makes.is_some(), "replace its round key")?;
-            own.is_needed &= makes.is_none();
-        }
-        own.awaits_bundle |= makes.is_some();
-        Ok(())
     }
 }
 

@@ -2,7 +2,7 @@
 
 use litemap::LiteMap;
 use zipnet_core::crypto::pad::PadParty;
-use zipnet_core::machine::{Effect, Input};
+use zipnet_core::machine::Input;
 use zipnet_core::signatures::countersign::{Exchange, Kind, Topic};
 use zipnet_core::signatures::signed::Signed;
 use zipnet_core::types::id::{Digest, Role};
@@ -29,7 +29,7 @@ pub(super) struct Evidence {
 pub(super) struct Wait {
     covered: Vec<Digest>,
     /// The first of the received sets that the client still had when the wait began.
-    first: usize,
+    first: [usize; 2],
     /// Set while a countersignature has not been received at all.
     lacks: Option<Topic>,
     ask_by: Time,
@@ -89,14 +89,8 @@ impl Client {
     /// Checks that the client requests the countersignatures of a header, and none that it has no use for.
     pub(super) fn judge_subscription(&mut self, turn: &Turn<'_>) -> Verdict {
         let is_new_link = matches!(turn.common, Some(Input::Linked { role: Role::Aggregator, .. }));
-        let asked = Vec::from_iter(turn.effects.iter().filter_map(|effect| match effect {
-            Effect::Exchange { exchange, .. } => {
-                if let Exchange::Wanted(topic) = **exchange {
-                    Some(topic)
-                } else {
-                    None
-                }
-            }
+        let asked = Vec::from_iter(turn.exchanged().filter_map(|(_, exchange)| match exchange {
+            Exchange::Wanted(topic) => Some(*topic),
             _ => None,
         }));
         let has_use = |topic: &Topic| {

@@ -193,7 +193,7 @@ impl Client {
             series.leaves_at =
                 if series.pending.is_empty() { series.leaves_at.min(timeout) } else { Time::NEVER };
         }
-        let key_ends_at = self.own.key_drawn.after(self.config.key_age_max);
+        let key_ends_at = self.keys.drawn.after(self.config.key_age_max);
         if self.open_series().is_some_and(|series| series.leaves_at.min(key_ends_at) <= turn.now) {
             self.leave_series(None);
         }

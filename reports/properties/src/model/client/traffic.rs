@@ -3,16 +3,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::machine::{Effect, Input, Job, Report};
+use zipnet_core::machine::{Input, Report};
 use zipnet_core::signatures::countersign::Exchange;
 use zipnet_core::types::id::{Digest, PeerId, Role, Round};
 use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
-use zipnet_core::wire::message::{Bundle, Message, Record, RecordSignature};
+use zipnet_core::wire::message::{Message, Record, RecordSignature};
 use zipnet_core::wire::relay::RelayMessage;
 
 use super::{ASKING_PAUSE, Client, Envelope, SILENCE, is_seal};
-use crate::model::signatures::is_signed;
 use crate::model::turn::{Turn, Verdict, exactly, need};
 use crate::model::words::{are_most, disclaim, is_delegation, is_farewell, is_roster, signers};
 
@@ -48,6 +47,14 @@ impl Client {
         self.told.headers.values().next_back().map(|(header, _)| header.aggregator)
     }
 
+    /// Whether the client takes a peer's word. If it is linked to the named aggregator or to a relay, it takes only
+    /// theirs.
+    pub(super) fn relies_on(&self, peer: &PeerId) -> bool {
+        let Some(named) = self.named() else { return true };
+        let known = || self.traffic.relays.iter().chain([&named]);
+        known().any(|known| known == peer) || !known().any(|known| self.told.aggregators.contains(known))
+    }
+
     /// Checks that a message is refused exactly if it is invalid. It must be called before the message is applied.
     pub(super) fn judge_message(&mut self, turn: &Turn<'_>) -> Verdict {
         let Some(Input::Received { from, .. } | Input::Exchanged { from, .. }) = turn.common else {
@@ -61,7 +68,7 @@ impl Client {
             (.., Some((_, RelayMessage::Delegation(delegation)))) => {
                 self.traffic.relays.contains(from) && is_delegation(&delegation, from)
             }
-            (_, Some((_, message)), _) => match self.is_valid(message, turn) {
+            (_, Some((_, message)), _) => match self.is_valid(from, message, turn) {
                 Some(is_valid) => is_valid,
                 None => return Ok(()),
             },
@@ -71,15 +78,20 @@ impl Client {
     }
 
     /// Whether an aggregator's message is valid. `None` if a client need not examine it, or another rule applies.
-    fn is_valid(&mut self, message: &Message, turn: &Turn<'_>) -> Option<bool> {
+    fn is_valid(&mut self, from: &PeerId, message: &Message, turn: &Turn<'_>) -> Option<bool> {
         match message {
             Message::LiveFor { .. } | Message::RecordSigned { .. } => None,
             Message::Retired { announcements } => announcements.iter().all(is_farewell).then_some(true),
+            Message::BundleRefused { reason: Refused::Barred | Refused::StaleEpoch, .. }
+                if !self.relies_on(from) =>
+            {
+                Some(true)
+            }
             Message::BundleRefused { reason: Refused::Barred, .. } => {
                 Some(core::mem::replace(&mut self.traffic.is_barred, true))
             }
             Message::BundleRefused { reason: Refused::StaleEpoch, last } => {
-                last.as_ref().filter(|last| self.is_superseded_by(last)).is_none().then_some(true)
+                last.as_ref().filter(|last| self.keys.is_superseded_by(last)).is_none().then_some(true)
             }
             Message::Disclaimed { disclaimers } => {
                 let Some(first) = disclaimers.first() else { return Some(false) };
@@ -107,10 +119,6 @@ impl Client {
                     && self.may_believe(record).is_ok(),
             ),
         }
-    }
-
-    fn is_superseded_by(&self, last: &Bundle) -> bool {
-        self.own.bundle.as_ref().is_some_and(|own| last.epoch >= own.epoch && last != own)
     }
 
     /// Checks the answer to a header. `considered` is the digest of the one that the client may decide on in this step.
@@ -159,49 +167,35 @@ impl Client {
         }
     }
 
-    /// Checks who gets the bundle, and that a stale one is superseded.
+    /// Checks who gets the bundle.
     pub(super) fn judge_bundles(&mut self, turn: &Turn<'_>) -> Verdict {
-        if let Some((from, Message::BundleRefused { reason: Refused::StaleEpoch, last: Some(last) })) =
-            &turn.received
-        {
-            let is_own = (last.peer, last.role) == (self.config.me, Role::Client) && is_signed(last);
-            let is_due = is_own && self.told.aggregators.contains(from) && self.is_superseded_by(last);
-            let epoch = turn.jobs().find_map(|job| match job {
-                Job::MakeBundle { epoch, fresh_key: false } => Some(epoch.0),
-                _ => None,
-            });
-            need(
-                epoch == last.epoch.0.checked_add(1).filter(|_| is_due),
-                "does not take the epoch after its last",
-            )?;
-        }
+        let newest = self.keys.newest().map(|bundle| bundle.epoch);
+        let is_listed = newest.is_some() && newest == self.keys.listed;
         let named = self.named();
         let Self { config, told, own, traffic, .. } = self;
         let is_direct = named.is_some_and(|named| told.aggregators.contains(&named));
         let needs_it = |peer: &&PeerId| !is_direct || named == Some(**peer) || traffic.relays.contains(peer);
         let mut due = core::mem::take(&mut traffic.introductions);
         if let Some(Input::Linked { peer, role: Role::Aggregator }) = turn.common {
-            due.extend(Some(peer).filter(|peer| own.enrolled && needs_it(peer)));
-            if !own.enrolled {
+            due.extend(Some(peer).filter(|peer| is_listed && needs_it(peer)));
+            if !is_listed {
                 traffic.register_at = turn.now;
             }
-            let asks_relay = turn.effects.iter().any(|effect| {
-                matches!(effect, Effect::Exchange { to, exchange } if to == peer && matches!(**exchange, Exchange::RelayWanted))
-            });
+            let asks_relay = turn.exchanged().any(|sent| sent == (*peer, &Exchange::RelayWanted));
             exactly(
                 &[(traffic.relays.contains(peer), "it is not listed")],
                 asks_relay,
                 "use a peer as its relay",
             )?;
         }
-        if !own.awaits_bundle && !own.enrolled && !told.aggregators.is_empty() {
+        if newest.is_some() && !is_listed && !told.aggregators.is_empty() {
             if traffic.register_at <= turn.now {
                 traffic.register_at = turn.now.after(config.resend);
                 due.extend(told.aggregators.iter().filter(needs_it));
             }
             turn.by(traffic.register_at, "ask to be registered")?;
         }
-        let is_standby = |peer: &PeerId| !own.awaits_bundle && named.is_some_and(|named| named != *peer);
+        let is_standby = |peer: &PeerId| newest.is_some() && named.is_some_and(|named| named != *peer);
         let standbys =
             Vec::from_iter(told.aggregators.difference(&own.introduced).copied().filter(is_standby));
         let silent_at = own.header_at.after(config.resend * SILENCE);
@@ -228,13 +222,15 @@ impl Client {
         if let Some(Input::Linked { peer, role: Role::Aggregator }) = turn.common {
             due.extend(awaited().min().map(|round| (*peer, round)));
         }
-        let wanted = headers.last_key_value().and_then(|(newest, (header, _))| {
+        let newest = headers.keys().next_back();
+        let overdue = awaited().filter(|round| Some(round) < newest || records.contains_key(round)).min();
+        let wanted = headers.last_key_value().and_then(|(_, (header, _))| {
             let previous = Some(header.previous.round).filter(|round| {
                 headers.contains_key(round)
                     && records.get(round).is_none_or(|(_, provisional)| provisional.is_some())
                     && self.traffic.asked.get(round).is_none_or(|asked| *asked < IDLE_REQUESTS)
             });
-            awaited().filter(|round| round < newest || records.contains_key(round)).chain(previous).min()
+            overdue.into_iter().chain(previous).min()
         });
         let (traffic, resend) = (&mut self.traffic, self.config.resend);
         traffic.ask_at = wanted.map(|_| traffic.ask_at.unwrap_or(turn.now.after(resend)));
@@ -250,7 +246,8 @@ impl Client {
         });
         need(sent.clone().count() >= due.len(), "fails to ask for a record")?;
         need(sent.eq(due), "asks for a record other than the first overdue one, or too early")?;
-        let may_end = wanted.and_then(|round| traffic.asked.get(&round)) == Some(&IDLE_REQUESTS);
+        let may_end =
+            overdue.is_none() && wanted.and_then(|round| traffic.asked.get(&round)) == Some(&IDLE_REQUESTS);
         turn.by(traffic.ask_at.filter(|_| !may_end).unwrap_or(Time::NEVER), "ask for a record")
     }
 }
