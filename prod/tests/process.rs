@@ -731,9 +731,7 @@ fn every_line_of_standard_input_has_a_fate() {
     send_signal(&client, Signal::SIGTERM);
     let mut rest = String::new();
     std::io::Read::read_to_string(&mut told, &mut rest).unwrap();
-    let expected: String =
-        [1, 2, 4].iter().map(|line| format!("unknown line={line}: this client has stopped\n")).collect();
-    assert_eq!(rest, expected);
+    assert_eq!(rest, "dropped line=1\ndropped line=2\ndropped line=4\n");
     assert_eq!(client.wait().unwrap().code(), Some(1));
     drop(lines);
 }

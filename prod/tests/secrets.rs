@@ -304,7 +304,7 @@ fn lines_to_publish_are_not_repeated_by_the_client() {
         drop(input);
         client.wait().unwrap();
         holds_no_secret("client", &seen);
-        assert!(seen.contains("unknown line=1: "), "{seen}");
+        assert!(seen.contains("dropped line=1\n"), "{seen}");
     }
 }
 

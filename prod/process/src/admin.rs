@@ -1,9 +1,9 @@
 //! The admin socket: HTTP over a Unix socket in the state folder, which only the node's user can open.
 //!
 //! It serves the pages of [`crate::observation`], `/counts` and, on a server, `/refused` and `/parts/<round>`. `POST`
-//! requests control the node: `/stop`, `/retire[/<peer id>]`, `/leave`, `/transfer-leadership[/<peer id>]`,
-//! `/approve/<peer id>`, `/refuse/<client>`, `/unrefuse/<client>` and, on a client, `/publish`. [`ask`] is the client
-//! side, and `curl --unix-socket` works too.
+//! requests control the node: `/stop`, `/retire[/<peer id>]`, `/leave[?force=true]`,
+//! `/transfer-leadership[/<peer id>]`, `/approve/<peer id>`, `/refuse/<client>`, `/unrefuse/<client>` and, on a client,
+//! `/publish`. [`ask`] is the client side, and `curl --unix-socket` works too.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
-use axum::extract::{Path as Segment, State};
+use axum::extract::{Path as Segment, RawQuery, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
@@ -169,7 +169,13 @@ async fn retired(state: &AdminState, dead: Option<PeerId>) -> Response {
 }
 
 /// Retires this server, and stops it one gossip cycle after the log has the announcement.
-async fn leave(State(state): State<AdminState>) -> Response {
+async fn leave(State(state): State<AdminState>, RawQuery(query): RawQuery) -> Response {
+    if query.as_deref() != Some("force=true") && is_pinned(&state.observed.handle).await {
+        return refused(
+            "leave: its operator's newest statement pins this server, so all rounds would stop. Publish a statement \
+             without it first, or pass --force",
+        );
+    }
     let answer = retired(&state, None).await;
     if answer.status().is_success() {
         let handle = state.observed.handle;
@@ -184,6 +190,13 @@ async fn leave(State(state): State<AdminState>) -> Response {
         }));
     }
     answer
+}
+
+/// Whether the statements in force name this server, and it has not announced its retirement yet.
+async fn is_pinned(handle: &Handle) -> bool {
+    let (Some(view), Some(known)) = (handle.view().await, handle.statements().await) else { return false };
+    !matches!(view.servers.get(&view.me), Some(ServerState::Leaving | ServerState::Retired))
+        && known.operators.pins(&BTreeSet::new()).servers.contains(&view.me)
 }
 
 async fn transfer(State(state): State<AdminState>, peer: Option<Segment<String>>) -> Response {

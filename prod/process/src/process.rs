@@ -52,6 +52,9 @@ const EXIT_RESERVE: Duration = Duration::from_millis(200);
 /// How long printing the outcomes of the last `--stdin` lines may take.
 const LAST_FATES: Duration = Duration::from_millis(200);
 
+/// How long a stopped client still answers, so that `zipnet publish` learns which messages were dropped.
+const LAST_ANSWERS: Duration = Duration::from_millis(50);
+
 /// The entry point of a node's binary.
 #[must_use]
 pub fn main(role: Role) -> process::ExitCode {
@@ -380,7 +383,13 @@ async fn serve(
     let exit = if config.role() == Role::Server {
         run_node(world, config, controls).await
     } else {
-        tokio::spawn(run_node(world, config, controls)).await.expect("a panic ends the process")
+        let is_client = config.role() == Role::Client;
+        let exit = tokio::spawn(run_node(world, config, controls)).await.expect("a panic ends the process");
+        // Every client waits, so that the time of its exit does not depend on messages.
+        if is_client {
+            tokio::time::sleep(LAST_ANSWERS).await;
+        }
+        exit
     };
     let spent = departed.get().map_or(Duration::ZERO, Instant::elapsed);
     link.shut_down(EXIT_BUDGET.saturating_sub(spent).clamp(EXIT_RESERVE, FAREWELL)).await;

@@ -11,7 +11,8 @@ use zipnet_core::crypto::key::NodeSecret;
 use zipnet_core::layout::params::{Layout, RoundParams};
 use zipnet_core::types::id::{PeerId, Role, Round, UniqueId};
 use zipnet_facts::variable::{
-    DESCRIPTOR, LAYOUT, MAX_MESSAGE_BYTES, NUM_SLOTS, ROW_BYTES, SLOT_BYTES, TAG_LEN,
+    DESCRIPTOR, LAYOUT, MAX_MESSAGE_BYTES, NUM_SLOTS, ROW_BYTES, SEND_DELAY, SEND_DELAY_MOST, SLOT_BYTES,
+    TAG_LEN,
 };
 use zipnet_link::config::{
     Build, Config as NodeConfig, ConfigError, Derivations, Part, PeerAddress, Warning as NodeWarning,
@@ -244,6 +245,27 @@ impl Config {
         self
     }
 
+    /// Delays messages by a random number of rounds with this mean, like `ZIPNET_SEND_DELAY`, so that a publisher's first
+    /// round after an absence says less about their author. One message then leaves in `rounds + 1` rounds on average.
+    /// The default is 0, and a reader ignores it. Use the value of the other clients, which a descriptor does not carry.
+    ///
+    /// # Errors
+    /// If `rounds` exceeds 1,000.
+    pub fn send_delay(mut self, rounds: u32) -> Result<Self, Mistakes> {
+        if rounds > SEND_DELAY_MOST {
+            let expected = format!("a number of rounds from 0 to {SEND_DELAY_MOST}");
+            return Err(Mistakes(vec![ConfigError::Invalid {
+                variable: SEND_DELAY,
+                value: rounds.to_string(),
+                expected,
+            }]));
+        }
+        if let Part::Client(part) = &mut self.node.part {
+            part.send_delay = rounds;
+        }
+        Ok(self)
+    }
+
     /// Presents quotes of the TDX guest that this program runs in, like `ZIPNET_ATTESTATION=tdx`. An instance that gates
     /// its clients requires them; see `docs/operating/own-image.md`.
     #[must_use]
@@ -467,6 +489,7 @@ mod tests {
             ("ZIPNET_MIN_SERVERS", "2"),
             ("ZIPNET_CADENCE", "3"),
             ("ZIPNET_MIN_PARTICIPANTS", "3"),
+            ("ZIPNET_SEND_DELAY", "1000"),
             ("ZIPNET_ATTESTATION", "tdx"),
             ("ZIPNET_LISTEN", "127.0.0.1:0"),
             ("ZIPNET_STATE_DIR", "/tmp/state"),
@@ -478,6 +501,8 @@ mod tests {
         let set = set.server(PeerId([0xcd; 32])).min_servers(two).cadence(three).min_participants(three);
         let set =
             set.listen("127.0.0.1:0".parse().unwrap()).state_dir(Path::new("/tmp/state")).tdx_attestation();
+        assert!(set.clone().send_delay(1_001).is_err());
+        let set = set.send_delay(1_000).unwrap();
         assert_eq!(format!("{set:?}"), format!("{read:?}"));
         let reader = set.from(Round(7)).reader();
         let Part::Reader(part) = reader.part else { panic!("a reader has its part") };

@@ -7,14 +7,15 @@ use core::time::Duration;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use zipnet_core::client::PublishError;
 use zipnet_core::machine::{Outcome, Report, RequestId};
 use zipnet_core::types::id::{Role, Round};
 use zipnet_facts::ExitCode;
 use zipnet_link::connection::frame::Refusal;
-use zipnet_link::control;
+use zipnet_link::{control, status};
 use zipnet_transport::client::{Embedded, expire_after};
+use zipnet_transport::presence::{just_joined, linger};
 
 use crate::config::Config;
 use crate::running::{ConnectError, Ended, Running};
@@ -33,7 +34,7 @@ pub struct Publisher {
     timeout: Duration,
     counted_in: watch::Receiver<bool>,
     last: AtomicU64,
-    /// The number of rounds for which it has sealed an envelope.
+    /// The number of rounds for which it has sealed an envelope since its start or its last absence.
     rounds: Arc<AtomicU64>,
     warn: Warn,
 }
@@ -52,9 +53,15 @@ impl Publisher {
         let (counting, counted_in) = watch::channel(false);
         let rounds = Arc::new(AtomicU64::new(0));
         let sealed = Arc::clone(&rounds);
+        let ((skipped, gaps), mut last) = (mpsc::unbounded_channel(), None);
         let output = move |report: &Report| match report {
             Report::Enrolled { .. } => _ = counting.send_replace(true),
-            Report::Sealed { .. } => _ = sealed.fetch_add(1, Ordering::Relaxed),
+            Report::Sealed { round: Round(round), .. } => {
+                sealed.fetch_add(1, Ordering::Relaxed);
+                if last.replace(*round).is_some_and(|last: u64| last.wrapping_add(1) != *round) {
+                    skipped.send(()).ok();
+                }
+            }
             _ => {}
         };
         let (warn, trust) = (config.warn.clone(), config.trust.clone());
@@ -68,6 +75,7 @@ impl Publisher {
             Box::new(output),
         )
         .await?;
+        drop(tokio::spawn(report_returns(gaps, running.handle.clone(), Arc::clone(&rounds), warn.clone())));
         Ok(Self { running, instance, timeout, counted_in, last: AtomicU64::new(0), rounds, warn })
     }
 
@@ -111,6 +119,8 @@ impl Publisher {
     /// Queues a message for one of the next rounds. A slot pads it with zeros, so trailing zeros are lost. A coded
     /// instance delivers its exact bytes, and reports the outcome once the round and its repeats are over.
     ///
+    /// While [`Publisher::status`] has the note `just-joined`, an observer can attribute the message to this publisher.
+    ///
     /// # Errors
     /// If the client does not accept the message. Nothing is sent in that case.
     pub async fn send(&self, payload: impl Into<Vec<u8>>) -> Result<Receipt, SendError> {
@@ -150,13 +160,36 @@ impl Publisher {
         }
     }
 
-    /// Stops the client gracefully and waits for it to end. Pending receipts then resolve to [`Outcome::Unknown`], so
-    /// await them first.
+    /// Stays for a random number of further rounds, whose mean is the [send delay](Config::send_delay). Call it between the
+    /// last receipt and [`Publisher::close`], because leaving at once marks the message's round whatever the delay. This
+    /// only blurs that round. It returns at once without a delay, and when rounds stall.
+    pub async fn linger(&self) {
+        linger(&self.running.handle).await;
+    }
+
+    /// Stops the client gracefully and waits for it to end. Await the receipts first: a queued message is then
+    /// [`Outcome::Dropped`], and one in an unfinished round is [`Outcome::Unknown`].
     ///
     /// # Errors
     /// If the client had already ended by itself, or did not stop cleanly.
     pub async fn close(mut self) -> Result<(), Ended> {
         self.running.end().await
+    }
+}
+
+/// Warns after each absence, whether or not a message waits. A gap in the round numbers is no absence if the rounds in it
+/// were abandoned, which the client's status knows.
+async fn report_returns(
+    mut gaps: mpsc::UnboundedReceiver<()>,
+    client: control::Handle,
+    rounds: Arc<AtomicU64>,
+    warn: Warn,
+) {
+    while gaps.recv().await.is_some() {
+        if let Some(note) = client.view().await.and_then(|view| just_joined(&status::Status::of(&view))) {
+            rounds.store(1, Ordering::Relaxed);
+            warn.tell(&Warning::new(&note.name, &note));
+        }
     }
 }
 
@@ -239,7 +272,7 @@ pub enum SendError {
         /// The maximum length.
         payload_bytes: usize,
     },
-    /// The queue is full. One message leaves it in each round of the cadence.
+    /// The queue is full. One message leaves it in each round of the cadence, or fewer with a send delay.
     #[error("send a message: the queue is full ({queue_max} messages)")]
     QueueFull {
         /// The capacity of the queue.

@@ -14,6 +14,7 @@ use zipnet_link::event::Event;
 use zipnet_link::status;
 use zipnet_transport::client::Embedded;
 use zipnet_transport::network::Unanswered;
+use zipnet_transport::presence::just_joined;
 use zipnet_transport::startup::StartupError;
 
 use crate::attestation::{self, Refusals};
@@ -170,7 +171,10 @@ impl Running {
 
     /// The node's status, or `None` if it has ended.
     pub(crate) async fn status(&self) -> Option<Status> {
-        Some(Status(status::Status::of(&self.handle.view().await?)))
+        let view = self.handle.view().await?;
+        let mut status = status::Status::of(&view);
+        status.notes.extend(just_joined(&status).filter(|_| !view.reads));
+        Some(Status(status))
     }
 
     /// Stops the node gracefully and waits for it to end.

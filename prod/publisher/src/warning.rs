@@ -32,10 +32,12 @@ impl Warning {
     /// | `archive` | an archive is unreachable, lags or has an unusable file; the next one is tried |
     /// | `unverified` | a reader cannot verify some records, its saved position, or where a log ended |
     /// | `ended-log` | a node serves a log that has ended, whose records the reader ignores |
-    /// | `short-lived` | a publisher was closed within a few rounds of its start |
+    /// | `just-joined` | a publisher takes part again after missing rounds, so a message in the next few points to it |
+    /// | `short-lived` | a publisher was closed within a few rounds of its start or return |
     /// | `warning` | anything else that a node would log as a warning |
     ///
-    /// In a [`Status`], the names are those of `zipnet status --format json`.
+    /// In a [`Status`], the names are those of `zipnet status --format json`. A publisher's notes also have
+    /// `just-joined` until it has taken part in three rounds in a row.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name

@@ -144,17 +144,17 @@ async fn a_publisher_without_others_gets_no_round() {
     assert!(matches!(refused, ConnectError::ConnectTimeout { answered: true, .. }), "{refused}");
     assert!(refused.to_string().contains("no round included this client for 15000 ms"), "{refused}");
 
-    // A message that is pending when its publisher stops has an unknown outcome.
+    // A message that is still queued when its publisher stops has never left the machine.
     let receipt = alone.send("too late").await.unwrap();
     alone.close().await.unwrap();
-    assert_eq!(receipt.await.outcome, Outcome::Unknown);
+    assert_eq!(receipt.await.outcome, Outcome::Dropped);
     network.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn what_is_published_lands_and_is_read() {
     let network = Network::start(Build::CURRENT).await;
-    let mut one = Publisher::connect(network.config("one")).await.unwrap();
+    let mut one = Publisher::connect(network.config("one").send_delay(1).unwrap()).await.unwrap();
     let without_folder = Config::new(INSTANCE).unwrap().bootstrap(network.nodes[0].peer.parse().unwrap());
     let without_folder = without_folder.listen("127.0.0.1:0".parse().unwrap()).connect_timeout(PATIENCE);
     let mut other = Publisher::connect(without_folder).await.unwrap();
@@ -198,6 +198,7 @@ async fn what_is_published_lands_and_is_read() {
     assert_eq!((first.round, first.digest), (from, broadcasts[0].digest));
     late.close().await.unwrap();
 
+    tokio::time::timeout(PATIENCE, one.linger()).await.expect("it stays for one more round on average");
     other.close().await.unwrap();
     reader.close().await.unwrap();
     one.close().await.unwrap();
@@ -311,7 +312,8 @@ async fn a_program_learns_of_risks_deadlines_anonymity_sets_and_stalls() {
     assert!(warned("config").await.contains("ZIPNET_SERVERS is not set"));
 
     // Alone, it is in no round.
-    assert!(!first.status().await.unwrap().is_ready());
+    let alone = first.status().await.unwrap();
+    assert!(!alone.is_ready() && alone.notes().iter().any(|note| note.name() == "just-joined"), "{alone}");
     let expired = first.send_within("too late", Duration::from_millis(300)).await.unwrap().delivery().await;
     assert_eq!((expired.outcome, expired.round, expired.participants), (Outcome::Dropped, None, None));
 

@@ -211,6 +211,7 @@ const _: fn(Config, PeerAddress) -> Config = Config::relay;
 const _: fn(Config, PeerId) -> Config = Config::server;
 const _: fn(Config, NonZeroU32) -> Config = Config::min_servers;
 const _: fn(Config, NonZeroU32) -> Config = Config::cadence;
+const _: fn(Config, u32) -> Result<Config, Mistakes> = Config::send_delay;
 const _: fn(Config, SocketAddr) -> Config = Config::listen;
 const _: fn(Config, &Path) -> Config = Config::state_dir;
 const _: fn(Config) -> Config = Config::tdx_attestation;

@@ -30,7 +30,7 @@ impl Config {
     #[pyo3(signature = (
         *, bootstrap = None, servers = None, min_servers = None, min_participants = None, cadence = None,
         listen = None, state_dir = None, connect_timeout = None, tdx_attestation = false, archives = None,
-        archive_wait = None, relays = None,
+        archive_wait = None, relays = None, send_delay = None,
     ))]
     #[expect(clippy::too_many_arguments, reason = "these are Python keyword arguments")]
     fn with_options(
@@ -47,6 +47,7 @@ impl Config {
         archives: Option<Vec<PathBuf>>,
         archive_wait: Option<f64>,
         relays: Option<Vec<String>>,
+        send_delay: Option<i64>,
     ) -> PyResult<Self> {
         let mut config = self.0.clone();
         for text in bootstrap.unwrap_or_default() {
@@ -63,6 +64,11 @@ impl Config {
         }
         if let Some(value) = cadence {
             config = config.cadence(count("cadence", value)?);
+        }
+        if let Some(value) = send_delay {
+            let delayed = u32::try_from(value).ok().and_then(|rounds| config.send_delay(rounds).ok());
+            let invalid = || errors::config(format!("send_delay must be from 0 to 1000, not {value}"));
+            config = delayed.ok_or_else(invalid)?;
         }
         if let Some(text) = listen {
             let invalid =

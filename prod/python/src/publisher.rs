@@ -63,6 +63,16 @@ impl Publisher {
         })
     }
 
+    fn linger<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        let publisher = Arc::clone(&self.0);
+        awaitable(py, async move {
+            if let Some(publisher) = &*publisher.read().await {
+                publisher.linger().await;
+            }
+            Ok(())
+        })
+    }
+
     fn close<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
         let publisher = Arc::clone(&self.0);
         shielded(py, async move {

@@ -38,6 +38,8 @@ def test_a_bad_descriptor_is_named(tmp_path, content):
         ("min_servers", 0),
         ("min_participants", -1),
         ("cadence", 2**32),
+        ("send_delay", -1),
+        ("send_delay", 1001),
         ("listen", "7000"),
         ("connect_timeout", float("nan")),
         ("secret", ""),

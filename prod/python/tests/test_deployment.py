@@ -42,6 +42,8 @@ def deployment(binaries, tmp_path_factory):
     addresses = list(itertools.islice(reserved_addresses(), 4))
     init = [binaries / "zipnet", "init", folder, "--instance=acme.test", "--clients=4"]
     init += ["--servers", ",".join(addresses[:3]), "--aggregators", addresses[3]]
+    # Only client-1 and the client of one test run at a time.
+    init += ["--max-absent=2"]
     subprocess.run(init, check=True, capture_output=True)
     with contextlib.ExitStack() as nodes:
         for name in ["server-1", "server-2", "server-3", "aggregator-1", "client-1"]:
@@ -54,7 +56,11 @@ def deployment(binaries, tmp_path_factory):
 async def test_a_publisher_and_a_reader_share_a_configuration(deployment, tmp_path):
     secret = (deployment / "client-2/secret").read_text()
     config = zipnet.Config.from_descriptor(
-        deployment / "descriptor.json", secret=secret, state_dir=tmp_path, connect_timeout=120
+        deployment / "descriptor.json",
+        secret=secret,
+        state_dir=tmp_path,
+        connect_timeout=120,
+        send_delay=1,
     )
     async with zipnet.Reader(config) as reader, zipnet.Publisher(config) as publisher:
         delivery = await (await publisher.send("hello", within=120))
@@ -62,6 +68,7 @@ async def test_a_publisher_and_a_reader_share_a_configuration(deployment, tmp_pa
         while not (broadcast := await anext(reader)).messages:
             pass
         assert broadcast.messages[0].data == b"hello"
+        await publisher.linger()
 
 
 @pytest.mark.parametrize(("language", "client"), [("python", "client-3"), ("rust", "client-4")])

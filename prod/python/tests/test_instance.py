@@ -115,7 +115,7 @@ async def test_closing_early_resolves_receipts_and_warns(config):
     async with zipnet.Publisher(config, on_warning=notices.append) as publisher:
         await (await publisher.send("first"))
         receipts = [await publisher.send(f"message {number}") for number in range(8)]
-    assert (await receipts[-1]).outcome is zipnet.Outcome.UNKNOWN
+    assert (await receipts[-1]).outcome is zipnet.Outcome.DROPPED
     assert "short-lived" in [it.name for it in notices]
 
 

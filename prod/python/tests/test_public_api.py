@@ -35,6 +35,7 @@ class Options(TypedDict, total=False):
     archives: Sequence[str | os.PathLike[str]] | None
     archive_wait: float | None
     relays: Sequence[str] | None
+    send_delay: int | None
 
 
 class Config:
@@ -83,6 +84,7 @@ class Publisher(Connection):
     async def send(
         self, message: str | bytes | bytearray | memoryview, *, within: float | None = None
     ) -> zipnet.Receipt: ...
+    async def linger(self) -> None: ...
 
 
 class Receipt:

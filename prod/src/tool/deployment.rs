@@ -6,10 +6,11 @@
 //! - `init`, `add`, `remove`, `rotate`, `apply`, `set`: the commands
 //! - `folder`: the deployment in memory; `node`: one node in it; `env_file`: a node's settings
 //! - `new_node`: the folder of a new node; `lists`: the settings that name other nodes; `statements`: the operators'
-//!   statements
+//!   statements; `anonymity`: the participant floors and the send delay
 //! - `writes`: changed files, written all or not at all; `steps`: what remains to be done; `report`: the output
 
 mod add;
+mod anonymity;
 mod apply;
 mod env_file;
 mod folder;

@@ -24,7 +24,7 @@ fn pinned(clients: usize, tune: fn(&mut Node)) -> Instance {
     instance.start_all();
     for client in &instance.clients {
         until("a client has seen three rounds", || {
-            (client.data("/status")["finalized_count"].as_u64()? >= 3).then_some(())
+            (client.data("/status")["rounds_in_a_row"].as_u64()? >= 3).then_some(())
         });
     }
     instance

@@ -9,6 +9,7 @@
 //! - [`platform`]: quotes of the TDX guest that this process runs in.
 //! - [`archive`]: writes and fetches archives; [`http`]: the HTTP client.
 //! - [`startup`]: what any node does before it runs; [`client`]: runs a client or a reader.
+//! - [`presence`]: the precautions of a client that joins or leaves.
 
 pub mod activity;
 pub mod addresses;
@@ -22,6 +23,7 @@ pub mod folder;
 pub mod http;
 pub mod network;
 pub mod platform;
+pub mod presence;
 pub mod runtime;
 pub mod settings;
 pub mod startup;

@@ -16,6 +16,7 @@ use axum::routing::{get, post};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
+use zipnet_core::client::PublishError;
 use zipnet_core::machine::{Outcome, RequestId};
 use zipnet_node::node::Handle;
 use zipnet_world::world::expire_after;
@@ -85,7 +86,11 @@ async fn publish(
     let mut receipt = match requests.handle.submit(RequestId(request), payload.to_vec()).await {
         Some(Ok(receipt)) => receipt,
         Some(Err(reason)) => return wrong(&reason.to_string()),
-        None => return wrong("only a client can publish"),
+        None if requests.handle.view().await.is_some() => return wrong("only a client can publish"),
+        None => {
+            let error = json(&serde_json::json!({ "error": PublishError::Stopping.to_string() }));
+            return (StatusCode::SERVICE_UNAVAILABLE, error).into_response();
+        }
     };
     if let Some(millis) = within {
         expire_after(&requests.handle, RequestId(request), Duration::from_millis(millis));

@@ -10,6 +10,7 @@ use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{Outcome, RequestId};
 use zipnet_facts::Fact;
 use zipnet_node::node::{Fate, Handle, Receipt};
+use zipnet_transport::presence::linger;
 use zipnet_world::world::expire_after;
 
 use crate::journal::Journal;
@@ -17,7 +18,7 @@ use crate::{lines, terminal};
 
 /// What is logged at the end of the input, whether or not there was a line.
 const ONE_SHOT: &str = "standard input has ended, so this client will leave: a client that joins, publishes and leaves is \
-    identified as the author. Keep a client running, and use zipnet publish";
+    identified as the author, and a send delay only blurs that. Keep a client running, and use zipnet publish";
 
 /// The flags of this mode.
 #[derive(Clone, Copy, Debug)]
@@ -29,8 +30,8 @@ pub(super) struct Stdin {
 /// The first request number for lines, far from those of the admin socket.
 const LINES_FROM: u64 = 1 << 32;
 
-/// Publishes every line of standard input, prints each outcome, and stops the node after the last one. Lines that are
-/// pending when the node ends are reported as unknown. Returns whether all lines landed.
+/// Publishes every line of standard input, and prints each outcome. After the last one, the node [lingers](linger) and
+/// stops. Lines that are in an unfinished round when it ends are reported as unknown. Returns whether all lines landed.
 pub(super) async fn publish_lines(
     Stdin { within }: Stdin,
     handle: Handle,
@@ -47,7 +48,8 @@ pub(super) async fn publish_lines(
             // Outcomes that are already known are printed before the end is handled.
             biased;
             Some((number, known)) = known.next() => match known {
-                None => goes_on = false,
+                // The node has ended, but the outcomes of other lines may be known.
+                None => {}
                 Some(fate @ Fate { outcome, .. }) => {
                     waiting.remove(&number);
                     all_landed &= outcome == Outcome::Landed;
@@ -88,8 +90,8 @@ pub(super) async fn publish_lines(
                             all_landed = false;
                         }
                         None => {
-                            waiting.insert(number);
-                            goes_on = false;
+                            terminal::to_stdout_async(format!("dropped line={number}\n")).await;
+                            (more, all_landed) = (false, false);
                         }
                     }
                 }
@@ -99,6 +101,9 @@ pub(super) async fn publish_lines(
     }
     for number in &waiting {
         terminal::to_stdout_async(format!("unknown line={number}: this client has stopped\n")).await;
+    }
+    if goes_on {
+        linger(&handle).await;
     }
     handle.stop();
     // Lines that were not read were not published.

@@ -25,6 +25,7 @@ class Options(TypedDict, total=False):
     archives: Sequence[str | os.PathLike[str]] | None
     archive_wait: float | None
     relays: Sequence[str] | None
+    send_delay: int | None
 
 
 class Config:
@@ -39,6 +40,8 @@ class Config:
     - `min_participants`: send only in rounds that guarantee this many participants.
     - `cadence`: send only in every n-th round. A cadence or floor that few
       clients share can identify them.
+    - `send_delay`: the mean number of rounds that a message waits at random, by default 0. Use
+      the value of the other clients, which a descriptor does not carry.
     - `listen`: the local UDP address, by default "[::]:0".
     - `state_dir`: a folder for peer addresses and operator statements.
     - `connect_timeout`: in seconds, by default 30.

@@ -22,7 +22,9 @@ class Publisher(Connection[_native.Publisher]):
     """A client that takes part in every round, with a message or with cover traffic.
 
     Participation is public, so stay connected long before the first message and long after the
-    last. Await receipts before closing: open ones resolve to `Outcome.UNKNOWN`.
+    last. Await receipts before closing: a queued message is then `Outcome.DROPPED`, and one in an
+    unfinished round `Outcome.UNKNOWN`. For three rounds after a start or an absence, `status()`
+    has the note "just-joined": an observer can attribute a message in those rounds to it.
 
     With `wait_ready`, connecting also waits until a round includes this client, for up to
     another `connect_timeout`. `on_warning` is called on the event loop; without it, warnings go
@@ -49,3 +51,12 @@ class Publisher(Connection[_native.Publisher]):
         """
         payload = message.encode() if isinstance(message, str) else bytes(memoryview(message))
         return Receipt(await self._connected().send(payload, within))
+
+    async def linger(self) -> None:
+        """Stay for a random number of further rounds, whose mean is the `send_delay`.
+
+        Call it between the last receipt and closing, because leaving at once marks the message's
+        round. This only blurs that round. It returns at once without a delay, or if rounds stall.
+        Closing waits for it, unless it is cancelled.
+        """
+        await self._connected().linger()

@@ -168,7 +168,7 @@ class Notice:
     """A warning about anonymity or delivery, or a line of a `Status`."""
 
     name: str
-    """Its kind, such as "config", "unreachable", "stalled", "new-log" or "short-lived"."""
+    """Its kind, such as "config", "unreachable", "stalled", "just-joined" or "short-lived"."""
     text: str
 
     def __str__(self) -> str:

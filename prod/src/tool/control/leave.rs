@@ -24,11 +24,15 @@ pub(crate) fn command() -> Command {
             "Also wait until the server at this ZIPNET_METRICS address reports that the vote is removed",
         ),
     )
+    .arg(
+        flags::switch("force")
+            .help("Leave although an operator's statement pins this server, which stops all rounds"),
+    )
     .arg(flags::duration_option("within").default_value("2m").help("Timeout for each step"))
 }
 
 /// # Errors
-/// If the node does not answer, the committee would lose its majority, or a step times out.
+/// If the node does not answer, a statement pins it, the committee would lose its majority, or a step times out.
 pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
     let folder = &node::find(matches, environment).await?;
     let within: Duration = *matches.get_one("within").expect("it has a default");
@@ -52,7 +56,7 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
             bail!("--confirm-at {other} is not another server of this committee");
         }
     }
-    announce(folder, "/leave").await?;
+    announce(folder, if matches.get_flag("force") { "/leave?force=true" } else { "/leave" }).await?;
     terminal::to_stderr("leaving: the server stops automatically one gossip cycle after its announcement");
     terminal::to_stderr("note: pinned clients need a statement without it, or a new ZIPNET_SERVERS");
     if !matches.get_flag("wait") {

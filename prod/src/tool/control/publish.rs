@@ -12,6 +12,7 @@ use zipnet_core::layout::params::{Layout, RoundParams};
 use zipnet_core::machine::Outcome as Fate;
 use zipnet_core::types::id::Role;
 use zipnet_node::status::Status;
+use zipnet_transport::presence::just_joined;
 
 use crate::admin::{PENDING, Published};
 use crate::error::{CliError, Context as _, Outcome, bail};
@@ -19,8 +20,8 @@ use crate::tool::node::arguments::with_format;
 use crate::tool::node::{self, order_with, page};
 use crate::{flags, lines, terminal};
 
-/// Publishing through a client that has seen fewer rounds prints a warning.
-const SETTLED_ROUNDS: u64 = 3;
+/// The default deadline of a message without a send delay.
+const WITHIN: Duration = Duration::from_secs(120);
 
 pub(crate) fn command() -> Command {
     let command = Command::new("publish")
@@ -41,9 +42,10 @@ pub(crate) fn command() -> Command {
                 .help("Publish this file as one message, byte for byte; - is all of standard input"),
         )
         .arg(
-            flags::duration_option("within")
-                .default_value("2m")
-                .help("Deadline for each message; after it, the message is not sent in any further round"),
+            flags::duration_option("within").help(
+                "Deadline for each message; after it, the message is not sent in any further round [default: 2m, and \
+                 2m more for each round of the client's send delay]",
+            ),
         );
     with_format(command)
 }
@@ -59,11 +61,6 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     // That note only names the relay in use.
     for matter in status.causes.iter().chain(&status.notes).filter(|matter| matter.name != "relay") {
         terminal::to_stderr(&format!("warning: {matter}"));
-    }
-    if status.finalized_count < SETTLED_ROUNDS {
-        terminal::to_stderr(
-            "warning: this client has only just joined: an observer can attribute a message in these rounds to it",
-        );
     }
     let params = status.parameters;
     let (most, too_long) = (params.payload_bytes(), lines::too_long(&params));
@@ -109,7 +106,13 @@ async fn publish(
     matches: &ArgMatches,
 ) -> Result<bool, CliError> {
     lines::lost_zeros(params, &message).into_iter().for_each(terminal::to_stderr);
-    let within: Duration = *matches.get_one("within").expect("it has a default");
+    // The client may have been absent since the previous line of the input.
+    let status: Status = page(folder, "/status").await?;
+    if let Some(warning) = just_joined(&status) {
+        terminal::to_stderr(&format!("warning: {warning}"));
+    }
+    let rounds = status.send_delay.unwrap_or(0).saturating_add(1);
+    let within = matches.get_one("within").copied().unwrap_or(WITHIN.saturating_mul(rounds));
     let queued = order_with(folder, &format!("/publish?within_ms={}", within.as_millis()), message).await?;
     let path = format!("/publish/{}", queued.failed_to()?["request"]);
     let mut published = Published::named(PENDING);

@@ -79,6 +79,7 @@ pub(super) fn add(
     }
     let statement = sign(deployment, &new, replaced, matches)?;
     if kind == Kind::Client {
+        deployment.note_absences("a new client counts as absent until it runs")?;
         for server in deployment.removed.iter().filter(|name| name.starts_with(Kind::Server.name())) {
             deployment
                 .report

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use zipnet_core::signatures::descriptor::Operators;
 use zipnet_core::types::id::PeerId;
-use zipnet_facts::variable::{ADVERTISE, DESCRIPTOR};
+use zipnet_facts::variable::{ADVERTISE, DESCRIPTOR, MAX_ABSENT, SEND_DELAY};
 use zipnet_node::config::PeerAddress;
 use zipnet_node::descriptor::Descriptor;
 use zipnet_node::world::Address;
@@ -168,9 +168,11 @@ impl Deployment {
             let revision = self.files.text(&path)?.map_or(Ok(0), |text| text.trim().parse::<u32>());
             let revision = revision.map_err(|_| self.files.unreadable(&path, "it must contain a number"))?;
             self.files.write(path, format!("{}\n", revision.saturating_add(1)), Mode::Public);
-            // The script of release 07d5a64b cannot update an installed node.
-            let path = folder.join("install");
-            if !self.files.text(&path)?.is_some_and(|script| script.contains(".installed")) {
+            // The script of release 07d5a64b cannot update an installed node, and that of 0.1.1 does not guard these
+            // two settings.
+            let is_newer = [MAX_ABSENT, SEND_DELAY].iter().any(|it| node.settings.get(it).is_some());
+            let (path, word) = (folder.join("install"), if is_newer { "MAX_ABSENT" } else { ".installed" });
+            if !self.files.text(&path)?.is_some_and(|script| script.contains(word)) {
                 let script =
                     INSTALL.replace("@ROLE@", node.kind.unit()).replace("@INSTANCE@", self.instance());
                 self.files.write(path, script, Mode::Script);

@@ -8,11 +8,12 @@ use std::path::{Path, PathBuf};
 
 use clap::{ArgAction, ArgMatches, Command};
 use zipnet_core::layout::params::RoundParams;
+use zipnet_core::server::MaxAbsent;
 use zipnet_core::signatures::descriptor::{Declaration, ENTRIES_MAX, Statement};
 use zipnet_core::types::instance::Instance;
 use zipnet_core::wire::SERVERS_MAX;
 use zipnet_facts::variable::{
-    AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, BOOTSTRAP, COMMITTEE_SECRET_FILE, KEY_LIFETIME,
+    AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, BOOTSTRAP, COMMITTEE_SECRET_FILE, KEY_LIFETIME, MAX_ABSENT,
     MIN_PARTICIPANTS,
 };
 use zipnet_node::descriptor::{Descriptor, statement_text};
@@ -23,7 +24,7 @@ use super::new_node::{Neighbors, NewNode};
 use super::node::{Kind, Node, address};
 use super::statements::OFFLINE;
 use super::writes::{Files, Mode};
-use super::{folder_argument, set};
+use super::{anonymity, folder_argument, report, set};
 use crate::error::{CliError, Outcome, bail};
 use crate::tool::descriptor::show::announcement;
 use crate::tool::descriptor::{self, last_statement_path};
@@ -38,6 +39,9 @@ const SERVERS_MIN: usize = 3;
 /// The shortest round figure at which key changes cost every role under 5 % of its CPU time, with 1,000 clients. See
 /// `docs/internals/profiles.md`.
 const LIFETIME: &str = "15m";
+
+/// With 100 independent clients that are each online 90 % of the time, fewer than 1 in 1,000 rounds lacks more.
+const ABSENT: MaxAbsent = MaxAbsent::Percent(20);
 
 const OFFLINE_NOTE: &str = "Move these operator keys to offline storage, and delete them here. No node needs them.\n\
      A key decides which servers the clients pin. Keep its .last file beside it.\n";
@@ -67,7 +71,14 @@ pub(in crate::tool) fn command() -> Command {
         .arg(addresses("relays").help("UDP addresses of relays"))
         .arg(flags::option("archive", "URL").action(ArgAction::Append).help("Base URL of an archive; may be repeated"))
         .arg(count("clients", 2).required(true).help("Number of clients; only these may take part"))
-        .arg(count("min-participants", 2).default_value("2").help("Participant floor of servers and clients"))
+        .arg(count("min-participants", 2).help(
+            "Fixed participant floor of servers and clients [default: half of the clients, at least 2]",
+        ))
+        .arg(anonymity::max_absent_flag().help(format!(
+            "Number or share of the listed clients that a round may lack [default: {ABSENT}, or no limit with \
+             --min-participants]"
+        )))
+        .arg(anonymity::send_delay_flag().default_value("3"))
         .arg(
             count("operators", 1)
                 .default_value("1")
@@ -108,12 +119,29 @@ pub(in crate::tool) fn run(matches: &ArgMatches, environment: &BTreeMap<String, 
         // This call created the folder, so it holds nothing else.
         deployment.save().inspect_err(|_| drop(fs::remove_dir_all(folder)))?;
     }
-    terminal::to_stdout(&terminal::escape(&next_steps(&mut deployment, is_dry)));
+    let (listed, floor) = deployment.participant_floor()?;
+    terminal::to_stdout(&terminal::escape(&next_steps(&mut deployment, &promise(listed, floor), is_dry)));
+    if floor == listed && floor > deployment.descriptor.min_participants {
+        terminal::to_stderr(&format!(
+            "warning: rounds stall unless all {listed} clients run; see --max-absent"
+        ));
+    }
     Ok(0)
 }
 
 fn count(matches: &ArgMatches, name: &str) -> usize {
     usize::from(*matches.get_one::<u16>(name).expect("it is required or has a default"))
+}
+
+/// The fixed participant floor, and the limit on absent clients.
+fn floors(matches: &ArgMatches) -> (u32, Option<MaxAbsent>) {
+    let number = |name| matches.get_one::<u16>(name).copied().map(u32::from);
+    let max_absent = matches.get_one::<MaxAbsent>("max-absent").copied();
+    if let Some(floor) = number("min-participants") {
+        return (floor, max_absent);
+    }
+    let max_absent = max_absent.unwrap_or(ABSENT);
+    (anonymity::lower_bound(number("clients").expect("clap requires it"), max_absent), Some(max_absent))
 }
 
 struct Nodes(Vec<NewNode>);
@@ -149,7 +177,7 @@ impl Nodes {
         if servers.div_ceil(operators) + aggregators > ENTRIES_MAX {
             bail!("a statement holds at most {ENTRIES_MAX} addresses: use more --operators or fewer nodes");
         }
-        if count(matches, "min-participants") > count(matches, "clients") {
+        if floors(matches).0 as usize > count(matches, "clients") {
             bail!("--min-participants exceeds --clients, so no round could finish");
         }
         let numbered = |(kind, addresses): (Kind, Vec<_>)| {
@@ -169,12 +197,11 @@ impl Nodes {
         matches: &ArgMatches,
     ) -> Result<Deployment, CliError> {
         let mut files = Files::new(folder);
-        let floor = |name| matches.get_one::<u16>(name).copied().map(u32::from);
+        let min_operators = matches.get_one::<u16>("min-operators").copied().map(u32::from);
         let statements = self.operators(&mut files, matches);
-        let min_participants = floor("min-participants").expect("it has a default");
         let descriptor = Descriptor {
             archives: self.of_kind(Kind::Archive).filter_map(|archive| archive.address.clone()).collect(),
-            ..descriptor::with_defaults(statements, params, floor("min-operators"), min_participants)?
+            ..descriptor::with_defaults(statements, params, min_operators, floors(matches).0)?
         };
         let text = descriptor.text();
         Descriptor::parse(&text)?;
@@ -234,16 +261,29 @@ impl Nodes {
         );
         files.write(Path::new(&name).join("committee-secret"), fresh_secret(), Mode::Secret);
         settings.set(ALLOWED_CLIENTS, "./allowed-clients");
-        settings.set(MIN_PARTICIPANTS, &count(matches, "min-participants").to_string());
+        let (floor, max_absent) = floors(matches);
+        settings.set(MIN_PARTICIPANTS, &floor.to_string());
+        settings.set(MAX_ABSENT, &max_absent.map(|it| it.to_string()).unwrap_or_default());
         settings.set(KEY_LIFETIME, matches.get_one::<String>("key-lifetime").expect("it has a default"));
         settings.set(COMMITTEE_SECRET_FILE, "./committee-secret");
         settings.set(AGGREGATOR, &ids(Kind::Aggregator).join(","));
         settings.set(ALLOWED_SERVERS, &ids(Kind::Server).join(","));
-        Node { name, kind: Kind::Server, peer: None, settings, is_edited: false }
+        let mut server = Node { name, kind: Kind::Server, peer: None, settings, is_edited: false };
+        server.set_send_delay(&matches.get_one::<u32>("send-delay").expect("it has a default").to_string());
+        server
     }
 }
 
-fn next_steps(deployment: &mut Deployment, is_dry: bool) -> String {
+fn promise(listed: u32, floor: u32) -> String {
+    let sentence = format!(
+        "A message hides among at least {floor} of the {listed} clients, less any dishonest ones, but its author can be \
+         identified by all servers together, by whoever holds all operator keys, or by comparing the participants of \
+         many rounds."
+    );
+    report::fill(&sentence, "", "")
+}
+
+fn next_steps(deployment: &mut Deployment, promise: &str, is_dry: bool) -> String {
     let counts = [Kind::Server, Kind::Aggregator, Kind::Relay, Kind::Client, Kind::Archive]
         .map(|kind| (kind.name(), deployment.of_kind(kind).count()));
     let counts =
@@ -290,5 +330,5 @@ fn next_steps(deployment: &mut Deployment, is_dry: bool) -> String {
         }
         _ => "",
     };
-    summary + &report.steps() + note
+    format!("{summary}\n{promise}\n{}{note}", report.steps())
 }

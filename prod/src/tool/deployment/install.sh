@@ -79,12 +79,20 @@ fi
 
 revision() { if [ -e "$1" ]; then tr -cd 0-9 <"$1"; else echo 0; fi; }
 stored() { sed -n "s/^$1=//p" "$2" | tail -n 1; }
+# absent VALUE: how many of the listed clients may be absent with this ZIPNET_MAX_ABSENT.
+absent() {
+  case $1 in
+    *%) awk -v RS='[\r\n]' -v share="${1%?}" '/^[^#]*[0-9a-fA-F]/ { n++ } END { print int(n * share / 100) }' \
+      "$(value ZIPNET_ALLOWED_CLIENTS)" ;;
+    *) echo "$1" ;;
+  esac
+}
 if [ -n "$installed" ] && [ -z "$force" ]; then
   advice="nothing was changed; --force installs it anyway"
   [ "$(revision revision)" -ge "$(revision "$root$public/revision")" ] ||
     fail "this folder is older than the one that was installed: $advice"
   for variable in MIN_PARTICIPANTS MIN_SERVERS ALLOWED_SERVERS ALLOWED_CLIENTS AGGREGATOR DESCRIPTOR ATTESTATION MANIFEST \
-    GATED_CLIENTS REQUIRE_COUNTERSIGNATURES; do
+    GATED_CLIENTS REQUIRE_COUNTERSIGNATURES MAX_ABSENT SEND_DELAY; do
     variable=ZIPNET_$variable
     current=$(stored $variable "$settings") wanted=$(value $variable)
     # A setting that has not changed in node.env is not applied.
@@ -93,7 +101,10 @@ if [ -n "$installed" ] && [ -z "$force" ]; then
     case $variable:$current:$wanted in
       *::*) ;;
       *: | *:true:false) fail "this drops $variable: $advice" ;;
-      ZIPNET_MIN_*) [ "$wanted" -ge "$current" ] || fail "this lowers $variable from $current to $wanted: $advice" ;;
+      ZIPNET_MIN_* | ZIPNET_SEND_DELAY:*)
+        [ "$wanted" -ge "$current" ] || fail "this lowers $variable from $current to $wanted: $advice" ;;
+      ZIPNET_MAX_ABSENT:*)
+        [ "$(absent "$wanted")" -le "$(absent "$current")" ] || fail "this raises $variable from $current to $wanted: $advice" ;;
     esac
   done
 fi
@@ -150,7 +161,7 @@ fi
 if [ -e "$settings.installed" ]; then
   changed=$(printf '%s\n' "$new" | sort - "$settings.installed" | uniq -u | sed -n 's/^\(\w*\)=.*/\1/p' | sort -u)
 else
-  changed=$(printf '%s\n' "$new" | sed -En 's/^(ZIPNET_(ALLOWED_SERVERS|AGGREGATOR|RELAYS|RELAY_OF|BOOTSTRAP|KEY_LIFETIME))=.*/\1/p')
+  changed=$(printf '%s\n' "$new" | sed -En 's/^(ZIPNET_(ALLOWED_SERVERS|AGGREGATOR|RELAYS|RELAY_OF|BOOTSTRAP|KEY_LIFETIME|MAX_ABSENT|SEND_DELAY))=.*/\1/p')
 fi
 for variable in $changed; do
   line=$(printf '%s\n' "$new" | grep -a "^$variable=" || true)

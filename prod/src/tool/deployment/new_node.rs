@@ -8,9 +8,9 @@ use zipnet_core::types::id::PeerId;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
     ADVERTISE, AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, ATTESTATION, BOOTSTRAP, COLLATERAL,
-    COMMITTEE_SECRET_FILE, DESCRIPTOR, GATED_CLIENTS, INSTANCE, LISTEN, MANIFEST, MESSAGE, METRICS,
-    MIN_SERVERS, NEW_LOG, RELAY_OF, RELAYS, RELEASE_KEY, REQUIRE_COUNTERSIGNATURES, SECRET,
-    SECRET_DERIVATION, SECRET_FILE, SERVERS, STATE_DIR,
+    COMMITTEE_SECRET_FILE, DESCRIPTOR, GATED_CLIENTS, INSTANCE, LISTEN, MANIFEST, MAX_ABSENT, MESSAGE,
+    METRICS, MIN_SERVERS, NEW_LOG, RELAY_OF, RELAYS, RELEASE_KEY, REQUIRE_COUNTERSIGNATURES, SECRET,
+    SECRET_DERIVATION, SECRET_FILE, SEND_DELAY, SERVERS, STATE_DIR,
 };
 use zipnet_node::config::{PeerAddress, is_path};
 
@@ -44,7 +44,9 @@ const OF_KIND: [&str; 3] = [ATTESTATION, MIN_SERVERS, SERVERS];
 /// What an archive needs to verify servers.
 const OF_ARCHIVE: [&str; 3] = [MANIFEST, RELEASE_KEY, COLLATERAL];
 /// The node with the most of these is the best one to inherit from.
-const PROTECTIONS: [&str; 8] = [
+const PROTECTIONS: [&str; 10] = [
+    MAX_ABSENT,
+    SEND_DELAY,
     ALLOWED_SERVERS,
     ALLOWED_CLIENTS,
     AGGREGATOR,
@@ -159,7 +161,11 @@ impl Deployment {
         if peer.is_some() {
             self.files.write(folder.join("secret"), new.secret.clone(), Mode::Secret);
         }
-        self.nodes.push(Node { name: new.name.clone(), kind, peer, settings, is_edited: true });
+        let mut node = Node { name: new.name.clone(), kind, peer, settings, is_edited: true };
+        if let Some(rounds) = template.send_delay() {
+            node.set_send_delay(rounds);
+        }
+        self.nodes.push(node);
         Ok(())
     }
 

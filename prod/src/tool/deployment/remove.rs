@@ -72,6 +72,10 @@ pub(super) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(
             forget(deployment, &member.name);
             peer.map_or(Ok(()), |peer| deployment.delist(kind, peer))?;
             check_floors(deployment, kind)?;
+            if kind == Kind::Client {
+                deployment
+                    .note_absences("the client counts as absent until the servers have the new list")?;
+            }
             deployment.steps_to_remove(&member)?;
             if let Some(peer) = peer.filter(|_| kind == Kind::Aggregator)
                 && let Some(key) =
@@ -111,10 +115,7 @@ fn check_floors(deployment: &mut Deployment, kind: Kind) -> Result<(), CliError>
             // Neither of two servers can leave, because the other is no majority.
             (deployment.planned.pins(&BTreeSet::new()).servers.len(), floors.fold(2, u32::max))
         }
-        Kind::Client => {
-            let floors = deployment.of_kind(Kind::Server).map(Node::floor);
-            (deployment.members(kind)?.len(), floors.fold(deployment.descriptor.min_participants, u32::max))
-        }
+        Kind::Client => deployment.participant_floor().map(|(listed, floor)| (listed as usize, floor))?,
         Kind::Aggregator => (deployment.members(kind)?.len(), 1),
         Kind::Relay | Kind::Archive => return Ok(()),
     };

@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use clap::{Arg, ArgMatches, Command};
 use zipnet_core::layout::params::RoundParams;
-use zipnet_facts::variable::{KEY_LIFETIME, MANIFEST, MIN_PARTICIPANTS};
+use zipnet_core::server::MaxAbsent;
+use zipnet_facts::variable::{
+    ALLOWED_CLIENTS, KEY_LIFETIME, MANIFEST, MAX_ABSENT, MIN_PARTICIPANTS, SEND_DELAY,
+};
 use zipnet_link::config::tuning::{KEY_LIFETIME_MIN, Tuning};
 use zipnet_node::config::{PARAMETER_VARIABLES, parse_duration};
 use zipnet_node::descriptor::Descriptor;
@@ -12,7 +15,7 @@ use zipnet_node::descriptor::Descriptor;
 use super::folder::Deployment;
 use super::node::Kind;
 use super::steps::EVERY_KIND;
-use super::subcommand;
+use super::{anonymity, subcommand};
 use crate::error::CliError;
 use crate::flags;
 use crate::tool::descriptor::create::{floor_arguments, set_floors};
@@ -21,14 +24,14 @@ use crate::tool::parameters;
 pub(super) const ATTESTED: &str = "the descriptor requires attested servers";
 
 pub(super) fn command() -> Command {
-    subcommand("set", "Change the round parameters, the floors or the key lifetime")
+    subcommand("set", "Change the round parameters, the floors, the send delay or the key lifetime")
         .after_help(
             "What no flag names stays as it is. Without flags, this gives the nodes a descriptor.json that you have \
              edited with zipnet descriptor create --refresh.",
         )
         .args(parameters::edit_arguments())
         .args(floor_arguments())
-        .arg(key_lifetime_flag())
+        .args([anonymity::max_absent_flag(), anonymity::send_delay_flag(), key_lifetime_flag()])
 }
 
 pub(super) fn key_lifetime_flag() -> Arg {
@@ -63,16 +66,28 @@ pub(super) fn run(
         ));
     }
     // A descriptor that the operator has edited or copied raises the nodes' floors too.
-    let least = if is_announced || matches.contains_id("key-lifetime") { 0 } else { floor };
+    let flags = flags_outside_descriptor(matches);
+    let least = if is_announced || !flags.is_empty() { 0 } else { floor };
+    let listed = u32::try_from(clients).unwrap_or(u32::MAX);
     let mut risks = Vec::new();
     for index in 0..deployment.nodes.len() {
         risks.extend(set_node(deployment, index, is_new_log, least, matches));
+        risks.extend(set_max_absent(deployment, index, listed, matches));
+        risks.extend(set_send_delay(deployment, index, matches));
     }
     // One example is enough for a thousand clients.
     deployment.risks.extend(risks.into_iter().next());
 
-    let lifetime = matches.get_one::<String>("key-lifetime").map(|time| format!(" --key-lifetime {time}"));
-    deployment.steps_to_set(is_new_log, is_announced, &lifetime.unwrap_or_default())
+    if matches.contains_id("max-absent") {
+        deployment.note_absences("a listed client counts as absent unless it runs")?;
+    }
+    deployment.steps_to_set(is_new_log, is_announced, &flags)
+}
+
+/// The given flags that the descriptor does not carry to other operators.
+fn flags_outside_descriptor(matches: &ArgMatches) -> String {
+    let given = |name| Some(format!(" --{name} {}", matches.get_raw(name)?.next()?.to_string_lossy()));
+    ["max-absent", "send-delay", "key-lifetime"].into_iter().filter_map(given).collect()
 }
 
 /// Whether the servers have other round parameters than the deployment's descriptor, which the operator has then
@@ -120,4 +135,56 @@ fn set_node(
         change(KEY_LIFETIME, old, new, parse_duration(new) > parse_duration(old));
     }
     risk
+}
+
+/// Like [`set_node`], for `--max-absent` and a list of this length.
+fn set_max_absent(
+    deployment: &mut Deployment,
+    index: usize,
+    listed: u32,
+    matches: &ArgMatches,
+) -> Option<String> {
+    let node = &deployment.nodes[index];
+    let new = matches.get_one::<MaxAbsent>("max-absent").filter(|_| node.kind == Kind::Server)?;
+    let change = format!("{} -> {new}", node.settings.get(MAX_ABSENT).unwrap_or("no limit"));
+    let risk = if node.settings.get(ALLOWED_CLIENTS).is_none() {
+        Some(format!("{} cannot start: {MAX_ABSENT} needs {ALLOWED_CLIENTS}", node.name))
+    } else {
+        let weakens = node.max_absent().is_some_and(|old| new.of(listed) > old.of(listed));
+        weakens.then(|| format!("this weakens {}: {MAX_ABSENT}: {change}", node.name))
+    };
+    note_if_new(deployment, index, MAX_ABSENT);
+    deployment.set(index, MAX_ABSENT, &new.to_string(), &change);
+    risk
+}
+
+/// Like [`set_node`], for `--send-delay`.
+fn set_send_delay(deployment: &mut Deployment, index: usize, matches: &ArgMatches) -> Option<String> {
+    let node = &mut deployment.nodes[index];
+    let old = node.send_delay().and_then(|rounds| rounds.parse().ok()).unwrap_or(0);
+    let new = *matches.get_one::<u32>("send-delay").filter(|new| **new != old)?;
+    let change = format!("{old} -> {new}");
+    let risk = (new < old).then(|| format!("this weakens the clients: {SEND_DELAY}: {change}"));
+    match node.kind {
+        Kind::Client => {
+            note_if_new(deployment, index, SEND_DELAY);
+            deployment.set(index, SEND_DELAY, &new.to_string(), &change);
+        }
+        // Only a comment changes, so the server needs no update.
+        Kind::Server => {
+            node.set_send_delay(&new.to_string());
+            node.is_edited = true;
+            deployment.report.changed(&node.name, format!("{SEND_DELAY} of new clients {change}"));
+        }
+        Kind::Aggregator | Kind::Relay | Kind::Archive => return None,
+    }
+    risk
+}
+
+fn note_if_new(deployment: &mut Deployment, index: usize, variable: &str) {
+    let node = &deployment.nodes[index];
+    if node.settings.get(variable).is_none() {
+        let note = format!("upgrade first, because 0.1.1 does not start with {variable}");
+        deployment.report.note(&node.name, &note);
+    }
 }

@@ -14,8 +14,7 @@ fn protections(folder: &Folder, node: &str) -> Vec<(String, String)> {
 }
 
 fn hardened() -> Folder {
-    let flags =
-        "--clients 5 --min-participants 4 --operators 3 --min-operators 2 --archive http://127.0.0.1:1/a";
+    let flags = "--clients 5 --min-participants 4 --max-absent 1 --operators 3 --min-operators 2 --archive http://127.0.0.1:1/a";
     let folder = Folder::init(&format!("{ADDRESSES} {flags}"));
     let key = "77".repeat(32);
     for node in fs::read_dir(&folder.path).unwrap().map(|entry| entry.unwrap().path()) {
@@ -140,6 +139,39 @@ fn a_change_that_weakens_or_stops_the_instance_is_refused_unless_it_is_forced() 
     // An operator has tightened one node's descriptor.
     folder.ok("descriptor create --refresh ./client-2/descriptor.json --min-servers 3 --to ./client-2/descriptor.json");
     folder.refuses("deployment set ./ --num-slots 8", "client-2/descriptor.json differs");
+}
+
+#[test]
+fn the_floor_follows_the_list_unless_only_a_fixed_one_is_given() {
+    for (flags, fixed, max_absent, among) in [
+        ("--clients 10", 5, Some("20%"), "8 of the 10"),
+        ("--clients 10 --max-absent 7", 3, Some("7"), "3 of the 10"),
+        ("--clients 10 --min-participants 2", 2, None, "2 of the 10"),
+        ("--clients 4", 2, Some("20%"), "4 of the 4"),
+    ] {
+        let folder = Folder::init(&format!("{ADDRESSES} {flags}"));
+        let server = folder.settings("server-2");
+        assert_eq!(folder.json("descriptor.json")["min_participants"], fixed);
+        assert_eq!(server["MIN_PARTICIPANTS"], fixed.to_string());
+        assert_eq!(server.get("MAX_ABSENT").map(String::as_str), max_absent);
+        assert_eq!(folder.settings("client-2")["SEND_DELAY"], "3");
+        let printed = folder.ok(&format!("init ./new --instance a {ADDRESSES} {flags} --dry-run"));
+        printed.assert_stdout(&format!("A message hides among at least {among} clients"));
+        assert_eq!(printed.stderr.contains("rounds stall unless all"), among == "4 of the 4");
+    }
+
+    let folder = Folder::init(&format!("{ADDRESSES} --clients 4"));
+    let printed = |change| folder.ok(change).stdout.replace("\n    ", " ");
+    assert!(
+        printed("deployment add ./ client").contains("if more than 1 of the 5 listed clients are absent")
+    );
+    assert!(printed("deployment remove ./ client-1").contains("unless all 4 listed clients take part"));
+    folder.refuses("deployment set ./ --max-absent 1", "weakens server-1: ZIPNET_MAX_ABSENT: 20% -> 1");
+    folder.refuses("deployment set ./ --send-delay 2", "ZIPNET_SEND_DELAY: 3 -> 2");
+    folder.ok("deployment set ./ --max-absent 0 --send-delay 5");
+    assert_eq!(folder.settings("server-3")["MAX_ABSENT"], "0");
+    assert_eq!(folder.settings("client-5")["SEND_DELAY"], "5");
+    assert!(folder.read("server-3/node.env").contains("\n#ZIPNET_SEND_DELAY=5\n"));
 }
 
 #[test]

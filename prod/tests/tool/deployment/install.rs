@@ -82,7 +82,7 @@ fn an_update_needs_no_secrets_and_keeps_the_settings_of_the_machine() {
 
 #[test]
 fn an_outdated_or_weakened_folder_is_installed_only_with_force() {
-    let folder = Folder::init(&format!("{ADDRESSES} --clients 4 --min-participants 3"));
+    let folder = Folder::init(&format!("{ADDRESSES} --clients 4 --min-participants 3 --max-absent 20%"));
     let outdated = Folder::copy_of(&folder.path.join("server-1"));
     folder.ok("deployment remove ./ ./client-4/");
     assert_eq!(install(&folder, "server-1", &[]).0, 0);
@@ -91,6 +91,7 @@ fn an_outdated_or_weakened_folder_is_installed_only_with_force() {
     assert!(code == 1 && output.contains("older than the one that was installed"), "{output}");
     for (old, new, cause) in [
         ("PARTICIPANTS=3", "PARTICIPANTS=2", "lowers ZIPNET_MIN_PARTICIPANTS from 3 to 2"),
+        ("ABSENT=20%", "ABSENT=34%", "raises ZIPNET_MAX_ABSENT from 20% to 34%"),
         ("ZIPNET_ALLOWED_SERVERS", "#", "drops ZIPNET_ALLOWED_SERVERS"),
     ] {
         folder.edit("server-1/node.env", |text| text.replace(old, new));

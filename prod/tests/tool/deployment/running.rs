@@ -66,11 +66,14 @@ fn a_server_is_rotated_without_a_restart_and_no_statement_stops_the_rounds() {
         .run(&format!("{statement} {WITHIN_REFUSED_FOR}"))
         .assert_code(1)
         .assert_stderr("takes part in no round");
-    lands("after two refusals");
+    folder.run("leave --state-dir ./server-3/state").assert_code(1).assert_stderr("pins this server");
+    lands("after three refusals");
     assert!(nodes.iter().flat_map(|node| node.lines()).all(|line| line.event != "statement-accepted"));
 
     // The successor lacks both lists, as if it had been set up by hand.
-    folder.edit("server-4/node.env", |text| text.replace("ZIPNET_ALLOWED", "#ZIPNET_ALLOWED"));
+    folder.edit("server-4/node.env", |text| {
+        text.replace("ZIPNET_ALLOWED", "#").replace("ZIPNET_MAX_ABSENT", "#")
+    });
     let _successor = start(&folder.path, "server-4", &[]);
     folder.ok(&format!("{statement} --within 2m")).assert_stderr("refreshed");
     nodes[..2].iter().for_each(|client| wait_accepted(client, "2"));

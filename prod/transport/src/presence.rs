@@ -1,0 +1,67 @@
+//! Joining and leaving are public, so they point to the author of the messages around them.
+
+use std::time::Duration;
+
+use zipnet_link::control::Handle;
+use zipnet_link::status::{Diagnostic, Status};
+
+use crate::system;
+
+/// A client that has taken part in fewer rounds in a row has only just joined.
+const SETTLED_ROUNDS: u64 = 3;
+
+/// How often a lingering client looks for a new round.
+const POLL: Duration = Duration::from_millis(100);
+
+/// The warning for a client that has only just started, or returned from an absence. It does not depend on messages.
+#[must_use]
+pub fn just_joined(client: &Status) -> Option<Diagnostic> {
+    // Earlier releases count only the rounds since the start.
+    (client.rounds_in_a_row.unwrap_or(client.finalized_count) < SETTLED_ROUNDS).then(|| Diagnostic {
+        name: "just-joined".into(),
+        peers: Vec::new(),
+        text: "this client has only just joined or returned: an observer can attribute a message in these rounds to it"
+            .to_owned(),
+    })
+}
+
+/// Waits for a geometric number of further rounds, whose mean is the client's send delay. It returns at once without a
+/// delay, and as soon as the client is not ready.
+pub async fn linger(client: &Handle) {
+    let mut counted = None;
+    while let Some(view) = client.view().await.filter(|view| Status::of(view).ready) {
+        let is_new_round = counted.replace(view.finalized_count) != Some(view.finalized_count);
+        if is_new_round && leaves(view.send_delay, system::random()) {
+            return;
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}
+
+/// True for one in `delay + 1` values of `random`.
+fn leaves(delay: u32, random: [u8; 32]) -> bool {
+    let outcomes = u64::from(delay) + 1;
+    random.iter().fold(0, |rest, byte| (rest * 256 + u64::from(*byte)) % outcomes) == 0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_warning_follows_the_rounds_in_a_row_and_else_those_since_the_start() {
+        for (rounds_in_a_row, finalized_count, warns) in
+            [(Some(2), 900, true), (Some(3), 900, false), (None, 2, true), (None, 3, false)]
+        {
+            let status = Status { rounds_in_a_row, finalized_count, ..Status::default() };
+            assert_eq!(just_joined(&status).is_some(), warns, "{status:?}");
+        }
+    }
+
+    #[test]
+    fn a_client_leaves_in_one_of_delay_plus_one_rounds() {
+        for (delay, expected) in [(0, 256), (3, 64), (7, 32)] {
+            assert_eq!((0..=u8::MAX).filter(|byte| leaves(delay, [*byte; 32])).count(), expected);
+        }
+    }
+}
