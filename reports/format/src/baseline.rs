@@ -25,6 +25,9 @@ pub const RUNS_MIN: usize = 5;
 /// More runs hardly make a comparison more precise.
 const RUNS_MAX: u32 = 100_000;
 
+/// The name under which a run's smallest anonymity set is among its rates.
+const ANONYMITY: &str = "smallest anonymity set";
+
 /// The event rates of a scenario, per minute of simulated time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -134,7 +137,8 @@ fn rates(result: &RunResult) -> Option<Rates> {
         let time = if is_level(&name) { 1.0 } else { minutes };
         (name, number(count) / time)
     };
-    Some(counts.chain(sent).map(rate).collect())
+    let anonymity = result.smallest_anonymity_set().map(|size| (ANONYMITY.to_owned(), size));
+    Some(counts.chain(sent).chain(anonymity).map(rate).collect())
 }
 
 /// The runs in which time passed. Only they have rates.
@@ -160,7 +164,7 @@ fn error_scale(before: u32, now: usize) -> f64 {
 
 /// Whether a count is an amount at the end of a run, and so is not divided by the run's duration.
 fn is_level(name: &str) -> bool {
-    name == Counts::STORAGE || Counts::MEMORY.contains(&name)
+    name == Counts::STORAGE || name == ANONYMITY || Counts::MEMORY.contains(&name)
 }
 
 /// Converts a count, saturating at `u32::MAX`, which no simulation reaches.
@@ -291,6 +295,15 @@ mod tests {
         let mut older = sweep(1_000);
         older.rates.remove("messages");
         assert_eq!(older.changes(&before), [""; 0], "an earlier release had fewer counts");
+    }
+
+    #[test]
+    fn a_smaller_anonymity_set_is_a_change_unless_the_entry_has_none() {
+        let (mut before, mut runs) = (sweep(1_000), runs(1_000));
+        runs.iter_mut().for_each(|run| run.crowds = [(1, 1), (4, 9)].into());
+        assert_eq!(before.compare(&Vec::from_iter(&runs)), ["smallest anonymity set: 1.0, before 4.0"]);
+        before.rates.remove(ANONYMITY);
+        assert_eq!(before.compare(&Vec::from_iter(&runs)), [""; 0]);
     }
 
     #[test]

@@ -357,6 +357,12 @@ const fn is_zero(count: &u64) -> bool {
 }
 
 impl RunResult {
+    /// The fewest honest participants of any finalized round. `None` without such a round, and on real processes.
+    #[must_use]
+    pub fn smallest_anonymity_set(&self) -> Option<u64> {
+        self.crowds.keys().next().copied()
+    }
+
     /// The result as one line of JSON, line end included.
     #[must_use]
     pub fn to_line(&self) -> String {

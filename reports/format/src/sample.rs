@@ -95,6 +95,7 @@ pub(crate) fn scenario() -> ScenarioResult {
         held: 0,
         simulated_s: Seconds::from_millis(90_000),
         counts: Counts { rounds_finalized: 9, ..Counts::default() },
+        smallest_anonymity_set: Some(4),
         sometimes: vec![seen("abandoned", 0)],
         faults: vec![seen("crash", 2)],
         thresholds: vec![Measured {

@@ -80,6 +80,10 @@ pub struct ScenarioResult {
     pub wall_s: Seconds,
     /// The event counts, summed over all runs.
     pub counts: Counts,
+    /// The fewest honest participants of any finalized round, in the runs without a planted defect. Missing without such
+    /// a round, and on real processes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub smallest_anonymity_set: Option<u64>,
     /// The coverage of the situations in which faults were injected.
     #[serde(default)]
     pub coverage: Coverage,

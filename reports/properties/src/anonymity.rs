@@ -2,8 +2,13 @@
 //!
 //! A violation reveals a way to isolate a client's message, such as a missing or reused pad, a second partial under one
 //! header, or a message that is sealed again although its first round can be read.
+//!
+//! The module `authors` compares the size of each anonymity set with the promise, and `guessers` tests the send delay.
 
 mod algebra;
+mod authors;
+mod guessers;
+mod senders;
 mod series;
 
 #[cfg(test)]
@@ -20,6 +25,9 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use self::algebra::{Sum, eliminate, is_sum_of};
+use self::authors::Promises;
+use self::guessers::Guessers;
+use self::senders::{Sender, Senders};
 use self::series::Writer;
 use super::{Property, Seen, Subject};
 
@@ -67,6 +75,9 @@ pub struct Anonymity {
     /// during a series, so these need not include the first one.
     sealed: BTreeMap<(PeerId, RequestId), (Digest, Vec<Digest>)>,
     writers: LiteMap<PeerId, Writer>,
+    senders: Senders,
+    promises: Promises,
+    guessers: Guessers,
     /// How many finalized rounds had an anonymity set of each size. A round counts with the smallest set of any honest
     /// server in its roster.
     crowds: BTreeMap<u64, u64>,
@@ -96,6 +107,7 @@ struct Envelope {
     /// A hash that distinguishes the vectors of one client under one header.
     body: [u8; 32],
     pads: Vec<(PeerId, Pad)>,
+    sender: Sender,
 }
 
 #[derive(Debug)]
@@ -157,6 +169,11 @@ impl Property for Anonymity {
             // Request ids start over in each process.
             self.sealed.retain(|(client, _), _| *client != subject.peer);
         }
+        match subject.role {
+            Role::Client => self.senders.see(subject.peer, seen),
+            Role::Server => self.promises.see(subject.peer, seen),
+            Role::Aggregator => {}
+        }
         if subject.role == Role::Client && !self.liars.contains(&subject.peer) {
             let writer = self.writers.entry(subject.peer).or_default();
             writer.see(seen).map_err(|what| format!("{} {what}", subject.name))?;
@@ -201,15 +218,32 @@ impl Anonymity {
         let trace = self.headers.get_mut(&place).expect("a header has its place as long as it is remembered");
         let pads = mixed.pads.to_vec();
         match mixed.what {
-            Mixture::Envelope { .. } => {
+            Mixture::Envelope { payload } => {
+                let sender = self.senders.sealed(&subject.peer, mixed.header, payload.is_some());
                 let body = *blake3::hash(mixed.body).as_bytes();
-                trace.envelopes.push(Envelope { client: subject.peer, body, pads });
+                trace.envelopes.push(Envelope { client: subject.peer, body, pads, sender });
+                Ok(())
             }
             Mixture::Partial { aggregate } => {
                 trace.partials.push(Partial { server: subject.peer, aggregate, pads });
+                self.unmasked(&subject.peer, place, mixed)
             }
         }
-        Ok(())
+    }
+
+    /// Shows the observers a round for which a server has made a partial.
+    fn unmasked(&mut self, server: &PeerId, place: Place, mixed: &Mixed<'_>) -> Result<(), String> {
+        let (trace, participants) =
+            (&self.headers[&place], BTreeSet::from_iter(mixed.pads.iter().map(|it| it.0)));
+        if trace.partials.len() == 1 {
+            let folded = trace.honest(&self.liars).filter(|it| participants.contains(&it.client));
+            self.guessers.guess(
+                trace.round,
+                trace.first.is_some(),
+                folded.map(|it| (it.client, it.sender)),
+            )?;
+        }
+        if self.liars.contains(server) { Ok(()) } else { self.judge_authors(server, trace, &participants) }
     }
 
     /// Returns the place of a header, adding it if needed. The oldest header is checked before it is evicted.
@@ -427,7 +461,7 @@ impl Anonymity {
             sources.push((source, place));
         };
         for (place, trace) in traces() {
-            for Envelope { client, body, pads } in trace.honest(&self.liars) {
+            for Envelope { client, body, pads, .. } in trace.honest(&self.liars) {
                 let vector = named.get(&(*client, place, *body)).copied();
                 known(Source::Envelope(*client), place, pads, vector);
             }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use litemap::LiteMap;
 use zipnet_core::machine::{Abandonment, Outcome, RequestId};
 use zipnet_core::types::id::{Role, Round};
+use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
@@ -16,9 +17,9 @@ use super::faults::Faults;
 use super::{Property, Seen, Subject};
 
 /// How long the effects of a fault or a change may last.
-const SETTLED: Duration = Duration::from_secs(45);
+pub(super) const SETTLED: Duration = Duration::from_secs(45);
 
-/// A round that is abandoned sooner than this is tolerated if a node has replaced its key or declined a header.
+/// A round that is abandoned sooner than this is tolerated if a server has declined a header, unless for its own key.
 const AT_ONCE: Duration = Duration::from_secs(3);
 
 /// Checks liveness in the periods without faults or membership changes.
@@ -28,10 +29,19 @@ const AT_ONCE: Duration = Duration::from_secs(3);
 pub struct Calm {
     /// The time of the last fault, recovery or change.
     since: Time,
-    /// The same without those at clients, which explain no change of the leader and no lost link between other nodes.
+    /// The same without those at clients, which explain no change of the leader, no lost link between other nodes and
+    /// no round that ends for a key change.
     committee_since: Time,
-    /// When a node last drew a round key or declined a header.
+    /// When a server last declined a header that lists its current key.
     interrupted: Time,
+    /// The shortest round deadline of any server.
+    deadline: Option<Duration>,
+    /// The newest round that is a repeat.
+    repeat: Round,
+    /// When the newest round was opened that is not a repeat.
+    began: Time,
+    /// The server that last saw a round abandoned well before its deadline, the time, and that round.
+    cut_short: Option<(usize, Time, Round)>,
     faults: Faults,
     /// The nodes that report a stall, and their roles.
     stalled: LiteMap<usize, Role>,
@@ -85,8 +95,13 @@ impl Property for Calm {
             | Seen::DiskLost
             | Seen::Deviates
             | Seen::Admits { .. }
+            | Seen::AllowsClients(_)
             | Seen::HandsOver => self.disturb(now, subject),
-            Seen::Drawn(_) | Seen::Fact(Fact::HeaderDeclined { .. }) => self.interrupted = now,
+            Seen::Fact(Fact::HeaderDeclined { reason, .. }) if *reason != Refused::ForeignKey => {
+                self.interrupted = now
+            }
+            Seen::Paces { deadline, .. } => self.deadline = self.deadline.into_iter().chain([deadline]).min(),
+            Seen::OpensRepeat(round) => self.repeat = round,
             Seen::Expires(request) => _ = self.expired.insert((subject.node, request)),
             Seen::Fact(fact) => match fact {
                 Fact::ServerDeparted { .. }
@@ -112,6 +127,9 @@ impl Property for Calm {
                 }
                 Fact::RoundOpened { round, .. } if self.opened.is_none_or(|(newest, _)| newest < *round) => {
                     self.opened = Some((*round, now));
+                    if *round != self.repeat {
+                        self.began = now;
+                    }
                 }
                 _ if !is_committee_calm || !self.faults.are_benign() => {}
                 Fact::Unlinked { peer, role: Role::Server | Role::Aggregator, .. } if subject.role == Role::Server => {
@@ -122,6 +140,17 @@ impl Property for Calm {
                         "{} leads in term {term}, although the previous leader had no fault",
                         subject.name
                     ));
+                }
+                // A registration is reported right after the abandonment that it causes.
+                Fact::ServerRegistered { server, .. } => {
+                    if let Some((_, _, round)) = self.cut_short.filter(|it| (it.0, it.1) == (subject.node, now)) {
+                        return Err(format!("{round} was abandoned because {} changed its key", server.short()));
+                    }
+                }
+                Fact::RoundAbandoned { round, .. } if !is_calm => {
+                    let is_early = self.deadline.is_some_and(|it| now.after(AT_ONCE) < self.began.after(it));
+                    let is_needless = is_early && now >= self.interrupted.after(SETTLED);
+                    self.cut_short = is_needless.then_some((subject.node, now, *round));
                 }
                 _ if !is_calm => {}
                 Fact::RoundFinalized { .. } => self.cases += 1,
@@ -167,7 +196,7 @@ impl Property for Calm {
 mod tests {
     use zipnet_core::crypto::key::PublicKey;
     use zipnet_core::machine::RequestId;
-    use zipnet_core::types::id::Digest;
+    use zipnet_core::types::id::{Digest, Epoch};
 
     use super::super::sample::{Judge, header_digest, opened, peer, record, started};
     use super::*;
@@ -267,17 +296,32 @@ mod tests {
     }
 
     #[test]
-    fn only_a_new_key_explains_a_round_that_is_abandoned_at_once() {
-        for has_new_key in [false, true] {
+    fn a_key_change_explains_no_abandoned_round() {
+        let (round, header) = (Round(3), header_digest(3, 1));
+        let abandoned = Fact::RoundAbandoned {
+            round,
+            index: 9,
+            header,
+            reason: Abandonment::Unsigned,
+            missing: Vec::new(),
+        };
+        for (reason, is_fine) in [(Refused::ForeignKey, false), (Refused::RosterTooSmall, true)] {
             let mut judge = judge(SETTLED);
             judge.fact("server-1", opened(3, 1)).expect("a round");
-            if has_new_key {
-                judge.see("server-1", Seen::Drawn(&PublicKey([2; 32]))).expect("a key");
-            }
-            let (header, reason) = (header_digest(3, 1), Abandonment::Unsigned);
-            let fact =
-                Fact::RoundAbandoned { round: Round(3), index: 9, header, reason, missing: Vec::new() };
-            assert_eq!(judge.fact("server-1", fact).is_ok(), has_new_key);
+            judge.see("server-1", Seen::Drawn(&PublicKey([2; 32]))).expect("a key");
+            judge.fact("server-1", Fact::HeaderDeclined { round, header, reason }).expect("it declines");
+            assert_eq!(judge.fact("server-1", abandoned.clone()).is_ok(), is_fine);
+        }
+        let deadline = Duration::from_secs(15);
+        for (open, is_fine) in [(Duration::ZERO, false), (deadline, true)] {
+            let mut judge = judge(SETTLED);
+            judge.see("server-1", Seen::Paces { period: AT_ONCE, deadline }).expect("its settings");
+            judge.see("client-1", Seen::Killed).expect("a client crashes");
+            judge.fact("server-1", opened(3, 1)).expect("a round");
+            judge.pass(open);
+            judge.fact("server-1", abandoned.clone()).expect("it may lack that client");
+            let registered = Fact::ServerRegistered { server: peer("server-2"), epoch: Epoch(2) };
+            assert_eq!(judge.fact("server-1", registered).is_ok(), is_fine);
         }
     }
 }

@@ -24,7 +24,7 @@
 //! | `validity` | [`validity`] | mixed vectors, and whole records |
 //! | `durability` | [`durability`] | facts, also those of level trace |
 //! | `one-leader` | [`one_leader`] | facts; also those of level trace if available |
-//! | `anonymity` | [`anonymity`] | mixed vectors, facts, and the steps of clients |
+//! | `anonymity` | [`anonymity`] | mixed vectors, facts, settings, lists, and the steps of clients and servers |
 //! | `receipts` | [`receipts`] | facts; also mixed vectors, signatures and whole records if available |
 //! | `disclaimers` | [`disclaimers`] | facts |
 //! | `fresh-keys` | [`fresh_keys`] | the keys that are drawn |
@@ -33,7 +33,7 @@
 //! | `manners` | [`manners`] | facts; also faults and steps if available |
 //! | `admitted-images` | [`admitted_images`] | facts, and which images nodes run and admit |
 //! | `blame` | [`blame`] | facts, and every fault |
-//! | `participation` | [`participation`] | facts, and every fault |
+//! | `participation` | [`participation`] | facts, mixed vectors, registries, and every fault |
 //! | `calm` | [`calm`] | facts, and every fault |
 //! | `consent` | [`consent`] | facts, mixed vectors, and the settings of clients |
 //! | `gauges` | [`gauges`] | metrics, facts, and what servers hold |
@@ -178,6 +178,8 @@ pub enum Seen<'a> {
     },
     /// A server's operator allows only these servers from now on.
     AllowsServers(&'a BTreeSet<PeerId>),
+    /// The operator of a running server or aggregator allows only these clients from now on.
+    AllowsClients(&'a BTreeSet<PeerId>),
     /// The node's `ZIPNET_STRANGERS_MAX` has no room for all nodes of the scenario.
     Cramped,
     /// A process that has just started lets peers read without attestation evidence.
@@ -344,6 +346,7 @@ impl<'a> Seen<'a> {
             | Self::Network { .. }
             | Self::Paces { .. }
             | Self::AllowsServers(_)
+            | Self::AllowsClients(_)
             | Self::Cramped
             | Self::ExemptsReaders
             | Self::Expires(_)
@@ -389,7 +392,9 @@ impl<'a> Seen<'a> {
 
     /// Whether a property receives this observation. Most observations are steps, which few properties need.
     fn is_for(self, follows_steps: bool) -> bool {
-        follows_steps || !matches!(self, Self::Step(_) | Self::Traffic(_) | Self::Acknowledges { .. })
+        follows_steps
+            || matches!(self, Self::Step(Step::Allows(_)))
+            || !matches!(self, Self::Step(_) | Self::Traffic(_) | Self::Acknowledges { .. })
     }
 
     /// The header and the entry of a coded envelope that a client's keyring has made.

@@ -1,6 +1,9 @@
 //! The `participation` property: a healthy node that has taken part in rounds takes part again.
 //!
-//! Rounds continue without a server or client that is away, so no other property notices if it never rejoins.
+//! Rounds continue without a server or client that is away, so no other property notices if it never rejoins. The
+//! module `attendance` lets a connected client miss no round at all, unless a fault affects it.
+
+mod attendance;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,13 +14,15 @@ use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
+use self::attendance::Attendance;
 use super::faults::Faults;
 use super::{Property, Seen, Subject};
 
 /// How long a node may take to rejoin after a fault.
 const SETTLED: Duration = Duration::from_secs(60);
 
-/// How many consecutive rounds may be finalized without a healthy node.
+/// How many consecutive rounds may be finalized without a healthy node. A server that was late is left out of up to eight
+/// rosters, and a client or reader must find its aggregator again after a fault there.
 const MISSED_MAX: u64 = 12;
 
 /// The aggregator leaves a client out of so many first rounds after it has missed a repeat.
@@ -40,6 +45,7 @@ pub struct Participation {
     repeating: LiteMap<PeerId, Round>,
     /// The clients that an aggregator has reported for missing a repeat.
     absentees: BTreeSet<PeerId>,
+    attendance: Attendance,
     faults: Faults,
     cases: u64,
 }
@@ -93,11 +99,15 @@ impl Property for Participation {
     }
 
     fn sentence(&self) -> &'static str {
-        "A healthy node that has taken part in rounds takes part again."
+        "A healthy node that has taken part in rounds takes part again, and without a fault a client misses none."
     }
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         let has_changed = self.faults.see(now, subject, seen);
+        self.attendance.see(now, subject, seen, &self.faults)?;
+        if matches!(seen, Seen::Step(_) | Seen::Traffic(_)) {
+            return Ok(());
+        }
         let node = self.nodes.entry(subject.peer).or_default();
         let is_repeat = |round: &Round| self.repeating.get(&subject.peer) == Some(round);
         match seen {
@@ -159,8 +169,12 @@ impl Property for Participation {
         Ok(())
     }
 
+    fn follows_steps(&self) -> bool {
+        true
+    }
+
     fn cases(&self) -> u64 {
-        self.cases
+        self.cases + self.attendance.cases
     }
 
     fn cannot_tell(&self) -> Option<&'static str> {

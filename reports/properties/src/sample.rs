@@ -18,7 +18,9 @@ use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::{ClientSet, Envelope, Header, Previous, Record, RosterServer};
 use zipnet_core::wire::series::Repeat;
 use zipnet_core::{client, wire::broadcast};
+use zipnet_facts::variable::{COMMITTEE_SECRET, INSTANCE, SECRET};
 use zipnet_facts::{Fact, RoundEnd};
+use zipnet_link::config::{Build, Config};
 
 use super::{Property, Seen, Start, Subject};
 
@@ -90,7 +92,8 @@ impl<P: Property> Judge<P> {
         body: &[u8],
     ) -> Result<(), String> {
         let header = header(round, 1);
-        let mixed = Mixed { peer: peer(name), header: &header, digest: header.digest(), what, pads, body };
+        let digest = header.digest();
+        let mixed = Mixed { peer: peer(name), key: None, header: &header, digest, what, pads, body };
         self.see(name, Seen::Mixed(&mixed))
     }
 
@@ -115,10 +118,8 @@ impl<P: Property> Judge<P> {
             .map(|server| (server, pad(peer(name), server, digest)))
             .collect();
         let what = Mixture::Envelope { payload };
-        self.see(
-            name,
-            Seen::Mixed(&Mixed { peer: peer(name), header, digest, what, pads: &pads, body: &[] }),
-        )?;
+        let mixed = Mixed { peer: peer(name), key: None, header, digest, what, pads: &pads, body: &[] };
+        self.see(name, Seen::Mixed(&mixed))?;
         let (epoch, signature) = (Epoch(1), Signature::default());
         let envelope = Envelope { log, round, header: digest, epoch, body: Vec::new(), signature }.into();
         let done = machine::Input::Done(Done::SealedCoded { envelope, entry: Entry::new(lot, 1) });
@@ -136,10 +137,8 @@ impl<P: Property> Judge<P> {
         {
             let pads: Vec<_> =
                 clients.iter().map(|it| (peer(it), pad(peer(it), peer(name), digest))).collect();
-            self.see(
-                name,
-                Seen::Mixed(&Mixed { peer: peer(name), header, digest, what, pads: &pads, body: &[] }),
-            )?;
+            let mixed = Mixed { peer: peer(name), key: None, header, digest, what, pads: &pads, body: &[] };
+            self.see(name, Seen::Mixed(&mixed))?;
         }
         self.fact("server-1", coded_record(header, &Decoded::Garbled).finalized())
     }
@@ -173,6 +172,15 @@ pub(super) fn started() -> Seen<'static> {
 /// The start of a process in this group.
 pub(super) fn started_in(group: u8) -> Seen<'static> {
     Seen::Started(Start { group: Some(GroupId([group; 32])), ..Start::default() })
+}
+
+/// The default settings of a role.
+pub(super) fn configured(role: Role) -> Config {
+    let secret = "00112233".repeat(8);
+    let mut env =
+        BTreeMap::from([(INSTANCE.to_owned(), "acme".to_owned()), (SECRET.to_owned(), secret.clone())]);
+    env.extend((role == Role::Server).then_some((COMMITTEE_SECRET.to_owned(), secret)));
+    Config::from_env(role, &env, Build::CURRENT).expect("the settings are valid").0
 }
 
 /// An operator's statement that names one server.

@@ -384,15 +384,16 @@ impl Report {
         if lines.len() > 2 {
             lines.push(String::new());
         }
-        lines.push("| scenario | outcome | seeds | rounds | simulated |".to_owned());
-        lines.push("|---|---|---:|---:|---:|".to_owned());
+        lines.push("| scenario | outcome | seeds | rounds | simulated | smallest anonymity set |".to_owned());
+        lines.push("|---|---|---:|---:|---:|---:|".to_owned());
         lines.extend(self.scenarios.iter().map(|scenario| {
             let ScenarioResult { title, outcome, seeds, counts, simulated_s, .. } = scenario;
             let (title, outcome) = (markdown(title), label(outcome));
             format!(
-                "| {title} | {outcome} | {seeds} | {} | {} |",
+                "| {title} | {outcome} | {seeds} | {} | {} | {} |",
                 counts.rounds_finalized,
-                time(*simulated_s)
+                time(*simulated_s),
+                scenario.smallest_anonymity_set.map(|size| size.to_string()).unwrap_or_default(),
             )
         }));
         lines.push(String::new());
@@ -663,7 +664,7 @@ mod tests {
         let text = report().to_markdown();
         assert!(text.starts_with("### zipnet scenarios: an expectation was violated\n"), "{text}");
         assert!(text.contains("- **floor** in 3 runs: Never \"below\" the floor. `zipnet-sim run"), "{text}");
-        assert!(text.contains("| Cold \\| start | violated | 3 | 9 | 1 m 30 s |"), "{text}");
+        assert!(text.contains("| Cold \\| start | violated | 3 | 9 | 1 m 30 s | 4 |"), "{text}");
     }
 
     #[test]

@@ -87,6 +87,8 @@ pub(crate) struct Reporter<'o> {
     covered: Vec<String>,
     /// How many scenarios have warnings.
     warned: u64,
+    /// The smallest anonymity set so far, and the first scenario that had it.
+    smallest_set: Option<(u64, String)>,
     /// How long the slowest shard took, if shards are merged.
     shard_time: Option<Seconds>,
     layout: Layout,
@@ -125,6 +127,7 @@ impl<'o> Reporter<'o> {
             results: String::new(),
             covered: Vec::new(),
             warned: 0,
+            smallest_set: None,
             shard_time: None,
             layout: Layout::new(terminal::width(), has_color, names),
             progress: Progress::new(options.wall_budget),
@@ -369,8 +372,13 @@ impl<'o> Reporter<'o> {
             format!("{} with warnings, which --strict makes failures", counted(self.warned, "scenario"))
         });
         let stopped = cut.map(|reason| format!("{label}: {reason}"));
+        let anonymity = self.smallest_set.as_ref().map(|(size, name)| match tally.scenarios {
+            1 => describe_set(*size),
+            _ => format!("{}, in {name}", describe_set(*size)),
+        });
         lines.extend(
             counts
+                .chain(anonymity)
                 .chain([self.scope.to_string()])
                 .chain(self.covered.clone())
                 .chain(warned)
@@ -401,6 +409,9 @@ impl<'o> Reporter<'o> {
 
         let sums = Sums::of(&task.results().collect::<Vec<_>>());
         let coverage = Coverage::of(task.sweep.results());
+        let smallest = smallest_set(task).map(|size| (size, task.scenario.name.clone()));
+        self.smallest_set =
+            self.smallest_set.take().into_iter().chain(smallest).min_by_key(|(size, _)| *size);
         let mut own = Tally::default();
         own.add(task, &judgement);
         let time = self.shard_time.map_or(elapsed, |_| task.results().map(|result| result.wall_s).sum());
@@ -437,6 +448,7 @@ impl<'o> Reporter<'o> {
             cpu_s: sums.cpu,
             wall_s: elapsed,
             counts: sums.counts,
+            smallest_anonymity_set: smallest_set(task),
             coverage,
             sometimes: judgement.sometimes,
             faults: judgement.faults,
@@ -463,6 +475,7 @@ impl<'o> Reporter<'o> {
             let (time, cpu) = (short_time(sums.simulated), short_time(sums.cpu));
             prose.push(format!("{}, {time} {passed}, {cpu} of CPU time", counted_len(seeds(task), "seed")));
             prose.push(sums.to_string());
+            prose.extend(smallest_set(task).map(describe_set));
             prose.extend(sums.rates());
         }
         if self.options.unlink && !task.scenario.has_messages {
@@ -548,6 +561,15 @@ fn flags(task: &Task) -> String {
         flags.push(task.mode.to_string());
     }
     flags.join(" ")
+}
+
+/// The smallest anonymity set in a scenario's runs without a planted defect.
+fn smallest_set(task: &Task) -> Option<u64> {
+    task.sweep.results().filter_map(RunResult::smallest_anonymity_set).min()
+}
+
+fn describe_set(size: u64) -> String {
+    format!("smallest anonymity set: {}", counted(size, "client"))
 }
 
 /// How many different seeds a scenario was run with.

@@ -1,0 +1,202 @@
+//! An outside observer that works out each message's possible authors, and compares them with the promise.
+//!
+//! If an honest server lists n clients and allows m to be absent, a round that it unmasks lacks at most m of them. If d
+//! of them are dishonest or have other settings than an author, its message hides among at least n − m − d. The numbers
+//! come from the operator's list and settings, and never from a floor that a node has derived.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use litemap::LiteMap;
+use zipnet_core::machine::{Effect, Job};
+use zipnet_core::server::MaxAbsent;
+use zipnet_core::step::Step;
+use zipnet_core::types::id::{Digest, PeerId};
+use zipnet_link::config::Part;
+
+use super::{Anonymity, Envelope, HEADERS_MAX, Trace};
+use crate::Seen;
+
+type List = Arc<BTreeSet<PeerId>>;
+
+/// The latest process of each server that has `ZIPNET_MAX_ABSENT`.
+#[derive(Debug, Default)]
+pub(super) struct Promises(LiteMap<PeerId, Server>);
+
+#[derive(Debug)]
+struct Server {
+    max_absent: MaxAbsent,
+    /// The operator's newest list.
+    given: List,
+    /// The list in force. A newer one applies once the server has read it, and at the latest after its next signature.
+    list: List,
+    /// The newest headers that it has signed, each with the list in force then.
+    signed: VecDeque<(Digest, List)>,
+}
+
+impl Promises {
+    pub(super) fn see(&mut self, peer: PeerId, seen: Seen<'_>) {
+        if let Seen::Configured(config) = seen {
+            self.0.remove(&peer);
+            if let (Part::Server(part), Some(list)) = (&config.part, &config.allowed_clients)
+                && let Some(max_absent) = part.max_absent
+            {
+                let (given, list) = (Arc::clone(list), Arc::clone(list));
+                self.0.insert(peer, Server { max_absent, given, list, signed: VecDeque::new() });
+            }
+        }
+        let Some(server) = self.0.get_mut(&peer) else { return };
+        match seen {
+            Seen::AllowsClients(list) => server.given = Arc::new(list.clone()),
+            Seen::Step(Step::Allows(list)) => server.list = Arc::new(list.clone()),
+            Seen::Step(Step::Took { effects, .. }) => {
+                for effect in effects.iter() {
+                    if let Effect::Work(Job::SignHeader { header, .. }) = effect
+                        && server.signed.iter().all(|(known, _)| known != header)
+                    {
+                        let list = core::mem::replace(&mut server.list, Arc::clone(&server.given));
+                        server.signed.push_front((*header, list));
+                        server.signed.truncate(HEADERS_MAX);
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// The list with which a server has signed a header, and how many of those clients may be absent.
+    fn of(&self, server: &PeerId, header: &Digest) -> Option<(&List, usize)> {
+        let server = self.0.get(server)?;
+        let (_, list) = server.signed.iter().find(|(known, _)| known == header)?;
+        let absent = match server.max_absent {
+            MaxAbsent::Clients(clients) => clients as usize,
+            MaxAbsent::Percent(percent) => list.len() * usize::from(percent) / 100,
+        };
+        Some((list, absent))
+    }
+}
+
+impl Anonymity {
+    /// Checks the round that an honest server has just unmasked for these `participants`.
+    pub(super) fn judge_authors(
+        &self,
+        server: &PeerId,
+        trace: &Trace,
+        participants: &BTreeSet<PeerId>,
+    ) -> Result<(), String> {
+        let first = self.first_of(trace).unwrap_or(trace);
+        let Some((list, m)) = self.promises.of(server, &first.digest) else { return Ok(()) };
+        let (n, round, name) = (list.len(), trace.round, self.called(server));
+        let authors = self.possible_authors(server, first, participants);
+        let written =
+            first.honest(&self.liars).filter(|it| it.sender.writes && participants.contains(&it.client));
+        for Envelope { client, sender, .. } in written {
+            let rule = |other: &Envelope| (other.sender.settings.cadence, other.sender.settings.floor);
+            let others = first
+                .honest(&self.liars)
+                .filter(|it| rule(it) != (sender.settings.cadence, sender.settings.floor));
+            let d = others.map(|it| &it.client).chain(&self.liars).filter(|it| list.contains(it)).count();
+            let among = if authors.contains(client) { authors.len() } else { 0 };
+            if among + m + d < n {
+                return Err(format!(
+                    "the message of {} in {round} hides among {among} clients, but {name} promises {}: it lists {n} and \
+                     allows {m} to be absent, and {d} are dishonest or have other settings",
+                    self.called(client),
+                    n - m - d,
+                ));
+            }
+        }
+        let absent = list.difference(participants).count();
+        if absent > m {
+            return Err(format!(
+                "{name} unmasks {round} without {absent} of its {n} listed clients, but allows only {m}"
+            ));
+        }
+        Ok(())
+    }
+
+    /// The clients that the adversary cannot rule out. It knows its own clients, the settings of the others, the first
+    /// header of the series, and the participants of that round and of this one. It does not know who wrote.
+    fn possible_authors(
+        &self,
+        server: &PeerId,
+        first: &Trace,
+        participants: &BTreeSet<PeerId>,
+    ) -> BTreeSet<PeerId> {
+        let mut authors = self.crowd(first, server).unwrap_or_default();
+        authors.retain(|client| participants.contains(client));
+        for envelope in first.envelopes.iter().filter(|envelope| !envelope.sender.may_write) {
+            authors.remove(&envelope.client);
+        }
+        authors
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zipnet_core::machine::{Input, Outbox};
+    use zipnet_core::step;
+    use zipnet_core::types::bitmap::Bitmap;
+    use zipnet_core::types::id::{Epoch, LogId, Role, Round};
+    use zipnet_core::types::time::Time;
+
+    use super::*;
+    use crate::sample::{Judge, configured, header_digest, peer};
+
+    const FIVE: [&str; 5] = ["client-1", "client-2", "client-3", "client-4", "client-5"];
+
+    /// The property after server-1, which allows a quarter to be absent, has started with four clients.
+    fn judge() -> Judge<Anonymity> {
+        let (mut judge, mut config) = (Judge::new(Anonymity::default()), configured(Role::Server));
+        config.allowed_clients = Some(Arc::new(FIVE[..4].iter().map(|name| peer(name)).collect()));
+        if let Part::Server(part) = &mut config.part {
+            part.max_absent = Some(MaxAbsent::Percent(25));
+        }
+        judge.see("server-1", Seen::Configured(&config)).unwrap();
+        judge
+    }
+
+    fn sign(judge: &mut Judge<Anonymity>, round: u64) {
+        let (header, round, mut effects) = (header_digest(round, 1), Round(round), Outbox::new());
+        let (key_epoch, log, refused) = (Epoch(1), LogId::default(), Bitmap::new(2));
+        effects.push(Effect::Work(Job::SignHeader { key_epoch, log, round, header, refused }));
+        let input = &step::Input::Common(Input::Tick);
+        let step = Step::Took { now: Time::default(), input, effects: &effects, wakes: Time::NEVER };
+        judge.see("server-1", Seen::Step(step)).unwrap();
+    }
+
+    #[test]
+    fn a_round_lacks_at_most_m_of_the_list_with_which_it_was_signed() {
+        let (mut judge, longer) = (judge(), FIVE.map(peer).into());
+        sign(&mut judge, 1);
+        let said = judge.partial("server-1", 1, &["client-1", "client-2", "client-5"]).unwrap_err();
+        assert!(said.ends_with("without 2 of its 4 listed clients, but allows only 1"), "{said}");
+        judge.see("server-1", Seen::AllowsClients(&longer)).unwrap();
+        sign(&mut judge, 2);
+        sign(&mut judge, 3);
+        judge.partial("server-1", 2, &FIVE[..3]).expect("the server had not read the longer list");
+        judge.partial("server-1", 3, &FIVE[..3]).expect_err("it has had a whole round for that");
+    }
+
+    #[test]
+    fn only_clients_that_may_write_hide_a_message() {
+        let mut config = configured(Role::Client);
+        if let Part::Client(part) = &mut config.part {
+            part.cadence = 2;
+        }
+        for (writer, participants, expected) in [
+            ("client-1", 3, None),
+            ("client-1", 1, Some("hides among 1 clients")),
+            ("client-3", 4, Some("hides among 0 clients")),
+        ] {
+            let mut judge = judge();
+            judge.see("client-3", Seen::Configured(&config)).unwrap();
+            sign(&mut judge, 1);
+            judge.envelope(writer, 1, Some(b"message")).unwrap();
+            judge.envelope("client-3", 1, None).unwrap();
+            let said = judge.partial("server-1", 1, &FIVE[..participants]).err();
+            assert_eq!(said.is_some(), expected.is_some(), "{said:?}");
+            assert!(said.unwrap_or_default().contains(expected.unwrap_or_default()));
+        }
+    }
+}
