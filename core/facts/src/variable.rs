@@ -35,6 +35,10 @@ pub enum Holds {
         /// The largest allowed value.
         most: u32,
     },
+    /// A number of rounds from 0 to [`SEND_DELAY_MOST`].
+    Rounds,
+    /// A whole number from 0, or a share below `100%`.
+    NumberOrShare,
     /// `true` or `false`.
     Flag,
     /// `human` or `json`.
@@ -72,6 +76,8 @@ impl Holds {
             Self::Address => "ADDRESS",
             Self::Time => "TIME",
             Self::Count { .. } | Self::Size => "N",
+            Self::Rounds => "ROUNDS",
+            Self::NumberOrShare => "N|N%",
             Self::Flag => "true|false",
             Self::Format => "human|json",
             Self::Platform => "tdx|none",
@@ -149,13 +155,15 @@ const DIALLED: &[Role] = &[Role::Server, Role::Aggregator];
 const SERVER_COUNT: Holds = Holds::Count { most: SERVERS_MAX as u32 };
 /// The highest configurable limit on unregistered peers, which leaves room for registered clients.
 pub const STRANGERS_MOST: u32 = 12_288;
+/// The longest mean delay of a message, in rounds.
+pub const SEND_DELAY_MOST: u32 = 1_000;
 
 variables! {
     INSTANCE = "ZIPNET_INSTANCE", ALL, Holds::Name, Unset::Required,
         "Name of the instance, such as acme.mixer.mainnet; must be the same on all of its nodes";
     DESCRIPTOR = "ZIPNET_DESCRIPTOR", ALL, Holds::File, Unset::Nothing,
-        "Instance descriptor. It gives a client its instance, peers, pins and floors; servers and \
-         aggregators serve its operators' statements";
+        "Instance descriptor. It gives a client its instance, peers, pins and floors, and a server its \
+         floors; servers and aggregators serve its operators' statements";
     UNIVERSE = "ZIPNET_UNIVERSE", ALL, Holds::Name, Unset::Value("mosaik.universe"),
         "Network namespace; change it only to isolate a federation from all others";
     SECRET = "ZIPNET_SECRET", ALL, Holds::Secret, Unset::Required,
@@ -189,6 +197,9 @@ variables! {
         Unset::Value("1"),
         "Minimum number of participants in a round that a server joins or a client publishes in; below 2 \
          there is no anonymity";
+    MAX_ABSENT = "ZIPNET_MAX_ABSENT", SERVER, Holds::NumberOrShare, Unset::Words("no limit"),
+        "How many of the allowed clients a round may lack, as a number or a share like 20%; the participant \
+         floor then follows that list";
     MIN_SERVERS = "ZIPNET_MIN_SERVERS", &[Role::Server, Role::Client], SERVER_COUNT, Unset::Words("server: all running ones; client: its pins"),
         "Minimum number of servers in a round";
     AGGREGATOR = "ZIPNET_AGGREGATOR", SERVER, Holds::Peers, Unset::Words("the first one seen"),
@@ -233,6 +244,8 @@ variables! {
         "Message to publish; if unset, the client sends cover traffic in every round";
     CADENCE = "ZIPNET_CADENCE", CLIENT, Holds::Count { most: u32::MAX }, Unset::Value("1"),
         "Publish in every N-th round";
+    SEND_DELAY = "ZIPNET_SEND_DELAY", CLIENT, Holds::Rounds, Unset::Value("0"),
+        "Mean number of rounds that a message waits at random, at most 1000; give all clients the same value";
     STRANGERS_MAX = "ZIPNET_STRANGERS_MAX", DIALLED, Holds::Count { most: STRANGERS_MOST }, Unset::Value("4096"),
         "Maximum number of connections from unregistered peers";
     METRICS = "ZIPNET_METRICS", ALL, Holds::Address, Unset::Words("off"),

@@ -39,13 +39,14 @@ use std::sync::Arc;
 use zipnet_core::crypto::key::{CommitteeSecret, Identity, NodeSecret};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::layout::params::machine_signature;
+use zipnet_core::server::MaxAbsent;
 use zipnet_core::types::id::{Digest, GroupId, LogId, PeerId, Role, Round, UniqueId};
 use zipnet_core::types::instance::Instance;
 use zipnet_core::wire::message::Floors;
 use zipnet_facts::variable::{
     ADVERTISE, ANNOUNCE_INTERVAL, AUDIT_LOG, BOOTSTRAP, CADENCE, FOLD_DEADLINE, FORMAT, INSTANCE, LISTEN,
-    MESSAGE, METRICS, RELAYS, REQUIRE_COUNTERSIGNATURES, RUST_LOG, SERVERS, STATE_DIR, STRANGERS_MAX,
-    UNIVERSE,
+    MESSAGE, METRICS, RELAYS, REQUIRE_COUNTERSIGNATURES, RUST_LOG, SEND_DELAY, SERVERS, STATE_DIR,
+    STRANGERS_MAX, UNIVERSE,
 };
 
 pub use self::attesting::{GateFiles, Wanted};
@@ -167,6 +168,8 @@ pub struct ServerPart {
     pub committee_secret: Arc<CommitteeSecret>,
     /// `ZIPNET_MIN_PARTICIPANTS` and `ZIPNET_MIN_SERVERS`.
     pub floors: Floors,
+    /// `ZIPNET_MAX_ABSENT`: how many of the allowed clients a round may lack. If it is set, there is an allow-list.
+    pub max_absent: Option<MaxAbsent>,
     /// `ZIPNET_ALLOWED_SERVERS`: the permitted servers; `None`: any that knows the committee secret.
     pub allowed: Option<BTreeSet<PeerId>>,
     /// The first entry of `ZIPNET_AGGREGATOR`; `None`: this server approves the first aggregator seen.
@@ -218,6 +221,8 @@ pub struct ClientPart {
     pub message: Option<String>,
     /// `ZIPNET_CADENCE`: a message in every round whose turn it is, cover in the others.
     pub cadence: u32,
+    /// `ZIPNET_SEND_DELAY`: the mean number of rounds that a message waits.
+    pub send_delay: u32,
     /// `ZIPNET_RELAYS`: the relays that it uses instead of the aggregator.
     pub relays: Vec<PeerAddress>,
 }
@@ -259,9 +264,10 @@ impl Config {
         build: Build,
     ) -> Result<(Self, Vec<Warning>), Vec<ConfigError>> {
         let env = &mut env.clone();
-        let descriptor = described::apply(role, env)?.map(Arc::new);
+        let mut warnings = Vec::new();
+        let descriptor = described::apply(role, env, &mut warnings)?.map(Arc::new);
         let derivations = Derivations::default();
-        let mut reader = Reader { role, env, errors: Vec::new(), warnings: Vec::new(), derivations };
+        let mut reader = Reader { role, env, errors: Vec::new(), warnings, derivations };
         reader.names();
 
         let instance = reader.required(INSTANCE).and_then(|name| match Instance::new(name) {
@@ -331,7 +337,7 @@ impl Config {
         let (attestation, wanted) = reader.attestation();
         let tuning = reader.tuning();
         let part = match role {
-            Role::Server => reader.server(instance.as_ref()).map(Part::Server),
+            Role::Server => reader.server(instance.as_ref(), allowed_clients.as_deref()).map(Part::Server),
             Role::Aggregator => {
                 let fold_deadline = reader.duration(FOLD_DEADLINE);
                 let pins: BTreeSet<_> = reader.peers(SERVERS).into_iter().map(|pin| pin.peer).collect();
@@ -394,7 +400,8 @@ impl Config {
             }
         }
         let set = |name: &&str| env.get(*name).is_some_and(|value| !value.is_empty());
-        let unused = [MESSAGE, CADENCE, REQUIRE_COUNTERSIGNATURES, RELAYS].into_iter().filter(set);
+        let unused =
+            [MESSAGE, CADENCE, SEND_DELAY, REQUIRE_COUNTERSIGNATURES, RELAYS].into_iter().filter(set);
         warnings.extend(unused.map(|variable| Warning::UnusedByReader { variable }));
         Ok((config.into_reader(None), warnings))
     }

@@ -306,7 +306,11 @@ impl<H: Host> Endpoint<H> {
             Control::Statement { statement, reply } => {
                 self.offer_statement(*statement).map(|taken| reply.send(taken));
             }
-            Control::Statements(reply) => drop(self.distribution().map(|known| reply.send(known))),
+            Control::Statements(reply) => {
+                if let Some(known) = self.distribution() {
+                    drop(reply.send(known));
+                }
+            }
             // The rest are requests that this role does not serve.
             Control::Nodes(reply) => drop(reply.send(Nodes { nodes: Vec::new(), complete: true })),
             Control::Transfer { reply, .. } => _ = reply.send(Err(NoTransfer::NotLeader(None))),
@@ -355,7 +359,10 @@ impl<H: Host> Endpoint<H> {
                     self.links.send_on_v2(&to, &Frame::Exchange((*exchange).clone()))
                 }
                 Some(Effect::Work(job)) => done.extend(self.work(job)),
-                Some(Effect::Report(report)) => self.host.observe(Event::Core(report)),
+                Some(Effect::Report(report)) => {
+                    self.note_acceptance(&report);
+                    self.host.observe(Event::Core(report));
+                }
                 Some(Effect::Past(report)) => self.host.observe(Event::Past(report)),
                 Some(Effect::Stopped) => self.end = Some(Exit::clean()),
                 Some(Effect::Propose(_) | Effect::HandOver) => {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use toml::de::DeValue;
-use zipnet_facts::variable::Holds;
+use zipnet_facts::variable::{Holds, SEND_DELAY_MOST};
 use zipnet_facts::{VARIABLES, Variable};
 
 use crate::argument::{node, quoted};
@@ -33,6 +33,8 @@ pub(crate) const fn is_set_by_engine(variable: &Variable) -> bool {
         | Holds::Peers
         | Holds::Time
         | Holds::Count { .. }
+        | Holds::Rounds
+        | Holds::NumberOrShare
         | Holds::Flag
         | Holds::Filter => false,
     }
@@ -213,6 +215,12 @@ fn text_fits(reader: &mut Reader<'_>, variable: &Variable, text: &str, value: &V
         Holds::Count { most } if !text.parse::<u32>().is_ok_and(|number| (1..=most).contains(&number)) => {
             (Kind::OutOfRange, format!("a whole number from 1 to {most} for {name}"))
         }
+        Holds::Rounds if !text.parse::<u32>().is_ok_and(|rounds| rounds <= SEND_DELAY_MOST) => {
+            (Kind::OutOfRange, format!("a number of rounds from 0 to {SEND_DELAY_MOST} for {name}"))
+        }
+        Holds::NumberOrShare if !is_number_or_share(text) => {
+            (Kind::OutOfRange, format!("a whole number, or a share from 0% to 99%, for {name}"))
+        }
         Holds::Flag if !matches!(text, "true" | "false") => {
             (Kind::OutOfRange, format!("`true` or `false` for {name}"))
         }
@@ -224,6 +232,11 @@ fn text_fits(reader: &mut Reader<'_>, variable: &Variable, text: &str, value: &V
     };
     reader.error(kind, value.span(), expected, format!("the text \"{}\"", text.escape_debug()));
     false
+}
+
+fn is_number_or_share(text: &str) -> bool {
+    let (number, most) = text.strip_suffix('%').map_or((text, u32::MAX), |percent| (percent, 99));
+    number.parse::<u32>().is_ok_and(|number| number <= most)
 }
 
 fn resolve(env: &Env, draw: &mut dyn FnMut(u64) -> u64) -> Env {

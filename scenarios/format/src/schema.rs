@@ -90,6 +90,7 @@ fn schema() -> Json {
                 ("swarm", bool::shape().schema(), false),
                 ("mistakes", bool::shape().schema(), false),
                 ("features", bool::shape().schema(), false),
+                ("attacks", bool::shape().schema(), false),
             ]),
             "workload": entries(&[
                 ("during", list(reference("id")), false),
@@ -254,7 +255,8 @@ fn env() -> Json {
             let literal = match variable.holds {
                 Holds::Secret => json!({ "type": "string", "pattern": "^(secret:.{1,32})?$" }),
                 Holds::Time => json!({ "type": "string", "pattern": format!("^({TERM_PATTERN})*$") }),
-                Holds::Count { .. } => json!({ "type": "string", "pattern": "^[0-9]*$" }),
+                Holds::Count { .. } | Holds::Rounds => json!({ "type": "string", "pattern": "^[0-9]*$" }),
+                Holds::NumberOrShare => json!({ "type": "string", "pattern": "^([0-9]+%?)?$" }),
                 Holds::Flag => json!({ "type": "string", "pattern": "^(true|false)?$" }),
                 _ => json!({ "type": "string" }),
             };

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::{PeerId, Role, UniqueId};
 use zipnet_facts::variable::{
-    COLLATERAL, DESCRIPTOR, INSTANCE, MANIFEST, MIN_PARTICIPANTS, MIN_SERVERS, RELEASE_KEY,
+    ATTESTATION, COLLATERAL, DESCRIPTOR, INSTANCE, MANIFEST, MIN_PARTICIPANTS, MIN_SERVERS, RELEASE_KEY,
     REQUIRE_COUNTERSIGNATURES, UNIVERSE,
 };
 
 use super::files::content;
-use super::mistake::ConfigError;
+use super::mistake::{ConfigError, Warning};
 use super::parameters::{PARAMETER_VARIABLES, parameter_settings};
 use super::value::parse_key;
 use crate::config::descriptor::Descriptor;
@@ -22,6 +22,7 @@ use crate::config::descriptor::Descriptor;
 pub(super) fn apply(
     role: Role,
     env: &mut BTreeMap<String, String>,
+    warnings: &mut Vec<Warning>,
 ) -> Result<Option<Descriptor>, Vec<ConfigError>> {
     let Some((path, text)) = content(env, DESCRIPTOR) else { return Ok(None) };
     let path = path.to_owned();
@@ -33,6 +34,9 @@ pub(super) fn apply(
         UniqueId::from_text(one) == UniqueId::from_text(other)
     });
     variables.fix_parameters(&descriptor.params);
+    if role == Role::Server {
+        warnings.extend(variables.follow_as_server(&descriptor));
+    }
     if role == Role::Client {
         variables.raise(MIN_PARTICIPANTS, descriptor.min_participants);
         if let Some(floor) = descriptor.min_servers {
@@ -90,12 +94,39 @@ impl Variables<'_> {
         }
     }
 
+    /// Raises a server's floors, because clients decline the rounds below the descriptor's.
+    fn follow_as_server(&mut self, descriptor: &Descriptor) -> Vec<Warning> {
+        // A server without a server floor requires all running servers, so setting one would let rounds omit some.
+        let servers = descriptor.min_servers.filter(|_| self.get(MIN_SERVERS).is_some());
+        let mut warnings = Vec::new();
+        for (variable, floor) in
+            [(MIN_PARTICIPANTS, Some(descriptor.min_participants)), (MIN_SERVERS, servers)]
+        {
+            let Some(floor) = floor else { continue };
+            if self.get(variable).is_some_and(|set| is_below(set, floor)) {
+                warnings.push(Warning::BelowDescriptor { variable, floor });
+            }
+            self.raise(variable, floor);
+        }
+        // A descriptor can supply neither a platform nor a manifest.
+        let attested =
+            self.get(RELEASE_KEY).and_then(parse_key).filter(|_| self.get(ATTESTATION) == Some("tdx"));
+        if descriptor.attestation.is_some_and(|required| attested != Some(required.release_key)) {
+            warnings.push(Warning::Unattested);
+        }
+        warnings
+    }
+
     /// Raises a floor. An unparsable value stays, and is reported with the other settings.
     fn raise(&mut self, variable: &'static str, floor: u32) {
-        if self.get(variable).is_none_or(|set| set.parse().is_ok_and(|set| (1..floor).contains(&set))) {
+        if self.get(variable).is_none_or(|set| is_below(set, floor)) {
             self.env.insert(variable.to_owned(), floor.to_string());
         }
     }
+}
+
+fn is_below(value: &str, floor: u32) -> bool {
+    value.parse().is_ok_and(|value| (1..floor).contains(&value))
 }
 
 #[cfg(test)]

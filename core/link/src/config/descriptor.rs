@@ -13,7 +13,7 @@ use zipnet_core::types::id::{Digest, UniqueId};
 pub use self::file::{Unreadable, parse_statement, statement_line, statement_text};
 use crate::config::{PeerAddress, parse_peer_address};
 
-/// The file in the state folder that holds the newest statement of each operator, one per line. A reader adds earlier ones.
+/// The file in the state folder that holds each operator's statements in force, one per line. A reader adds earlier ones.
 pub const STATEMENTS_FILE: &str = "statements";
 
 /// What the users of an instance must know about it.
@@ -25,9 +25,9 @@ pub struct Descriptor {
     pub universe: String,
     /// The round parameters.
     pub params: RoundParams,
-    /// The lowest participant floor of a client.
+    /// The lowest participant floor of a client or server.
     pub min_participants: u32,
-    /// The lowest server floor of a client or reader; `None`: its pins.
+    /// The lowest server floor of any node that has one; `None`: a client's or reader's pins.
     pub min_servers: Option<u32>,
     /// What clients require of the servers' platforms.
     pub attestation: Option<Required>,
@@ -73,7 +73,7 @@ impl Descriptor {
 /// The addresses in the operators' statements. One that cannot be dialled is skipped.
 #[must_use]
 pub fn address_hints(operators: &Operators) -> Vec<PeerAddress> {
-    let all = operators.statements().flat_map(|statement| &statement.declares.addresses);
+    let all = operators.held().flat_map(|statement| &statement.declares.addresses);
     let parsed = all.filter_map(|(peer, address)| parse_peer_address(&format!("{peer}@{address}")).ok());
     let mut hints: Vec<_> = parsed.collect();
     hints.sort();

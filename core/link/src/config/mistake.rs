@@ -59,6 +59,10 @@ pub enum Warning {
     EmptyEntry { variable: &'static str },
     /// A text secret is almost a hexadecimal key.
     DamagedSecret { variable: &'static str },
+    /// A server's floor is lower than its descriptor's, which applies instead.
+    BelowDescriptor { variable: &'static str, floor: u32 },
+    /// A server's attestation settings fall short of what its descriptor requires.
+    Unattested,
 }
 
 impl fmt::Display for Warning {
@@ -150,6 +154,15 @@ impl fmt::Display for Warning {
                 f,
                 "{variable} resembles a key, but does not have exactly 64 hexadecimal digits, so it is read as text \
                  and gives a different key: check that it was copied correctly"
+            ),
+            Self::BelowDescriptor { variable, floor } => write!(
+                f,
+                "{variable} is below the descriptor's floor of {floor}, which applies instead: only a new \
+                 descriptor can lower it"
+            ),
+            Self::Unattested => f.write_str(
+                "the descriptor requires attested servers, and clients decline a round with any other: set \
+                 ZIPNET_ATTESTATION=tdx, and a manifest with the descriptor's ZIPNET_RELEASE_KEY",
             ),
             Self::FloorTooHigh { variable, floor, most } => write!(
                 f,

@@ -6,13 +6,15 @@ use std::sync::Arc;
 
 use zipnet_core::crypto::key::{CommitteeSecret, NodeSecret};
 use zipnet_core::layout::params::RoundParams;
-use zipnet_core::types::id::Role;
+use zipnet_core::server::MaxAbsent;
+use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::instance::Instance;
 use zipnet_core::wire::message::Floors;
 use zipnet_facts::variable::{
-    AGGREGATOR, BOOTSTRAP, CADENCE, COMMITTEE_SECRET, COMMITTEE_SECRET_DERIVATION, COMMITTEE_SECRET_FILE,
-    DESCRIPTOR, FIRST_VOTERS, Holds, KEY_LIFETIME, MESSAGE, MIN_PARTICIPANTS, MIN_SERVERS, NEW_LOG, RELAYS,
-    ROUND_DEADLINE, ROUND_PERIOD, SECRET, SECRET_DERIVATION, SERVERS, Unset, Variable,
+    AGGREGATOR, ALLOWED_CLIENTS, BOOTSTRAP, CADENCE, COMMITTEE_SECRET, COMMITTEE_SECRET_DERIVATION,
+    COMMITTEE_SECRET_FILE, DESCRIPTOR, FIRST_VOTERS, Holds, KEY_LIFETIME, MAX_ABSENT, MESSAGE,
+    MIN_PARTICIPANTS, MIN_SERVERS, NEW_LOG, RELAYS, ROUND_DEADLINE, ROUND_PERIOD, SECRET, SECRET_DERIVATION,
+    SEND_DELAY, SEND_DELAY_MOST, SERVERS, Unset, Variable,
 };
 
 use super::mistake::{ConfigError, TIME_USUAL, Warning, nearest};
@@ -153,7 +155,11 @@ impl<'a> Reader<'a> {
         }
     }
 
-    pub(super) fn server(&mut self, instance: Option<&Instance>) -> Option<ServerPart> {
+    pub(super) fn server(
+        &mut self,
+        instance: Option<&Instance>,
+        clients: Option<&BTreeSet<PeerId>>,
+    ) -> Option<ServerPart> {
         let committee_secret = self.required(COMMITTEE_SECRET);
         self.seen(COMMITTEE_SECRET);
         self.warn_if_damaged(COMMITTEE_SECRET);
@@ -162,7 +168,9 @@ impl<'a> Reader<'a> {
             self.warnings.push(Warning::ShortCommitteeSecret);
         }
         let participants = self.floor(MIN_PARTICIPANTS).unwrap_or_default();
-        if participants < 2 {
+        let max_absent = self.max_absent();
+        let listed = clients.map_or(0, |clients| u32::try_from(clients.len()).unwrap_or(u32::MAX));
+        if participants.max(max_absent.map_or(0, |absent| absent.floor(listed))) < 2 {
             self.warnings.push(Warning::NoAnonymity { min_participants: participants });
         }
         let servers = self.floor(MIN_SERVERS);
@@ -202,6 +210,7 @@ impl<'a> Reader<'a> {
                 _ => return None,
             },
             floors: Floors { participants, servers },
+            max_absent,
             aggregator,
             standbys: aggregators,
             round_period,
@@ -209,6 +218,18 @@ impl<'a> Reader<'a> {
             first_voters,
             new_log,
         })
+    }
+
+    fn max_absent(&mut self) -> Option<MaxAbsent> {
+        let max_absent = self.text(MAX_ABSENT)?.parse().ok();
+        if max_absent.is_none() {
+            self.refuse(MAX_ABSENT, "a number of clients like 3, or a share from 0% to 99%".to_owned());
+        }
+        if self.text(ALLOWED_CLIENTS).is_none() {
+            let incomplete = |missing| ConfigError::Incomplete { variable: MAX_ABSENT, missing };
+            self.errors.extend(Variable::named(ALLOWED_CLIENTS).map(incomplete));
+        }
+        max_absent
     }
 
     /// `params` is `None` if they are invalid.
@@ -228,6 +249,10 @@ impl<'a> Reader<'a> {
         if cadence > 1 {
             self.warnings.push(Warning::Cadence { cadence });
         }
+        let send_delay = self.text(SEND_DELAY).and_then(|text| text.parse().ok());
+        if send_delay.is_none_or(|rounds| rounds > SEND_DELAY_MOST) {
+            self.refuse(SEND_DELAY, format!("a number of rounds from 0 to {SEND_DELAY_MOST}"));
+        }
         ClientPart {
             pins,
             min_servers: self.floor(MIN_SERVERS),
@@ -235,6 +260,7 @@ impl<'a> Reader<'a> {
             requires_countersignatures: self.requires_countersignatures(),
             message,
             cadence,
+            send_delay: send_delay.unwrap_or_default(),
             relays: self.uplinks(RELAYS),
         }
     }

@@ -16,7 +16,7 @@
 //! | pong | | | | | read | read |
 //! | peers-wanted, peers, members, reach, quotes-wanted, quote, checkpoint, vitals | | | | | | read |
 //! | countersignatures, countersignatures-wanted, statements-known, statement | | | | | | read |
-//! | compact-records-wanted, relay-wanted, relay-offered, lists | | | | | | read |
+//! | compact-records-wanted, relay-wanted, relay-offered, lists, statement-digests | | | | | | read |
 //!
 //! A welcome is sent only once, so it is also read while this end is still verifying the peer's evidence or choosing
 //! between two connections. In the second case the peer may already use the connection, and ping this node over it. A
@@ -144,6 +144,9 @@ pub enum Frame {
     CompactRecordsWanted,
     /// Between servers and aggregators: the sender's allow-lists, if it has any. Only on `zipnet/2`.
     Lists(Lists),
+    /// The operator, sequence number and digest of each statement that the sender has in force, at most twice
+    /// [`OPERATORS_MAX`]. The receiver answers with its other ones of the same numbers. Only on `zipnet/2`.
+    StatementDigests(BTreeSet<(PeerId, u64, Digest)>),
 }
 
 /// Which allow-lists a node has.
@@ -294,6 +297,7 @@ const COMPACT_RECORDS_WANTED: u8 = 19;
 const RELAY_WANTED: u8 = 20;
 const RELAY_OFFERED: u8 = 21;
 const LISTS: u8 = 22;
+const STATEMENT_DIGESTS: u8 = 23;
 
 impl Frame {
     /// As many [`Frame::Peers`] as these entries need.
@@ -328,6 +332,7 @@ impl Frame {
             Self::Welcome => body(WELCOME, &()),
             Self::CompactRecordsWanted => body(COMPACT_RECORDS_WANTED, &()),
             Self::Lists(lists) => body(LISTS, lists),
+            Self::StatementDigests(digests) => body(STATEMENT_DIGESTS, digests),
             Self::Members { log, index, voters } => body(MEMBERS, &(log, index, voters)),
             Self::Reach { servers } => body(REACH, servers),
             Self::QuotesWanted { peers } => body(QUOTES_WANTED, peers),
@@ -404,6 +409,7 @@ impl Frame {
                 Self::Exchange(Exchange::RelayOffered { gates_clients: fields(rest, link)? })
             }
             LISTS if link > LinkVersion::V1 => Self::Lists(fields(rest, link)?),
+            STATEMENT_DIGESTS if link > LinkVersion::V1 => Self::StatementDigests(fields(rest, link)?),
             kind => return Err(FrameError::Kind(kind)),
         };
         if frame.within_limits() { Ok(frame) } else { Err(FrameError::Limit) }
@@ -431,6 +437,7 @@ impl Frame {
             Self::Vitals(_) => "vitals",
             Self::Exchange(exchange) => exchange.name(),
             Self::StatementsKnown(_) => "statements-known",
+            Self::StatementDigests(_) => "statement-digests",
             Self::Statement(_) => "statement",
         }
     }
@@ -458,6 +465,7 @@ impl Frame {
             | Self::Lists(_)
             | Self::Exchange(_)
             | Self::StatementsKnown(_)
+            | Self::StatementDigests(_)
             | Self::Statement(_) => matches!(stage, Stage::Linked),
         }
     }
@@ -479,6 +487,7 @@ impl Frame {
             Self::Quote { quote, .. } => quote.len() <= QUOTE_BYTES_MAX,
             Self::Exchange(Exchange::Signatures(set)) => set.signatures.len() <= SERVERS_MAX,
             Self::StatementsKnown(sequences) => sequences.len() <= OPERATORS_MAX,
+            Self::StatementDigests(digests) => digests.len() <= 2 * OPERATORS_MAX,
             Self::Statement(statement) => statement.within_limits(),
             Self::Exchange(_)
             | Self::HelloRefused { .. }
@@ -631,7 +640,15 @@ mod tests {
         largest.declares.addresses = (0..64).map(|number| (PeerId([number; 32]), "h".repeat(200))).collect();
         largest.declares.ended_logs =
             (0..64).map(|number| (LogId([number; 32]), Default::default())).collect();
-        for frame in [known, Frame::Statement(Box::new(largest.clone()))] {
+        let digest = Frame::StatementDigests([(A, 300, Digest([7; 32]))].into());
+        assert_eq!(digest.encode(), [&[1, 23, 1][..], &A.0, &[0xac, 2], &[7; 32]].concat());
+        let digests =
+            |count| BTreeSet::from_iter((0..count).map(|less| (A, u64::MAX - less, Digest([7; 32]))));
+        let too_many = body(STATEMENT_DIGESTS, &digests(513));
+        assert_eq!(Frame::decode_on(LinkVersion::V2, &too_many), Err(FrameError::Limit));
+        for frame in
+            [known, Frame::StatementDigests(digests(512)), Frame::Statement(Box::new(largest.clone()))]
+        {
             let bytes = frame.encode();
             assert!(frame.is_read(Stage::Linked) && !frame.is_read(Stage::Used));
             assert_eq!(Frame::decode_on(LinkVersion::V2, &bytes), Ok(Some(frame)));

@@ -27,6 +27,8 @@ pub enum RequestKind {
     Member,
     /// An address entry of any other peer.
     Stranger,
+    /// A request for conflicting operator statements.
+    StatementDigests,
 }
 
 /// The size and refill rate of a bucket.

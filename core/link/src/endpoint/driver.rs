@@ -186,6 +186,11 @@ pub trait Peers<H: Host> {
         BTreeSet::new()
     }
 
+    /// The servers of a server's own log.
+    fn servers_of_log(&self) -> BTreeSet<PeerId> {
+        BTreeSet::new()
+    }
+
     /// Whether a peer is in the client registry.
     fn is_registered(&self, _: &PeerId) -> bool {
         false

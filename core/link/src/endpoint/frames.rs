@@ -125,6 +125,7 @@ impl<H: Host> Endpoint<H> {
             Frame::Ping { .. } => Some((RequestKind::Ping, PINGS)),
             Frame::PeersWanted { .. } => Some((RequestKind::PeersWanted, PEERS_WANTED)),
             Frame::StatementsKnown(_) => Some((RequestKind::StatementsKnown, STATEMENTS_KNOWN)),
+            Frame::StatementDigests(_) => Some((RequestKind::StatementDigests, STATEMENTS_KNOWN)),
             Frame::Statement(_) => Some((RequestKind::Statement, STATEMENTS)),
             _ => None,
         };
@@ -166,6 +167,7 @@ impl<H: Host> Endpoint<H> {
                 self.feed(driver, Input::Exchanged { from: peer, exchange: exchange.into() })
             }
             Frame::StatementsKnown(sequences) => self.statements_known(peer, sequences),
+            Frame::StatementDigests(digests) => self.statement_digests(peer, &digests),
             Frame::Statement(statement) => self.statement_received(peer, *statement),
             // The rest are frames that this role does not serve, or not for this peer.
             Frame::Reach { .. } if self.links.get(id).and_then(Entry::role) == Some(Role::Server) => {}

@@ -6,7 +6,8 @@ use std::time::Duration;
 use openraft_rt::AsyncRuntime;
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::layout::params::RoundParams;
-use zipnet_core::machine::Input;
+use zipnet_core::machine::{Input, Report};
+use zipnet_core::signatures::descriptor::Pins;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::time::Time;
 
@@ -179,7 +180,7 @@ impl<H: Host> Endpoint<H> {
         }
     }
 
-    /// Handles a refusal by a peer. The node exits if its bootstrap peers do so and no server has accepted it.
+    /// Handles a refusal by a peer. The node exits if most of the deciding peers do so before it was accepted.
     pub(super) fn refused_by(
         &mut self,
         driver: &mut dyn Driver<H>,
@@ -198,8 +199,11 @@ impl<H: Host> Endpoint<H> {
             dial.next = self.host.now().after(BACKOFF_MAX.saturating_add(jitter));
         }
         // A peer that is known only from gossip or from a saved address does not speak for the committee.
-        if (dialled && self.is_bootstrap_peer(&peer)) || !self.host.checks().enforce(Check::NamedJudges) {
+        let deciding = self.deciding_peers(driver);
+        let is_named = self.is_bootstrap_peer(&peer) || deciding.servers.contains(&peer);
+        if (dialled && is_named) || !self.host.checks().enforce(Check::NamedJudges) {
             self.admission.refused(peer, reason);
+            self.admission.count(&deciding);
             if let Some((reason, code)) = self.admission.verdict() {
                 // An older release refuses a coded node for its wire version, but the layout is the cause.
                 let explanation = match self.links.get(id).and_then(|entry| entry.other_params) {
@@ -220,13 +224,46 @@ impl<H: Host> Endpoint<H> {
         let is_own_aggregator = (self.own.role, role, reason)
             == (Role::Client, Some(Role::Aggregator), Refusal::Attestation)
             && self.is_introduced(&peer, Role::Aggregator);
-        if self.is_bootstrap_peer(&peer) || self.members.contains(&peer) || is_own_aggregator {
+        if is_named || self.members.contains(&peer) || is_own_aggregator {
             self.refusals.insert(peer, (reason, role, self.host.now()));
         }
         self.closed(driver, id, None);
     }
 
-    /// Ends a node that no server has accepted, once all its bootstrap peers have refused it or had the time to answer.
+    /// The peers of which a majority must refuse this node before it exits: its pinned servers, counted by operator.
+    /// A node without pins asks its bootstrap peers, and a server also the servers of its log that it can dial.
+    fn deciding_peers(&self, driver: &dyn Driver<H>) -> Pins {
+        if ![Check::MostRefuse, Check::NamedJudges].into_iter().all(|check| self.host.checks().enforce(check))
+        {
+            return Pins::default();
+        }
+        let mut local = BTreeSet::new();
+        if self.own.role != Role::Server {
+            local.extend(&self.pins);
+            let stated = self.statements.as_ref().map(|statements| statements.current.pins(&local));
+            if let Some(pins) = stated.filter(|pins| !pins.servers.is_empty()) {
+                return pins;
+            }
+        }
+        if local.is_empty() {
+            let servers = driver.servers_of_log();
+            local.extend(self.places().map(|(peer, _)| peer).filter(|peer| servers.contains(peer)));
+            local.extend(self.config.bootstrap.iter().map(|named| named.peer));
+            local.remove(&self.own.peer);
+        }
+        Pins { servers: local.iter().copied().collect(), local, ..Pins::default() }
+    }
+
+    /// Counts a verified header or record as acceptance, because a client behind a relay never meets a server.
+    pub(super) fn note_acceptance(&mut self, report: &Report) {
+        if matches!(report, Report::Enrolled { .. } | Report::RecordSeen { .. })
+            && self.host.checks().enforce(Check::MostRefuse)
+        {
+            self.admission.takes_part();
+        }
+    }
+
+    /// Ends a node that the committee has refused, once all its bootstrap peers have answered or had the time to.
     pub(super) fn exit_if_refused(&mut self) {
         let has_answered = |peer: &PeerId| {
             *peer == self.own.peer || self.admission.has_refused(peer) || self.links.is_linked(peer)

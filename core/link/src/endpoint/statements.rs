@@ -3,12 +3,12 @@
 //! A statement takes effect only once it is on disk, so that a replay after a restart cannot restore an older one.
 //! Requests are triggered by links and a timer, never by a pending message, so they do not reveal authors.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::Duration;
 
 use zipnet_core::signatures::descriptor::{Invalid, Operators, Statement};
-use zipnet_core::types::id::{PeerId, Role};
+use zipnet_core::types::id::{Digest, PeerId, Role};
 
 use super::Endpoint;
 use super::inbox::LoopEvent;
@@ -28,7 +28,7 @@ const CATCH_UP: Duration = Duration::from_secs(2);
 impl<H: Host> Endpoint<H> {
     /// The servers that the operators name.
     pub(super) fn stated_servers(&self) -> impl Iterator<Item = PeerId> + '_ {
-        let statements = self.statements.iter().flat_map(|statements| statements.current.statements());
+        let statements = self.statements.iter().flat_map(|statements| statements.current.held());
         statements.flat_map(|statement| statement.declares.servers.iter().copied())
     }
 
@@ -36,13 +36,29 @@ impl<H: Host> Endpoint<H> {
     pub(super) fn request_statements(&self, peer: &PeerId) {
         if let Some(statements) = &self.statements {
             self.links.send_on_v2(peer, &Frame::StatementsKnown(statements.current.sequences()));
+            self.links.send_on_v2(
+                peer,
+                &Frame::StatementDigests(statements.current.held().map(identify).collect()),
+            );
+        }
+    }
+
+    /// Sends a peer the statements that have the sequence numbers of its own, but other contents.
+    pub(super) fn statement_digests(&self, peer: PeerId, theirs: &BTreeSet<(PeerId, u64, Digest)>) {
+        for statement in self.statements.iter().flat_map(|statements| statements.current.held()) {
+            let own @ (operator, sequence, _) = identify(statement);
+            let same_number =
+                (operator, sequence, Digest([0; 32]))..=(operator, sequence, Digest([0xff; 32]));
+            if theirs.range(same_number).next().is_some() && !theirs.contains(&own) {
+                self.links.send_on_v2(&peer, &Frame::Statement(Box::new(statement.clone())));
+            }
         }
     }
 
     /// Sends a peer the statements that are newer than its own.
     pub(super) fn statements_known(&mut self, peer: PeerId, sequences: BTreeMap<PeerId, u64>) {
         let Some(statements) = &mut self.statements else { return };
-        for statement in statements.current.statements() {
+        for statement in statements.current.held() {
             if sequences.get(&statement.operator).is_some_and(|theirs| *theirs < statement.declares.sequence)
             {
                 self.links.send_on_v2(&peer, &Frame::Statement(Box::new(statement.clone())));
@@ -71,7 +87,7 @@ impl<H: Host> Endpoint<H> {
         }
     }
 
-    /// Starts to store a statement, and returns whether it is newer. `None` without a descriptor.
+    /// Starts to store a statement, and returns whether it is new. `None` without a descriptor.
     pub(super) fn offer_statement(&mut self, statement: Statement) -> Option<Result<bool, Invalid>> {
         let taken = self.statements.as_mut()?.update(statement, self.host.checks());
         self.save_statements();
@@ -100,12 +116,17 @@ impl<H: Host> Endpoint<H> {
         if !statements.is_behind() {
             statements.catch_up_until = None;
         }
-        for statement in saved.statements().filter(|it| before.get(&it.operator) != Some(it)) {
-            let (operator, sequence) = (statement.operator, statement.declares.sequence);
-            let servers = statement.declares.servers.iter().copied().collect();
+        for (operator, sequence) in saved.sequences() {
+            if before.held_of(&operator).eq(saved.held_of(&operator)) {
+                continue;
+            }
+            let servers = saved.servers_of(&operator).into_iter().collect();
             self.host.observe(Event::StatementAccepted { operator, sequence, servers });
-            let frame = Frame::Statement(Box::new(statement.clone()));
-            self.links.linked().for_each(|(peer, _)| self.links.send_on_v2(peer, &frame));
+            // The sender of a conflicting statement lacks the one that this node had.
+            for statement in saved.held_of(&operator) {
+                let frame = Frame::Statement(Box::new(statement.clone()));
+                self.links.linked().for_each(|(peer, _)| self.links.send_on_v2(peer, &frame));
+            }
         }
         if !self.host.files().is_persistent() {
             self.host.observe(Event::Warned(
@@ -138,6 +159,9 @@ impl<H: Host> Endpoint<H> {
             self.bootstrap.extend(new);
             self.config.bootstrap.clone_from(&self.bootstrap);
         }
+        for warning in self.statements.iter().flat_map(Statements::warnings) {
+            self.host.observe(Event::Warned(warning));
+        }
         if now.is_suspended() {
             self.host.observe(Event::Warned(format!(
                 "too many operators have resigned: {} still name servers, and the descriptor requires {}. Clients and \
@@ -164,4 +188,9 @@ impl<H: Host> Endpoint<H> {
             .filter_map(|(peer, sequences)| Some((*peer, (self.links.hello(peer)?.role, sequences.clone()))));
         Some(Distribution { operators: statements.current.clone(), peers: linked.collect() })
     }
+}
+
+/// A statement's entry in [`Frame::StatementDigests`].
+fn identify(statement: &Statement) -> (PeerId, u64, Digest) {
+    (statement.operator, statement.declares.sequence, statement.digest())
 }

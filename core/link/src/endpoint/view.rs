@@ -32,6 +32,7 @@ impl<H: Host> Endpoint<H> {
         let is_unattested = matches!(self.config.attestation.shows, Shows::Nothing);
         let mut warnings = Vec::from_iter(is_unattested.then(|| NOTHING_SHOWN.to_owned()));
         warnings.extend(self.attesting.warnings().cloned());
+        warnings.extend(self.statements.iter().flat_map(|statements| statements.warnings()));
         for (peer, (reason, ..)) in &self.refusals {
             warnings.push(format!("{} refuses this node; its reason: {reason}", peer.short()));
         }

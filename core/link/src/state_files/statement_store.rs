@@ -79,19 +79,19 @@ impl Statements {
         Ok(Some(statements))
     }
 
-    /// Adopts a statement like [`Operators::update`], and keeps the one that it replaces.
+    /// Adopts a statement like [`Operators::merge`], and keeps those that it replaces.
     pub(crate) fn update(&mut self, statement: Statement, checks: &impl Checks) -> Result<bool, Invalid> {
-        let before = self.newest.get(&statement.operator).cloned();
-        let is_newer = self.newest.update(statement, checks)?;
+        let before = Vec::from_iter(self.newest.held_of(&statement.operator).cloned());
+        let is_new = self.newest.merge(statement, checks)?;
         before.into_iter().for_each(|before| self.keep_former(before));
-        Ok(is_newer)
+        Ok(is_new)
     }
 
     fn keep_former(&mut self, statement: Statement) {
         let (Some(former), operator) = (&mut self.former, statement.operator) else { return };
         let is_same =
             |it: &Statement| it.operator == operator && it.declares.servers == statement.declares.servers;
-        if self.newest.statements().chain(former.iter()).any(is_same) {
+        if self.newest.held().chain(former.iter()).any(is_same) {
             return;
         }
         former.push(statement);
@@ -123,8 +123,8 @@ impl Statements {
                 "former servers are kept twice"
             );
         }
-        for used in described.statements().chain(self.current.statements()) {
-            let is_kept = self.newest.statements().chain(former).any(|it| is_same(it, used));
+        for used in described.statements().chain(self.current.held()) {
+            let is_kept = self.newest.held().chain(former).any(|it| is_same(it, used));
             assert!(is_kept || former.len() >= FORMER_MAX, "a reader has forgotten former servers");
         }
     }
@@ -135,11 +135,23 @@ impl Statements {
 
     pub(crate) fn text(&self) -> String {
         self.newest
-            .statements()
+            .held()
             .chain(self.former.iter().flatten())
             .chain(&self.foreign)
             .map(statement_line)
             .collect()
+    }
+
+    /// A warning for each operator that has two statements in force.
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
+        self.current.conflicts().map(|statement| {
+            format!(
+                "operator {} has signed different statements with sequence number {}: clients and readers pin the \
+                 servers of both until it publishes a later one. If it did not sign both, its key is stolen",
+                statement.operator.short(),
+                statement.declares.sequence
+            )
+        })
     }
 
     pub(crate) fn is_behind(&self) -> bool {

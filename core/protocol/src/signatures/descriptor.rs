@@ -3,6 +3,9 @@
 //! A client or reader pins every server that a statement names. Only an operator's offline key can change those pins: a
 //! committee majority could otherwise vote out the only honest server, and a stolen server key could name its
 //! successor.
+//!
+//! An operator that signs two statements with one sequence number could give some clients other pins than the rest. So
+//! nodes keep both, and pin the servers of both until a later statement.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
@@ -11,7 +14,7 @@ use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::checks::Checks;
+use crate::checks::{Check, Checks};
 use crate::crypto::digest::{Context, Fields};
 use crate::crypto::key::{Identity, Signature};
 use crate::signatures::signed::is_majority;
@@ -98,13 +101,19 @@ impl Statement {
     pub fn verify(&self, checks: &impl Checks) -> Result<(), Invalid> {
         if !self.within_limits() {
             Err(Invalid::TooLarge)
-        } else if !checks.verify(&self.operator, &self.declares.digest(&self.operator).0, &self.signature) {
+        } else if !checks.verify(&self.operator, &self.digest().0, &self.signature) {
             Err(Invalid::BadSignature(self.operator))
         } else if self.declares.servers.contains(&self.operator) {
             Err(Invalid::OnlineKey(self.operator))
         } else {
             Ok(())
         }
+    }
+
+    /// The digest that the operator has signed.
+    #[must_use]
+    pub fn digest(&self) -> Digest {
+        self.declares.digest(&self.operator)
     }
 
     /// Whether the operator has resigned.
@@ -147,6 +156,8 @@ pub struct Operators {
     instance: Instance,
     min_operators: u32,
     statements: BTreeMap<PeerId, Statement>,
+    /// A different statement with the same sequence number. If one of the two is a resignation, it is this one.
+    conflicting: BTreeMap<PeerId, Statement>,
 }
 
 impl Operators {
@@ -168,7 +179,8 @@ impl Operators {
         if !(1..=count).contains(&min_operators) {
             return Err(Invalid::MinOperators { count });
         }
-        let mut operators = Self { instance, min_operators, statements: BTreeMap::new() };
+        let mut operators =
+            Self { instance, min_operators, statements: BTreeMap::new(), conflicting: BTreeMap::new() };
         for statement in statements {
             operators.verify(&statement, checks)?;
             if let Some(twice) = operators.statements.insert(statement.operator, statement) {
@@ -194,9 +206,34 @@ impl Operators {
         self.verify(&statement, checks)?;
         let is_newer = statement.declares.sequence > current.declares.sequence;
         if is_newer {
+            self.conflicting.remove(&statement.operator);
             self.statements.insert(statement.operator, statement);
         }
         Ok(is_newer)
+    }
+
+    /// Like [`Self::update`], but also keeps a different statement with the current sequence number. Of more than two,
+    /// every node keeps the same two, in whatever order they arrive. Returns whether anything has changed.
+    ///
+    /// # Errors
+    /// As [`Self::update`].
+    pub fn merge(&mut self, statement: Statement, checks: &impl Checks) -> Result<bool, Invalid> {
+        let (operator, sequence) = (statement.operator, statement.declares.sequence);
+        if self.held_of(&operator).any(|held| *held == statement) {
+            return Ok(false);
+        }
+        let conflicts = self.get(&operator).is_some_and(|current| current.declares.sequence == sequence)
+            && self.held_of(&operator).all(|held| held.declares != statement.declares);
+        if !conflicts || !checks.enforce(Check::StatementsCompared) {
+            return self.update(statement, checks);
+        }
+        self.verify(&statement, checks)?;
+        let mut all = Vec::from_iter(self.held_of(&operator).chain([&statement]).cloned());
+        all.sort_by_cached_key(|it| (it.resigns(), it.digest()));
+        for (place, kept) in [&mut self.statements, &mut self.conflicting].into_iter().zip(all) {
+            place.insert(operator, kept);
+        }
+        Ok(self.held_of(&operator).any(|held| *held == statement))
     }
 
     fn verify(&self, statement: &Statement, checks: &impl Checks) -> Result<(), Invalid> {
@@ -228,6 +265,27 @@ impl Operators {
         self.statements.values()
     }
 
+    /// The statements in force: the current ones, then those that conflict with them.
+    pub fn held(&self) -> impl Iterator<Item = &Statement> {
+        self.statements().chain(self.conflicts())
+    }
+
+    /// An operator's current statement, and the one that conflicts with it, if any.
+    pub fn held_of(&self, operator: &PeerId) -> impl Iterator<Item = &Statement> + use<'_> {
+        self.get(operator).into_iter().chain(self.conflicting.get(operator))
+    }
+
+    /// The second statement of each operator that has signed two with its current sequence number.
+    pub fn conflicts(&self) -> impl Iterator<Item = &Statement> {
+        self.conflicting.values()
+    }
+
+    /// The servers that an operator's statements in force name.
+    #[must_use]
+    pub fn servers_of(&self, operator: &PeerId) -> BTreeSet<PeerId> {
+        self.held_of(operator).flat_map(|statement| &statement.declares.servers).copied().collect()
+    }
+
     /// The sequence number of each operator's current statement.
     #[must_use]
     pub fn sequences(&self) -> BTreeMap<PeerId, u64> {
@@ -248,20 +306,24 @@ impl Operators {
     /// All operators' servers, and the `local` pins of the node's own settings.
     #[must_use]
     pub fn pins(&self, local: &BTreeSet<PeerId>) -> Pins {
-        let named = self.statements().flat_map(|statement| &statement.declares.servers);
+        let named = self.held().flat_map(|statement| &statement.declares.servers);
         let servers: BTreeSet<PeerId> = named.chain(local).copied().collect();
         Pins {
             servers: servers.into_iter().collect(),
             suspended: self.is_suspended(),
-            by_operator: self.active().map(|statement| statement.declares.servers.clone()).collect(),
+            by_operator: self.active().map(|statement| self.servers_of(&statement.operator)).collect(),
             local: local.clone(),
         }
     }
 
-    /// The round and digest of a log's last record, if all operators that have not resigned name the same one.
+    /// The round and digest of a log's last record, if all operators that have not resigned name the same one. Of
+    /// two conflicting statements, one suffices unless the other names a different record.
     #[must_use]
     pub fn end_of(&self, log: &LogId) -> Option<(Round, Digest)> {
-        let mut ends = self.active().map(|statement| statement.declares.ended_logs.get(log));
+        let mut ends = self.active().map(|statement| {
+            let mut own = self.held_of(&statement.operator).filter_map(|it| it.declares.ended_logs.get(log));
+            own.next().filter(|first| own.all(|end| end == *first))
+        });
         let first = ends.next()??;
         (!self.is_suspended() && ends.all(|end| end == Some(first))).then_some(*first)
     }

@@ -1,13 +1,13 @@
 //! Models which statements a node accepts and keeps, and which pins follow from them.
 //!
 //! The model knows the descriptor and what the operators have signed since. It takes nothing from the node but the
-//! sequence numbers that the node reports.
+//! sequence numbers that the node reports and, if an operator has signed several statements with one, which of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::signatures::descriptor::{Pins, Statement};
 use zipnet_core::step::Step;
-use zipnet_core::types::id::PeerId;
+use zipnet_core::types::id::{Digest, PeerId};
 use zipnet_facts::Fact;
 
 use super::turn::{Verdict, need};
@@ -17,8 +17,8 @@ type Servers = BTreeSet<PeerId>;
 
 #[derive(Debug, Default)]
 pub(super) struct Statements {
-    /// The servers of every statement, by operator and sequence number.
-    signed: BTreeMap<PeerId, BTreeMap<u64, Servers>>,
+    /// The servers of every statement, by operator, sequence number and digest.
+    signed: BTreeMap<PeerId, BTreeMap<u64, BTreeMap<Digest, Servers>>>,
     /// The processes that have a descriptor.
     processes: BTreeMap<usize, Process>,
     /// By node and operator: the newest statement that is certainly on the node's disk.
@@ -27,9 +27,9 @@ pub(super) struct Statements {
 
 #[derive(Debug)]
 struct Process {
-    /// By operator: whether this process has accepted a statement. Until then it may hold a newer one than is known to
-    /// be stored, because its predecessor may have ended between the write and the report.
-    operators: BTreeMap<PeerId, bool>,
+    /// By operator: the servers of what this process has accepted last. Until then it may hold a newer statement than is
+    /// known to be stored, because its predecessor may have ended between the write and the report.
+    operators: BTreeMap<PeerId, Option<Servers>>,
     min_operators: usize,
     local: Servers,
 }
@@ -47,7 +47,7 @@ impl Statements {
                     *stored = statement.declares.sequence.max(*stored);
                 }
                 let process = Process {
-                    operators: operators.statements().map(|statement| (statement.operator, false)).collect(),
+                    operators: operators.statements().map(|statement| (statement.operator, None)).collect(),
                     min_operators: operators.min_operators() as usize,
                     local: pins.clone(),
                 };
@@ -56,13 +56,17 @@ impl Statements {
             Seen::Fact(Fact::StatementAccepted { operator, sequence, servers }) => {
                 let Some(process) = self.processes.get_mut(&node) else { return Ok(()) };
                 let signed = self.signed.get(operator).and_then(|all| all.get(sequence));
+                let servers: Servers = servers.iter().copied().collect();
+                let names_them =
+                    |is_pair| signed.is_some_and(|it| unions(it, is_pair).any(|it| it == servers));
                 need(
-                    process.operators.insert(*operator, true).is_some()
-                        && signed.is_some_and(|it| it.iter().eq(servers)),
+                    (names_them(false) || names_them(true))
+                        && process.operators.insert(*operator, Some(servers.clone())).is_some(),
                     "accepts a statement that none of its operators has signed",
                 )?;
+                let stored = self.stored.insert((node, *operator), *sequence);
                 need(
-                    self.stored.insert((node, *operator), *sequence) < Some(*sequence),
+                    stored < Some(*sequence) || stored == Some(*sequence) && names_them(true),
                     "accepts a statement that is not newer than its stored one",
                 )?;
             }
@@ -79,27 +83,36 @@ impl Statements {
         Ok(())
     }
 
-    fn add(&mut self, Statement { operator, declares, .. }: &Statement) {
-        self.signed.entry(*operator).or_default().insert(declares.sequence, declares.servers.clone());
+    fn add(&mut self, statement @ Statement { operator, declares, .. }: &Statement) {
+        let same_number = self.signed.entry(*operator).or_default().entry(declares.sequence).or_default();
+        same_number.insert(statement.digest(), declares.servers.clone());
     }
 
-    /// Every combination of one statement per operator that the process may hold.
-    fn may_hold(&self, node: usize, process: &Process) -> BTreeSet<Vec<&Servers>> {
-        process.operators.iter().fold(BTreeSet::from([Vec::new()]), |combinations, (operator, is_known)| {
+    /// Every combination of the operators' servers that the process may hold.
+    fn may_hold(&self, node: usize, process: &Process) -> BTreeSet<Vec<Servers>> {
+        process.operators.iter().fold(BTreeSet::from([Vec::new()]), |combinations, (operator, accepted)| {
             let oldest = self.stored.get(&(node, *operator)).copied().unwrap_or_default();
-            let possible = self.signed[operator].range(oldest..=if *is_known { oldest } else { u64::MAX });
-            let extended = possible.flat_map(|(_, servers)| {
-                combinations.iter().map(move |held| [held.as_slice(), &[servers]].concat())
+            let signed = self.signed[operator].range(oldest..).filter(|_| accepted.is_none());
+            let possible = signed.flat_map(|(_, it)| unions(it, false).chain(unions(it, true)));
+            let extended = possible.chain(accepted.clone()).flat_map(|servers| {
+                combinations.iter().map(move |held| held.iter().chain([&servers]).cloned().collect())
             });
             extended.collect()
         })
     }
 }
 
+/// The servers of each of these statements, or of each pair of them.
+fn unions(statements: &BTreeMap<Digest, Servers>, is_pair: bool) -> impl Iterator<Item = Servers> {
+    statements.iter().flat_map(move |(digest, one)| {
+        let others = statements.range(digest..).filter(move |(other, _)| (*other != digest) == is_pair);
+        others.map(move |(_, other)| one | other)
+    })
+}
+
 impl Process {
-    fn pins(&self, held: &[&Servers]) -> Pins {
-        let by_operator: Vec<Servers> =
-            held.iter().filter(|servers| !servers.is_empty()).map(|it| (*it).clone()).collect();
+    fn pins(&self, held: &[Servers]) -> Pins {
+        let by_operator: Vec<Servers> = held.iter().filter(|servers| !servers.is_empty()).cloned().collect();
         let servers: Servers = by_operator.iter().flatten().chain(&self.local).copied().collect();
         Pins {
             servers: servers.into_iter().collect(),
@@ -141,6 +154,17 @@ mod tests {
         model.see(0, Seen::Declared(&statement(2, 2))).unwrap();
         assert!(!accepts(&mut model, 2, 3) && !accepts(&mut model, 3, 2));
         assert!(accepts(&mut model, 2, 2) && !accepts(&mut model, 1, 1));
+    }
+
+    #[test]
+    fn a_conflicting_statement_only_adds_pins() {
+        let mut model = Statements::default();
+        start(&mut model);
+        model.see(0, Seen::Declared(&statement(1, 2))).unwrap();
+        assert!(!accepts(&mut model, 1, 2));
+        let (operator, servers) = (statement(1, 1).operator, vec![PeerId([1; 32]), PeerId([2; 32])]);
+        model.see(0, Seen::Fact(&Fact::StatementAccepted { operator, sequence: 1, servers })).unwrap();
+        assert!(!pins(&mut model, 1) && !pins(&mut model, 2));
     }
 
     #[test]

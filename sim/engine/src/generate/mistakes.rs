@@ -19,6 +19,8 @@ fn wrong_values(variable: &Variable) -> &'static [&'static str] {
         Holds::Peers => &["client-1", "server-1"],
         Holds::Time => &["300ms", "300s"],
         Holds::Count { .. } => &["1", "30"],
+        Holds::Rounds => &["30"],
+        Holds::NumberOrShare => &["0", "90%"],
         Holds::Flag if variable.name == GATED_READERS => &[],
         Holds::Flag => &["true"],
         Holds::Filter => &["error"],

@@ -47,12 +47,14 @@ impl Program {
             }
         }
         let is_ignored = |it: &&Variable| {
-            let publishing = [var::MESSAGE, var::CADENCE, var::REQUIRE_COUNTERSIGNATURES, var::RELAYS];
+            let publishing =
+                [var::MESSAGE, var::CADENCE, var::SEND_DELAY, var::REQUIRE_COUNTERSIGNATURES, var::RELAYS];
             !it.roles.contains(&self.role) || self.is_reader && publishing.contains(&it.name)
         };
         let set = VARIABLES.iter().filter(|it| env.get(it.name).is_some_and(|text| !text.is_empty()));
         due.extend(set.filter(is_ignored).map(|it| format!("{} has no effect", it.name)));
         due.extend(meant.warnings());
+        due.extend(meant.shortfalls);
         expect_lines(warnings.iter().map(ToString::to_string).collect(), &due)
     }
 }
@@ -70,12 +72,14 @@ pub(super) fn expect_lines(mut lines: Vec<String>, patterns: &[String]) -> Resul
 struct Meant {
     program: Program,
     set: BTreeMap<&'static str, String>,
+    /// The warnings about a server's settings that fall short of its descriptor, as patterns.
+    shortfalls: Vec<String>,
 }
 
 impl Meant {
     fn new(program: Program, env: &Env, config: &Config) -> Result<Self, String> {
-        let mut meant =
-            Self { program, set: parameter_settings(&program.build.params).into_iter().collect() };
+        let set = parameter_settings(&program.build.params).into_iter().collect();
+        let mut meant = Self { program, set, shortfalls: Vec::new() };
         for Variable { name, .. } in VARIABLES.iter().filter(|it| it.roles.contains(&program.role)) {
             if let Some(text) = env.get(*name).filter(|text| !text.is_empty()) {
                 meant.set.insert(name, env.get(&content_key(name)).unwrap_or(text).clone());
@@ -89,15 +93,32 @@ impl Meant {
         meant.set.insert(var::INSTANCE, descriptor.operators.instance().name().to_owned());
         meant.set.insert(var::UNIVERSE, descriptor.universe.clone());
         meant.set.extend(parameter_settings(&descriptor.params));
-        if program.role != Role::Client {
-            return Ok(meant);
-        }
+        let has_server_floor = program.role == Role::Client || meant.set.contains_key(var::MIN_SERVERS);
         for (variable, least) in [
-            (var::MIN_PARTICIPANTS, Some(descriptor.min_participants)),
-            (var::MIN_SERVERS, descriptor.min_servers),
+            (
+                var::MIN_PARTICIPANTS,
+                Some(descriptor.min_participants).filter(|_| program.role != Role::Aggregator),
+            ),
+            (var::MIN_SERVERS, descriptor.min_servers.filter(|_| has_server_floor)),
         ] {
             let floor = meant.number(variable).max(least);
+            if program.role == Role::Server
+                && meant.set.contains_key(variable)
+                && meant.number(variable) < floor
+            {
+                meant.shortfalls.push(format!("{variable} is below…floor of {},", join(floor)));
+            }
             meant.set.extend(floor.map(|floor| (variable, floor.to_string())));
+        }
+        if let (Role::Server, Some(required)) = (program.role, descriptor.attestation) {
+            let has_key =
+                meant.text(var::RELEASE_KEY).eq_ignore_ascii_case(&PeerId(required.release_key).to_string());
+            if !has_key || meant.text(var::ATTESTATION) != "tdx" {
+                meant.shortfalls.push("the descriptor requires attested servers".to_owned());
+            }
+        }
+        if program.role != Role::Client {
+            return Ok(meant);
         }
         if let Some(required) = descriptor.attestation {
             meant.set.insert(var::RELEASE_KEY, PeerId(required.release_key).to_string());
@@ -222,6 +243,7 @@ impl Meant {
             Part::Server(part) => vec![
                 number(var::MIN_PARTICIPANTS, Some(part.floors.participants)),
                 number(var::MIN_SERVERS, part.floors.servers),
+                text(var::MAX_ABSENT, &join(part.max_absent)),
                 allowed(var::ALLOWED_SERVERS, part.allowed.as_ref()),
                 (var::AGGREGATOR, join(part.aggregators()), join(self.ids(var::AGGREGATOR))),
                 time(var::ROUND_PERIOD, part.round_period),
@@ -246,6 +268,7 @@ impl Meant {
                     flag(var::REQUIRE_COUNTERSIGNATURES, part.requires_countersignatures),
                     text(var::MESSAGE, part.message.as_deref().unwrap_or_default()),
                     number(var::CADENCE, Some(part.cadence)),
+                    number(var::SEND_DELAY, Some(part.send_delay)),
                     peers(var::RELAYS, &part.relays),
                 ]
             }
@@ -266,11 +289,16 @@ impl Meant {
         let knows_nobody =
             [var::SERVERS, var::BOOTSTRAP, var::RELAY_OF].iter().all(|it| self.peers(it).count() == 0);
         let me = identity_of(self.text(var::SECRET)).peer().to_string();
+        let listed = BTreeSet::from_iter(self.ids(var::ALLOWED_CLIENTS)).len();
+        let absent = match self.text(var::MAX_ABSENT).split_once('%') {
+            Some((percent, _)) => listed * percent.parse().unwrap_or(100) / 100,
+            None => self.text(var::MAX_ABSENT).parse().unwrap_or(listed),
+        };
         let rules = [
             (!instance.is_ascii(), "INSTANCE contains non-ASCII"),
             (instance.contains(" #"), "INSTANCE contains a space and a #"),
             (self.ids(var::BOOTSTRAP).any(|peer| peer == me), "BOOTSTRAP names this node"),
-            (is_below(var::MIN_PARTICIPANTS, 2), "MIN_PARTICIPANTS=1…no anonymity"),
+            (is_below(var::MIN_PARTICIPANTS, 2) && listed < absent + 2, "MIN_PARTICIPANTS=1…no anonymity"),
             (is_below(var::FIRST_VOTERS, 3), "FIRST_VOTERS=…fewer than 3"),
             (is_server && lacks(var::AGGREGATOR), "AGGREGATOR is not set"),
             (self.time(var::ROUND_PERIOD) > self.time(var::ROUND_DEADLINE), "ROUND_PERIOD…swapped"),

@@ -77,6 +77,44 @@ fn a_sequence_number_never_goes_back() {
     assert!(!pinned(&operators).contains(&server(1)));
 }
 
+/// The operators after these statements of the first one, each with a sequence number and the numbers of its servers.
+fn merged(statements: &[(u64, &[u8])]) -> Operators {
+    let mut operators = three(None);
+    for (sequence, servers) in statements {
+        let servers = Vec::from_iter(servers.iter().copied().map(server));
+        let (statement, before) = (declaration(*sequence, &servers).sign(&key(1)), operators.clone());
+        let changed = operators.merge(statement.clone(), &Strict);
+        assert_eq!(changed, Ok(operators != before));
+        assert_eq!(operators.merge(statement, &Strict), Ok(false));
+    }
+    operators
+}
+
+#[test]
+fn conflicting_statements_are_both_pinned_until_a_later_one() {
+    assert_eq!(pinned(&merged(&[(2, &[4]), (2, &[5])])), [2, 3, 4, 5].map(server).into());
+    assert_eq!(merged(&[(2, &[4]), (2, &[5]), (3, &[6]), (2, &[5])]), merged(&[(3, &[6])]));
+    let pins = merged(&[(2, &[]), (2, &[4])]).pins(&BTreeSet::new());
+    assert!(!pins.suspended && pins.by_operator.contains(&[server(4)].into()), "{pins:?}");
+
+    let forged = Statement { operator: key(1).peer(), ..declaration(1, &[server(4)]).sign(&key(2)) };
+    assert_eq!(three(None).merge(forged, &Strict), Err(Invalid::BadSignature(key(1).peer())));
+}
+
+#[test]
+fn the_order_of_conflicting_statements_does_not_matter() {
+    let mut statements: [(u64, &[u8]); 4] = [(2, &[4]), (2, &[]), (2, &[5]), (2, &[6])];
+    let first = merged(&statements);
+    for turn in 0..8 {
+        if turn == 4 {
+            statements.reverse()
+        } else {
+            statements.rotate_left(1)
+        }
+        assert_eq!(merged(&statements), first);
+    }
+}
+
 #[test]
 fn resignations_below_the_minimum_suspend_the_pins() {
     for (min_operators, allowed) in [(None, 0), (Some(2), 1), (Some(1), 2)] {
@@ -114,14 +152,18 @@ fn a_log_has_ended_once_all_active_operators_agree_where() {
     };
     let mut operators = three(Some(2));
     let mut after = |statement| {
-        operators.update(statement, &Strict).expect("valid statements");
+        operators.merge(statement, &Strict).expect("valid statements");
         operators.end_of(&log)
     };
     assert_eq!(after(ending(1, 2, end)), None);
     assert_eq!(after(ending(2, 2, end)), None);
     assert_eq!(after(ending(3, 2, (Round(6), end.1))), None);
     assert_eq!(after(ending(3, 3, end)), Some(end));
-    assert_eq!(after(declaration(4, &[]).sign(&key(3))), Some(end));
+    // A conflicting statement withdraws an end only by naming another.
+    assert_eq!(after(declaration(3, &[server(3)]).sign(&key(3))), Some(end));
+    assert_eq!(after(ending(3, 4, end)), Some(end));
+    assert_eq!(after(ending(3, 4, (Round(6), end.1))), None);
+    assert_eq!(after(declaration(5, &[]).sign(&key(3))), Some(end));
     assert_eq!(after(declaration(4, &[]).sign(&key(2))), None);
 }
 
