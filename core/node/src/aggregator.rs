@@ -336,6 +336,7 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for AggregatorDriver<W, C> {
             log: aggregator.log(),
             untrusted_round: aggregator.untrusted_round(),
             declines: aggregator.declines(),
+            absent: aggregator.absent_clients(),
             relays: aggregator.relays(),
             records: records.collect(),
             with_client_list: node.peers_with_list(|lists| lists.clients, |peer| round.roster.contains(peer)),

@@ -212,6 +212,11 @@ impl<C: Checks> Relay<C> {
         self.outcomes.records.iter()
     }
 
+    /// The aggregator of the newest assignment, while it is linked.
+    fn linked_assigner(&self) -> Option<PeerId> {
+        self.delegation.map(|it| it.aggregator).filter(|it| self.uplinks.contains_key(it))
+    }
+
     fn linked(&mut self, peer: PeerId, role: Role, out: &mut Outbox) {
         // The new link may be that of another process.
         self.unlinked(&peer, out);
@@ -278,7 +283,10 @@ impl<C: Checks> Relay<C> {
         match message {
             RelayMessage::Accepted => {}
             RelayMessage::ClientRefused { client, reason, last } => {
-                if self.clients.contains_key(&client) {
+                // Clients cannot tell which aggregator a refusal comes from.
+                if self.clients.contains_key(&client)
+                    && self.linked_assigner().is_none_or(|it| it == aggregator)
+                {
                     out.send(client, &Message::BundleRefused { reason, last: last.map(|last| *last) });
                 }
             }

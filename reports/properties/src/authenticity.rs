@@ -3,12 +3,11 @@
 //! The adversary makes its forgeries with the values of this module, so the property recognizes them without verifying
 //! anything. Where a node acts on a forgery without repeating it, as a client does when it seals, the `model` notices.
 //!
-//! Signatures protect nothing if a digest omits a field, or if a node takes a message from the wrong sender. So every run
-//! also checks `senders`, and compares the `digests` of some `samples` of its messages with the specification.
+//! Signatures protect nothing if a digest omits a field. So every run also compares the `digests` of some `samples` of
+//! its messages with the specification.
 
 mod digests;
 mod samples;
-mod senders;
 mod snapshots;
 
 use core::time::Duration;
@@ -25,8 +24,7 @@ use zipnet_core::{committee, server, wire};
 use zipnet_facts::Fact;
 
 use self::samples::Samples;
-use self::senders::Senders;
-use super::model::common_input;
+pub use self::snapshots::Unsigned;
 use super::{Property, Seen, Subject};
 
 /// The start of every forged signature and handshake.
@@ -92,27 +90,11 @@ pub struct Authenticity {
     hellos: BTreeMap<(usize, PeerId), (bool, Option<Time>)>,
     /// The committee of each server.
     committees: BTreeMap<usize, committee::Config>,
-    senders: BTreeMap<usize, Senders>,
     samples: Samples,
     cases: u64,
 }
 
 impl Authenticity {
-    /// The checks that need no forgery.
-    fn conforms(&mut self, node: usize, seen: Seen<'_>) -> Verdict {
-        if let Seen::Step(step) = seen {
-            if let Some(senders) = Senders::start(step) {
-                self.senders.insert(node, senders);
-            }
-            if let Step::Took { input, effects, .. } = step
-                && let Some((senders, input)) = self.senders.get_mut(&node).zip(common_input(input))
-            {
-                senders.see(input, effects)?;
-            }
-        }
-        self.samples.see(seen)
-    }
-
     /// What an honest node has done with a forgery, if anything.
     fn misuse(&self, now: Time, subject: &Subject, seen: Seen<'_>) -> Option<String> {
         match seen {
@@ -181,7 +163,9 @@ impl Authenticity {
                 "proposes a forged {}",
                 forgery_in(&wire::encode(&Message::Propose(command.clone())))?
             )),
-            Effect::Work(Job::MakeBundle { epoch, .. }) if epoch.0 >= FORGED_NUMBER => {
+            Effect::Work(Job::MakeBundle { epoch, .. } | Job::PrepareKey { epoch })
+                if epoch.0 >= FORGED_NUMBER =>
+            {
                 Some("takes its epoch from a forged bundle in its own name".into())
             }
             Effect::Work(Job::MakePartial { clients, .. }) if self.attesting.get(&node) == Some(&true) => {
@@ -235,7 +219,7 @@ impl Property for Authenticity {
             _ => {}
         }
         self.cases += u64::from(matches!(seen, Seen::Traffic(_)));
-        if let Err(what) = self.conforms(subject.node, seen)
+        if let Err(what) = self.samples.see(seen)
             && !subject.liar
         {
             return Err(format!("{} {what}", subject.name));

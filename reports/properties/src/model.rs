@@ -31,6 +31,8 @@ mod words;
 use std::collections::BTreeSet;
 
 use litemap::LiteMap;
+use zipnet_core::machine::Effect;
+use zipnet_core::machine::Input::Stop;
 use zipnet_core::server::Input::Committed;
 use zipnet_core::step::{Input, Step};
 use zipnet_core::types::id::Round;
@@ -46,7 +48,7 @@ use self::reader::Reader;
 use self::relay::Relay;
 use self::server::{Server, Snapshots};
 pub(crate) use self::turn::common_input;
-use self::turn::{Turn, Verdict};
+use self::turn::{Turn, Verdict, need};
 use super::{Property, Seen, Subject};
 
 /// Runs a reference model alongside each node.
@@ -72,6 +74,8 @@ enum Machine {
     Relay(Box<Relay>),
     Client(Box<Client>),
     Reader(Box<Reader>),
+    /// The node was told to stop. Only a server has duties after that, and keeps its model.
+    Stopped,
     /// The node deliberately misapplies the log, or has loaded a state that no model knows.
     Unknown,
 }
@@ -87,12 +91,22 @@ impl Model {
             (Step::Reader(config), _) => *machine = Machine::Reader(Reader::new(config).into()),
             (Step::Took { now, input, effects, wakes }, machine) => {
                 let turn = &Turn::new(now, input, effects, wakes);
+                if matches!(turn.common, Some(Stop))
+                    && !matches!(machine, Machine::Server(_) | Machine::Unknown)
+                    && let Machine::Client(client) = core::mem::replace(machine, Machine::Stopped)
+                {
+                    return client.judge_stop(turn);
+                }
                 match machine {
                     Machine::Server(server) => server.judge(turn)?,
                     Machine::Aggregator(aggregator) => aggregator.judge(turn)?,
                     Machine::Relay(relay) => relay.judge(turn)?,
                     Machine::Client(client) => client.judge(turn)?,
                     Machine::Reader(reader) => reader.judge(turn)?,
+                    Machine::Stopped => need(
+                        effects.iter().all(|it| matches!(it, Effect::Stopped)),
+                        "acts after it has stopped",
+                    )?,
                     Machine::Unknown => {}
                 }
             }

@@ -26,6 +26,10 @@ impl AllowList {
         self.clients.as_ref().is_none_or(|clients| clients.contains(client))
     }
 
+    pub(super) fn listed(&self) -> impl Iterator<Item = &PeerId> {
+        self.clients.iter().flat_map(|clients| clients.iter())
+    }
+
     /// The first `most` unlisted entries of a registry, whichever aggregator registered them.
     pub(super) fn unlisted(&mut self, registry: &ClientRegistry, most: usize) -> Vec<(PeerId, Epoch)> {
         if self.clients.is_none() || self.clean.as_ref() == Some(registry) {

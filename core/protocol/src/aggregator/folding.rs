@@ -100,7 +100,8 @@ impl<C: Checks> Aggregator<C> {
             && let Some(registry) = self.replicas.pinned(current.header().clients)
         {
             current.pin(registry.clone());
-            current.leave_out(self.absentees.next_round(), &self.checks, out);
+            let is_linked = |client: &PeerId| self.clients.contains_key(client);
+            current.leave_out(self.absentees.next_round(), is_linked, &self.checks, out);
             self.show_to_all(out);
         }
     }
@@ -131,6 +132,19 @@ impl<C: Checks> Aggregator<C> {
     #[must_use]
     pub fn declines(&self) -> Vec<(Refused, u32)> {
         self.current.as_ref().map_or_else(Vec::new, |current| current.participants().declines())
+    }
+
+    /// The absent clients in ascending order: those on the allow-list that are not registered, and the registered ones
+    /// without an envelope in the last fold that was completed or late. It visits every client, so it is meant for status
+    /// pages.
+    #[must_use]
+    pub fn absent_clients(&self) -> Vec<PeerId> {
+        let Some(registry) = self.registry() else { return Vec::new() };
+        let mut absent = self.current.as_ref().map_or_else(Vec::new, LiveRound::absent_clients);
+        absent.retain(|client| registry.get(client).is_some() && self.allow_list.allows(client));
+        absent.extend(self.allow_list.listed().filter(|client| registry.get(client).is_none()));
+        absent.sort_unstable();
+        absent
     }
 
     /// The newest live header.

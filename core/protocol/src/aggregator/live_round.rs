@@ -1,5 +1,6 @@
 //! The fold of one live round: its envelopes, its turnout, and its aggregate on the way into the log.
 
+mod attendance;
 mod sums;
 
 use alloc::collections::BTreeSet;
@@ -46,6 +47,8 @@ pub(crate) struct LiveRound {
     /// The registry as the header pins it, once known.
     clients: Option<ClientRegistry>,
     participants: Participants,
+    /// What [`Self::last_attempt`] was for the previous round.
+    earlier_attempt: Option<(ClientRegistry, Bitmap)>,
     /// The turnout that was last sent to the servers.
     told: Option<Turnout>,
     /// The previous round's turnout if its fold never ended, then this round's last turnout below the floor.
@@ -90,6 +93,9 @@ impl LiveRound {
             timer,
             clients: None,
             participants: Participants::new(header.clients.count),
+            earlier_attempt: previous
+                .and_then(Self::last_attempt)
+                .map(|(clients, folded)| (clients.clone(), folded.clone())),
             told: None,
             lacked: previous
                 .filter(|previous| previous.is_folding())
@@ -129,19 +135,26 @@ impl LiveRound {
         self.clients = Some(clients);
     }
 
-    /// Leaves these clients out of a pinned round, unless they are too many or the others cannot reach the floor.
+    /// Leaves these clients out of a pinned round, unless they are too many or the other linked clients cannot reach
+    /// the floor.
     pub(crate) fn leave_out(
         &mut self,
         mut absentees: BTreeSet<PeerId>,
+        is_linked: impl Fn(&PeerId) -> bool,
         checks: &impl Checks,
         out: &mut Outbox,
     ) {
         absentees.retain(|client| self.place_of(client).is_some_and(|place| !self.refused.get(place)));
         let (count, eligible) = (absentees.len(), self.eligible);
-        if count > 0
-            && are_few(count, eligible, checks)
-            && eligible.saturating_sub(count) >= index(self.floor.max(1))
-        {
+        let others = || {
+            (0..)
+                .zip(self.clients.iter().flat_map(ClientRegistry::iter))
+                .filter(|(place, (client, _))| {
+                    !self.refused.get(*place) && is_linked(client) && !absentees.contains(*client)
+                })
+                .count()
+        };
+        if count > 0 && are_few(count, eligible, checks) && others() >= index(self.floor.max(1)) {
             self.left_out = absentees;
             let [count, eligible] = [count, eligible].map(|number| number.try_into().unwrap_or(u32::MAX));
             out.report(Report::ClientsLeftOut { round: self.header.round, count, eligible });

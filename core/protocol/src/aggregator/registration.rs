@@ -17,8 +17,8 @@ use crate::wire::message::{Bundle, ClientBatch, ClientSet, Message};
 use crate::wire::registry::ClientRegistry;
 
 impl<C: Checks> Aggregator<C> {
-    /// Validates a client's bundle. A registered client is shown the live header, and any other is queued for
-    /// registration.
+    /// Validates a client's bundle, and queues it for registration if it is new. The client is shown the live header if
+    /// this bundle is registered, or if the fold waits for it: during a key change it still has the key that is listed.
     pub(super) fn client_bundle(&mut self, from: PeerId, bundle: Bundle, out: &mut Outbox) -> Handled {
         // The bundle of an unlisted client is kept, so that a reload can register it at once.
         self.notify_if_unlisted(from, out);
@@ -26,12 +26,13 @@ impl<C: Checks> Aggregator<C> {
         let registered = self.replicas.newest().and_then(|registry| registry.get(&from));
         let client = self.clients.get_mut(&from).expect("the caller has looked");
         let (mut known, relay) = (client.bundle.as_deref(), client.via());
+        let lately = client.shown.is_some_and(|at| self.now < at.after(self.config.resend));
+        let is_awaited = self.current.as_ref().is_some_and(|current| current.awaits(&from));
         if known == Some(&bundle) {
             // The bundle may have first arrived before the registry was known.
             require_newest(&bundle, registered, from, relay, out)?;
             // A client resends its bundle until it sees its place in a header.
-            let lately = client.shown.is_some_and(|at| self.now < at.after(self.config.resend));
-            if registered == known && !lately {
+            if (registered == known || is_awaited) && !lately {
                 client.shown = Some(self.now);
                 self.show(from, out);
             }
@@ -57,10 +58,11 @@ impl<C: Checks> Aggregator<C> {
             self.queue.push_back(from);
         }
         client.not_before = Time::default();
-        if registered {
+        if registered || (is_awaited && !lately) {
             client.shown = Some(self.now);
             self.show(from, out);
-        } else {
+        }
+        if !registered {
             out.report(Report::ClientSeen { client: from });
             self.enqueue(from);
         }

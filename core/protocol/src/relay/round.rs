@@ -175,7 +175,11 @@ impl<C: Checks> Relay<C> {
         if header.aggregator != from || delegation.relay != self.config.me || !delegation.covers(header) {
             return Err(Refused::NotAggregator);
         }
-        if let Some(current) = self.current.as_ref().filter(|current| current.header().log == header.log) {
+        // A relay does not know the servers, so an aggregator can make up a round far ahead. That binds the relay only
+        // while the two are linked.
+        if let Some(current) = self.current.as_ref().filter(|current| current.header().log == header.log)
+            && self.linked_assigner().is_some()
+        {
             if current.header().round > header.round {
                 return Err(Refused::WrongRound);
             }

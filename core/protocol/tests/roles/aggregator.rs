@@ -18,6 +18,7 @@ use super::cast::{Cast, Machine, Plan, Play, RESEND, receivers, sent};
 use crate::fixture::{LOG, Without, changed};
 
 mod allow_list;
+mod attendance;
 mod overload;
 
 fn refusals(effects: &[Effect]) -> Vec<(&'static str, Refused)> {

@@ -27,6 +27,11 @@ use crate::fixture::{LOG, Member, Without, done};
 const RELAY: PeerId = PeerId([0xe1; 32]);
 const OTHER_RELAY: PeerId = PeerId([0xe2; 32]);
 
+/// A second aggregator that the relay lists. It has the keys of the fourth server, which is in no roster.
+fn standby(cast: &Cast) -> PeerId {
+    cast.server(3)
+}
+
 impl Machine for Relay<Strict> {
     type Input = Input;
     fn handle(&mut self, now: Time, input: Input, out: &mut Outbox) {
@@ -315,7 +320,8 @@ fn relay() -> (Play<Relay<Strict>>, LiveHeader, Assignment) {
     let mut root = root(Strict);
     let (live, effects) = open(&mut root, &Plan::round(1));
     let (upstream, cast) = (aggregator(&root), root.cast);
-    let (instance, params, aggregators) = (cast.instance, cast.params, BTreeSet::from([upstream]));
+    let (instance, params, aggregators) =
+        (cast.instance, cast.params, BTreeSet::from([upstream, standby(&cast)]));
     let config =
         relay::Config { me: RELAY, instance, params, aggregators, gates_clients: false, resend: RESEND };
     let mut play = Play::new(cast, Relay::new(config, Strict));
@@ -398,6 +404,54 @@ fn a_relay_gives_up_its_clients_some_time_after_its_aggregator_is_gone() {
     play.feed(Input::Unlinked { peer: aggregator(&play) });
     let serves = |resends| play.machine.serves(play.now.after(RESEND * resends));
     assert_eq!([serves(UPLINK_PATIENCE - 1), serves(UPLINK_PATIENCE)], [true, false]);
+}
+
+#[test]
+fn a_relay_passes_on_the_refusals_of_a_standby_only_without_its_aggregator() {
+    let (mut play, _, assignment) = relay();
+    assign(&mut play, &assignment);
+    let (upstream, standby, client) = (aggregator(&play), standby(&play.cast), play.cast.client(0));
+    play.feed(Input::Linked { peer: standby, role: Role::Aggregator });
+    let refusal = RelayMessage::ClientRefused { client, reason: Refused::Barred, last: None };
+    let passed_on = |play: &mut Play<_>, from| messages(&play.feed(received(from, &refusal)), client).len();
+    assert_eq!([passed_on(&mut play, upstream), passed_on(&mut play, standby)], [1, 0]);
+    play.feed(Input::Unlinked { peer: upstream });
+    assert_eq!(passed_on(&mut play, standby), 1);
+}
+
+#[test]
+fn a_round_far_ahead_binds_a_relay_only_while_its_sender_is_linked() {
+    let (mut play, _, genuine) = relay();
+    let standby = standby(&play.cast);
+    let mut header = play.cast.live(&Plan { roster: vec![3], ..Plan::round(1_000) }).header;
+    header.aggregator = standby;
+    let live = play.cast.sign_header(header, &[3], &[]);
+    let delegation = delegation(&mut play.cast.servers[3], LOG, RELAY, 1_000, 1_000);
+    let ahead = RelayMessage::Assignment(Box::new(Assignment { live, delegation, ..genuine.clone() }));
+    play.feed(Input::Linked { peer: standby, role: Role::Aggregator });
+    assert_eq!(refusals(&play.feed(received(standby, &ahead))), []);
+    assert_eq!(refusals(&assign(&mut play, &genuine)), [Refused::WrongRound]);
+    play.feed(Input::Unlinked { peer: standby });
+    assert_eq!(refusals(&assign(&mut play, &genuine)), []);
+}
+
+#[test]
+fn a_relayed_client_that_announces_a_newer_bundle_takes_part_under_the_listed_one() {
+    let (mut play, live, assignment) = relay();
+    let (client, envelope) = (play.cast.client(0), play.cast.envelope(0, &live));
+    let (all, listed) =
+        (sum(&mut play.cast, &live, &[0, 1]), play.cast.registry(1, &[0, 1, 2]).proof(&client));
+    let next = play.cast.clients[0].make_bundle(2, true);
+    play.hear(client, &Message::Bundle(next.clone()));
+    let header = Message::LiveFor { live: Box::new(live.clone()), place: listed };
+    assert_eq!(messages(&assign(&mut play, &assignment), client), [header]);
+    assert!(hand_in(&mut play, 1, &live).is_empty(), "the relay waits for it");
+    let effects = play.hear(client, &Message::Envelope(envelope));
+    assert_eq!(relay_messages(&effects, aggregator(&play)), [all]);
+
+    let mut play = root(Strict);
+    play.feed(received(RELAY, &RelayMessage::Clients { joined: vec![next], left: vec![] }));
+    assert_eq!(places(&self::assignment(&open(&mut play, &Plan::round(1)).1, RELAY).clients), [0, 1]);
 }
 
 #[test]

@@ -5,16 +5,22 @@ use std::collections::BTreeSet;
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::committee::{Committee, Config};
 use zipnet_core::crypto::key::Signature;
+use zipnet_core::layout::coded::{self, Code, Decoded, LotRange};
 use zipnet_core::types::id::{Digest, PeerId};
 use zipnet_core::wire::message::{Record, RecordSignature};
 
-/// Takes every signature for valid, as if its signer were Byzantine.
+/// The checks of a state machine that holds forgeries, with its decoder of coded vectors. Every signature passes
+/// verification, and a participant can be taken out of a repeat. All other rules apply.
 #[derive(Clone, Copy, Debug)]
-struct AllSigned;
+pub struct Unsigned(pub fn(&Code, &Digest, LotRange, &[u8]) -> Decoded);
 
-impl Checks for AllSigned {
-    fn enforce(&self, _: Check) -> bool {
-        true
+impl Checks for Unsigned {
+    fn enforce(&self, check: Check) -> bool {
+        check != Check::RepeatClients
+    }
+
+    fn decode(&self, code: &Code, header: &Digest, lots: LotRange, vector: &[u8]) -> Decoded {
+        self.0(code, header, lots, vector)
     }
 
     fn verify(&self, _: &PeerId, _: &[u8], _: &Signature) -> bool {
@@ -33,7 +39,7 @@ fn belong(signatures: &[RecordSignature], record: &Record, digest: Digest) -> bo
 
 /// Whether a snapshot lists a record signature under another record or server.
 pub(super) fn has_misplaced_signature(config: &Config, snapshot: &[u8]) -> bool {
-    let mut state = Committee::new(config.clone(), AllSigned);
+    let mut state = Committee::new(config.clone(), Unsigned(coded::decode));
     state.restore(snapshot).is_ok()
         && state.records().iter().any(|kept| {
             let signatures = kept.signatures();

@@ -21,7 +21,7 @@ use zipnet_core::wire::message::{Bundle, Envelope, Header, LiveHeader, Message, 
 use zipnet_core::wire::registry::ClientRegistry;
 
 use self::batches::Batch;
-use self::common::{Envelopes, Records, is_granted, judge_sender, place_of, told};
+use self::common::{Envelopes, Records, is_granted, judge_malformed, judge_sender, place_of};
 use self::extension::Extension;
 use self::outcomes::{Countersigned, Known};
 use self::relays::Relays;
@@ -45,7 +45,6 @@ pub(super) struct Aggregator {
     log: Log,
     absentees: Absentees,
     countersigned: Countersigned,
-    stopped: bool,
 }
 
 #[derive(Debug, Default)]
@@ -132,7 +131,6 @@ impl Aggregator {
             log,
             absentees: Absentees::default(),
             countersigned,
-            stopped: false,
         }
     }
 
@@ -155,10 +153,9 @@ impl Aggregator {
     }
 
     pub(super) fn judge(&mut self, turn: &Turn<'_>) -> Verdict {
-        self.stopped |= matches!(turn.common, Some(Input::Stop));
+        judge_malformed(turn)?;
         self.servers.follow(turn);
         match (turn.common, &turn.received) {
-            _ if self.stopped => return Ok(()),
             (Some(Input::Linked { peer, role: Role::Client }), _) => {
                 let client = self.clients.entry(*peer).or_default();
                 (client.asked_at, client.shown_at, self.log.is_stirred) = (None, None, true);
@@ -280,13 +277,14 @@ impl Aggregator {
                     self.log.deferred.remove(&from);
                 }
                 client.shown_at.take_if(|_| is_new && registered == Some(bundle));
-                let is_owed = registered == Some(bundle)
-                    && is_granted(&mut client.shown_at, self.config.resend, turn.now);
                 let fold = self
                     .log
                     .fold
                     .as_ref()
                     .filter(|fold| fold.stage == Stage::Folding && fold.clients.is_some());
+                // During a key change, the header lists an earlier bundle of the client.
+                let is_owed = (registered == Some(bundle) || fold.is_some_and(|fold| fold.lacks(&from)))
+                    && is_granted(&mut client.shown_at, self.config.resend, turn.now);
                 let shows = turn.tells(&from, |told| matches!(told, Message::LiveFor { .. }));
                 // A relay may have passed on the same bundle before.
                 if fold.is_none_or(|fold| !fold.left_out.contains(&from))
@@ -294,7 +292,7 @@ impl Aggregator {
                 {
                     let conditions = [
                         (fold.is_some(), "none is open"),
-                        (is_owed, "it is unregistered or has just got it"),
+                        (is_owed, "it is neither registered nor awaited, or has just got it"),
                     ];
                     exactly(&conditions, shows, "answer a client's bundle with the live round")?;
                 }
@@ -452,7 +450,9 @@ impl Aggregator {
                         self.log.registries.iter().find(|registry| registry.set() == fold.header.clients)
                 {
                     fold.clients = Some(pinned.clone());
-                    self.absentees.leave_out(fold, turn)?;
+                    let is_linked =
+                        |client: &PeerId| self.clients.contains_key(client) || self.relays.serve(client);
+                    self.absentees.leave_out(fold, is_linked, turn)?;
                     fold.shows(self.clients.keys(), turn)?;
                 }
                 fold.is_late = fold.since.after(self.config.fold_deadline) <= turn.now;
@@ -481,7 +481,7 @@ impl Aggregator {
                 turn.at(due, folded.is_some(), "end the fold")
             }
             Stage::Forwarding(missing) if !are_most(servers - missing.len(), servers) => {
-                let mut sent = told(turn, |told| matches!(told, Message::Aggregate(_)));
+                let mut sent = turn.told(|told| matches!(told, Message::Aggregate(_)));
                 for (server, due) in
                     missing.iter_mut().filter(|(server, _)| self.servers.linked.contains_key(server))
                 {
@@ -516,7 +516,7 @@ impl Aggregator {
 
     /// A fold that is late and below its floor tells the trusted servers what it lacks, every two resend intervals.
     fn judge_turnout(&mut self, turn: &Turn<'_>) -> Verdict {
-        let sent = told(turn, |told| matches!(told, Message::Turnout(_)));
+        let sent = turn.told(|told| matches!(told, Message::Turnout(_)));
         let is_short = |fold: &&mut Fold| fold.stage == Stage::Folding && fold.heard.len() < fold.floor;
         let Some(fold) = self.log.fold.as_mut().filter(is_short) else {
             return need(sent.is_empty(), "sends a turnout although no envelopes are lacking");
@@ -539,7 +539,7 @@ impl Aggregator {
         }
         need(reported.is_none() || reported != fold.turnout.as_ref(), "reports the same turnout again")?;
         let turnout = reported.cloned().or(fold.turnout.take()).ok_or("fails to report a low turnout")?;
-        let receivers = told(turn, |told| matches!(told, Message::Turnout(it) if *it == turnout));
+        let receivers = turn.told(|told| matches!(told, Message::Turnout(it) if *it == turnout));
         need(receivers.iter().eq(self.servers.trusted().map(|(peer, _)| peer)), "misdirects its turnout")?;
         let is_linked = |client: &PeerId| self.clients.contains_key(client) || self.relays.serve(client);
         let is_absent = |(place, client): &(u32, PeerId)| !fold.heard.contains(place) && !is_linked(client);
@@ -628,6 +628,13 @@ impl Fold {
             linked.filter(|client| !self.left_out.contains(client)).all(shows),
             "fails to send a client its position in a live round",
         )
+    }
+
+    /// Whether a client may take part and has not done so yet.
+    fn lacks(&self, client: &PeerId) -> bool {
+        let place = self.clients.as_ref().and_then(|clients| clients.index_of(client));
+        place.is_some_and(|place| !self.refused.contains(&place) && !self.heard.contains(&place))
+            && !self.left_out.contains(client)
     }
 
     /// A client's position in the registry, if its envelope is valid.

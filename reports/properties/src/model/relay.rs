@@ -19,7 +19,7 @@ use zipnet_core::wire::relay::{Assignment, RelayMessage, Sum};
 
 use self::clients::{Client, Clients};
 use self::outcomes::Outcomes;
-use super::aggregator::common::{Envelopes, exchanged, judge_sender, place_of, told};
+use super::aggregator::common::{Envelopes, judge_malformed, judge_sender, place_of};
 use super::signatures::is_in_set;
 use super::turn::{PAUSE_MAX, Turn, Verdict, exactly, need};
 use super::words::{delegates, is_live};
@@ -33,7 +33,6 @@ pub(super) struct Relay {
     delegation: Option<Delegation>,
     round: Option<Round>,
     outcomes: Outcomes,
-    stopped: bool,
 }
 
 #[derive(Debug)]
@@ -75,32 +74,28 @@ struct Owed {
 impl Relay {
     pub(super) fn new(config: &Config) -> Self {
         let (uplinks, clients, outcomes) = Default::default();
-        Self {
-            config: config.clone(),
-            uplinks,
-            clients,
-            delegation: None,
-            round: None,
-            outcomes,
-            stopped: false,
-        }
+        Self { config: config.clone(), uplinks, clients, delegation: None, round: None, outcomes }
     }
 
     fn accepted(&self) -> impl Iterator<Item = PeerId> {
         self.uplinks.iter().filter(|(_, (offer_at, _))| offer_at.is_none()).map(|(peer, _)| *peer)
     }
 
+    /// The aggregator of the newest assignment, while it is linked.
+    fn linked_assigner(&self) -> Option<PeerId> {
+        self.round.as_ref().map(|round| round.header.aggregator).filter(|it| self.uplinks.contains_key(it))
+    }
+
     pub(super) fn judge(&mut self, turn: &Turn<'_>) -> Verdict {
-        self.stopped |= matches!(turn.common, Some(Input::Stop));
+        judge_malformed(turn)?;
         let (mut owed, earlier) = (Owed::default(), Vec::from_iter(self.accepted()));
         match turn.common {
-            _ if self.stopped => return Ok(()),
             Some(Input::Linked { peer, role }) => self.link(*peer, Some(*role), turn)?,
             Some(Input::Unlinked { peer }) => self.link(*peer, None, turn)?,
             Some(Input::Exchanged { from, exchange }) => self.exchange(*from, exchange, &mut owed, turn)?,
             _ => self.hear(&mut owed, turn)?,
         }
-        self.clients.judge(turn)?;
+        self.clients.judge(self.linked_assigner(), turn)?;
         self.judge_offers(turn)?;
         self.judge_requests(turn)?;
         let (mut delegated, mut reported, mut has_summed) =
@@ -160,7 +155,7 @@ impl Relay {
     fn judge_offers(&mut self, turn: &Turn<'_>) -> Verdict {
         let offer = Exchange::RelayOffered { gates_clients: self.config.gates_clients };
         self.uplinks.iter_mut().try_for_each(|(peer, (offer_at, _))| {
-            let is_offered = exchanged(turn).any(|sent| sent == (*peer, &offer));
+            let is_offered = turn.exchanged().any(|sent| sent == (*peer, &offer));
             turn.at(offer_at.unwrap_or(Time::NEVER), is_offered, "offer to relay")?;
             if is_offered {
                 turn.by(
@@ -250,6 +245,7 @@ impl Relay {
 
     fn assign(&mut self, from: PeerId, assignment: &Assignment, owed: &mut Owed, turn: &Turn<'_>) -> Verdict {
         let Assignment { live, delegation, clients, remaining_ms, registry: change } = assignment;
+        let is_free = self.linked_assigner().is_none();
         let (header, digest, (_, registry)) =
             (&live.header, live.header.digest(), self.uplinks.entry(from).or_default());
         if change.is_full {
@@ -265,7 +261,7 @@ impl Relay {
         let is_later = self
             .round
             .as_ref()
-            .is_none_or(|it| it.header.log != header.log || it.header.round < header.round);
+            .is_none_or(|it| is_free || it.header.log != header.log || it.header.round < header.round);
         let conditions = [
             (is_pinned && clients.len() == header.clients.count, "its clients are not those of the header"),
             (header.params == self.config.params, "it has other parameters"),
@@ -344,7 +340,7 @@ impl Round {
             !self.is_over && !is_idle && self.registry.index_of(it).is_none_or(has_no_other_path)
         });
         need(
-            told(turn, |it| matches!(it, Message::LiveFor { .. })) == owed,
+            turn.told(|it| matches!(it, Message::LiveFor { .. })) == owed,
             "does not show the header to exactly the clients that wait for it here",
         )
     }

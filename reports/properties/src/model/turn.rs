@@ -2,10 +2,12 @@
 
 use core::fmt;
 use core::panic::Location;
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use zipnet_core::machine::{self, Effect, Job, Outbox, Report};
+use zipnet_core::signatures::countersign::Exchange;
 use zipnet_core::step::Input;
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::refused::Refused;
@@ -162,6 +164,14 @@ impl<'a> Turn<'a> {
         })
     }
 
+    /// The exchanges that were sent, with their receivers.
+    pub(super) fn exchanged(&self) -> impl Iterator<Item = (PeerId, &'a Exchange)> {
+        self.effects.iter().filter_map(|effect| match effect {
+            Effect::Exchange { to, exchange } => Some((*to, &**exchange)),
+            _ => None,
+        })
+    }
+
     pub(super) fn jobs(&self) -> impl Iterator<Item = &'a Job> {
         self.effects.iter().filter_map(|effect| if let Effect::Work(job) = effect { Some(job) } else { None })
     }
@@ -182,6 +192,11 @@ impl<'a> Turn<'a> {
     /// Whether the step sends a matching message to `peer`.
     pub(super) fn tells(&self, peer: &PeerId, is_it: impl Fn(&Message) -> bool) -> bool {
         self.sent.iter().any(|(to, message)| to == peer && is_it(message))
+    }
+
+    /// The peers that the step sends a matching message to.
+    pub(super) fn told(&self, is_it: impl Fn(&Message) -> bool) -> BTreeSet<PeerId> {
+        self.sent.iter().filter(|(_, message)| is_it(message)).map(|(to, _)| *to).collect()
     }
 
     /// Whether the step sends a matching message to any peer.

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use zipnet_core::aggregator::{RECORD_BYTES_KEPT, RECORDS_KEPT};
 use zipnet_core::crypto::key::Signature;
-use zipnet_core::machine::{Effect, Report};
-use zipnet_core::signatures::countersign::Exchange;
+use zipnet_core::machine::{Input, Report};
 use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::{Envelope, Header, Message, Record, RecordSignature};
@@ -23,24 +22,20 @@ pub(in crate::model) const TOPICS_KEPT: usize = 128;
 pub(in crate::model) const DISCLAIMED_PER_ANSWER: usize = 4;
 const RECORDS_PER_ANSWER: usize = 16;
 
-/// The peers that the step sends a matching message to.
-pub(in crate::model) fn told(turn: &Turn<'_>, is_it: impl Fn(&Message) -> bool) -> BTreeSet<PeerId> {
-    turn.sent.iter().filter(|(_, message)| is_it(message)).map(|(to, _)| *to).collect()
-}
-
-/// The exchanges that the step sends, with their receivers.
-pub(in crate::model) fn exchanged<'a>(turn: &Turn<'a>) -> impl Iterator<Item = (PeerId, &'a Exchange)> {
-    let effects = turn.effects.iter();
-    effects.filter_map(|it| {
-        if let Effect::Exchange { to, exchange } = it { Some((*to, &**exchange)) } else { None }
-    })
-}
-
 /// Checks that a message is refused for its kind exactly if its sender may not send that kind.
 #[track_caller]
 pub(in crate::model) fn judge_sender(may_send: bool, turn: &Turn<'_>) -> Verdict {
     let is_refused = turn.reports().any(|it| matches!(it, Report::Refused { kind: "message", .. }));
     exactly(&[(may_send, "its sender has no role for it")], !is_refused, "handle a message")
+}
+
+/// Checks that received bytes which are no message are refused.
+pub(in crate::model) fn judge_malformed(turn: &Turn<'_>) -> Verdict {
+    let is_undecoded = matches!(turn.common, Some(Input::Received { .. })) && turn.received.is_none();
+    need(
+        !is_undecoded || turn.refusal().is_some() || turn.relay_received().is_some(),
+        "accepts a malformed message",
+    )
 }
 
 /// Whether a request is granted that is limited to one per resend interval. If so, `last` becomes `now`.
@@ -147,7 +142,7 @@ impl Records {
         let owed: BTreeSet<PeerId> = listeners.filter(|_| news.is_some()).collect();
         let sent = turn.sent.iter().filter(|(_, it)| !signatures(it).is_empty()).count();
         need(
-            told(turn, is_news) == owed && sent <= owed.len(),
+            turn.told(is_news) == owed && sent <= owed.len(),
             "does not forward exactly what is new of a record",
         )?;
         self.missing = self.missing.filter(|(round, ..)| !self.is_confirmed(*round));

@@ -9,7 +9,7 @@ use zipnet_core::types::id::{Digest, PeerId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::{Announcement, Disclaimer, Header, Message, Record};
 
-use super::common::{DISCLAIMED_PER_ANSWER, HEADERS_KEPT, TOPICS_KEPT, exchanged, told};
+use super::common::{DISCLAIMED_PER_ANSWER, HEADERS_KEPT, TOPICS_KEPT};
 use super::{Aggregator, Log, Stage};
 use crate::model::signatures::is_signed;
 use crate::model::turn::{Turn, Verdict, exactly, need};
@@ -156,7 +156,7 @@ impl Aggregator {
                 if announcements.iter().map(|one| (&one.server, &one.counter)).eq(&self.log.farewells))
         };
         need(
-            told(turn, has_all) == *owed,
+            turn.told(has_all) == *owed,
             "does not send the retirement notices to exactly those that lack some",
         )
     }
@@ -241,7 +241,7 @@ impl Aggregator {
         });
         let owed = self.countersigned.subscribers.iter().copied().filter(|_| is_due);
         need(
-            exchanged(turn).map(|(to, _)| to).eq(owed),
+            turn.exchanged().map(|(to, _)| to).eq(owed),
             "does not forward complete countersignatures exactly once",
         )
     }
@@ -257,10 +257,10 @@ impl Aggregator {
                 owed.extend(missing.into_iter().filter(|it| self.servers.linked.contains_key(it)));
             }
         }
-        let asked = exchanged(turn).filter(|(_, sent)| **sent == Exchange::Wanted(topic));
+        let asked = turn.exchanged().filter(|(_, sent)| **sent == Exchange::Wanted(topic));
         need(asked.map(|(to, _)| to).eq(owed), "does not ask for exactly the missing countersignatures")?;
         let has_all = |sent: &Exchange| matches!(sent, Exchange::Signatures(set) if set.signatures.iter().map(|(it, _)| it).eq(&signed));
-        need(exchanged(turn).any(|(to, sent)| to == client && has_all(sent)), "withholds countersignatures")
+        need(turn.exchanged().any(|(to, sent)| to == client && has_all(sent)), "withholds countersignatures")
     }
 }
 

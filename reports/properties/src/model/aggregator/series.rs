@@ -34,15 +34,22 @@ impl Absentees {
     }
 
     /// Leaves absentees out of a first round, once its registry is known. None is left out if there are too many, or if
-    /// the other clients cannot reach the floor.
-    pub(super) fn leave_out(&mut self, fold: &mut Fold, turn: &Turn<'_>) -> Verdict {
+    /// the other linked clients cannot reach the floor.
+    pub(super) fn leave_out(
+        &mut self,
+        fold: &mut Fold,
+        is_linked: impl Fn(&PeerId) -> bool,
+        turn: &Turn<'_>,
+    ) -> Verdict {
         if self.0.is_empty() {
             return Ok(());
         }
         let (absent, others): (Vec<_>, Vec<_>) =
             fold.eligible().map(|(_, client)| client).partition(|client| self.0.contains_key(client));
         let eligible = absent.len() + others.len();
-        if others.len() >= fold.floor && absent.len() <= left_out_max(eligible) {
+        if others.into_iter().filter(is_linked).count() >= fold.floor
+            && absent.len() <= left_out_max(eligible)
+        {
             fold.left_out.extend(absent);
         }
         self.0.values_mut().for_each(|rounds| *rounds -= 1);

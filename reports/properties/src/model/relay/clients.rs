@@ -68,7 +68,7 @@ impl Clients {
         Ok((is_valid && client.is_introduced(config, turn.now)).then_some(from))
     }
 
-    pub(super) fn judge(&mut self, turn: &Turn<'_>) -> Verdict {
+    pub(super) fn judge(&mut self, assigner: Option<PeerId>, turn: &Turn<'_>) -> Verdict {
         if let Some(Input::Linked { peer, .. } | Input::Unlinked { peer }) = turn.common {
             self.reported.remove(peer);
         }
@@ -76,10 +76,13 @@ impl Clients {
             return Ok(());
         }
         match (turn.relay_received(), turn.refusal()) {
-            (Some((_, RelayMessage::ClientRefused { client, .. })), None) => {
+            (Some((from, RelayMessage::ClientRefused { client, .. })), None) => {
                 let is_told = turn.tells(&client, |told| matches!(told, Message::BundleRefused { .. }));
                 exactly(
-                    &[(self.linked.contains_key(&client), "the client has left")],
+                    &[
+                        (self.linked.contains_key(&client), "the client has left"),
+                        (assigner.is_none_or(|it| it == from), "it works for another aggregator"),
+                    ],
                     is_told,
                     "forward a refusal",
                 )?;

@@ -9,7 +9,7 @@ use zipnet_core::wire::message::{Header, Message};
 
 use super::Relay;
 use crate::model::aggregator::common::{
-    DISCLAIMED_PER_ANSWER, HEADERS_KEPT, Records, TOPICS_KEPT, exchanged, is_granted, told,
+    DISCLAIMED_PER_ANSWER, HEADERS_KEPT, Records, TOPICS_KEPT, is_granted,
 };
 use crate::model::turn::{Turn, Verdict, need};
 
@@ -61,14 +61,14 @@ impl Outcomes {
             self.countersigned.iter().filter(|it| it.topic == set.topic).flat_map(|it| &it.signatures);
         if set.signatures.iter().all(|one| known.clone().any(|it| it == one)) {
             return need(
-                exchanged(turn).all(|(_, it)| !matches!(it, Exchange::Signatures(_))),
+                turn.exchanged().all(|(_, it)| !matches!(it, Exchange::Signatures(_))),
                 "repeats countersignatures",
             );
         }
         let mut merged = set.clone();
         merged.signatures.extend(known.filter(|(server, _)| set.of(server).is_none()));
         merged.signatures.truncate(zipnet_core::wire::SERVERS_MAX);
-        let sent = exchanged(turn).filter(|(_, it)| matches!(it, Exchange::Signatures(it) if *it == merged));
+        let sent = turn.exchanged().filter(|(_, it)| matches!(it, Exchange::Signatures(it) if *it == merged));
         need(
             sent.map(|(to, _)| to).eq(self.subscribers.iter().copied()),
             "fails to forward countersignatures",
@@ -103,7 +103,7 @@ impl Relay {
             }
         };
         need(
-            told(turn, |it| it == message).into_iter().eq(clients.filter(|_| is_new)),
+            turn.told(|it| it == message).into_iter().eq(clients.filter(|_| is_new)),
             "does not forward exactly the disclaimers and retirement notices that are new",
         )
     }
@@ -138,7 +138,8 @@ impl Relay {
     ) -> Verdict {
         let Outcomes { countersigned, subscribers, topics_asked_at: asked_at, .. } = &mut self.outcomes;
         subscribers.insert(client);
-        let sent = exchanged(turn)
+        let sent = turn
+            .exchanged()
             .filter_map(|(_, it)| if let Exchange::Signatures(set) = it { Some(set) } else { None });
         need(sent.eq(countersigned.iter().filter(|it| it.topic == topic)), "withholds countersignatures")?;
         asked_at.retain(|_, at| turn.now < at.after(self.config.resend));
@@ -148,7 +149,7 @@ impl Relay {
             .is_some_and(|it| it.header.log == topic.log && it.header.round >= topic.round);
         let is_due = has_begun && asked_at.len() < TOPICS_KEPT && !asked_at.contains_key(&topic);
         asked_at.extend(is_due.then_some((topic, turn.now)));
-        let asked = exchanged(turn).filter(|(_, sent)| **sent == Exchange::Wanted(topic)).map(|(to, _)| to);
+        let asked = turn.exchanged().filter(|(_, sent)| **sent == Exchange::Wanted(topic)).map(|(to, _)| to);
         need(
             asked.eq(self.accepted().filter(|_| is_due)),
             "does not ask for a topic once per resend interval",
