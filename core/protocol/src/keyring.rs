@@ -24,14 +24,15 @@ use crate::signatures::attestation::BootKey;
 use crate::signatures::countersign::{Countersignatures, Kind, Request, Topic};
 use crate::signatures::delegation::Delegation;
 use crate::signatures::signed::Signed;
-use crate::types::bitmap::Bitmap;
+use crate::types::bitmap::{Bitmap, index};
 use crate::types::id::{Digest, Epoch, GroupId, LogId, PeerId, Role, Round, UniqueId};
 use crate::wire::message::{
-    Aggregate, Announcement, Approval, Bundle, ClientBatch, ClientRefusal, Disclaimer, Floors, Header,
+    Aggregate, Announcement, Approval, ClientBatch, ClientRefusal, Disclaimer, Floors, Header,
     HeaderSignature, Partial, RecordSignature, Testimony,
 };
 use crate::wire::registry::ClientRegistry;
 
+mod round_keys;
 mod sealing;
 
 /// The capacity of the pair key cache: twice the largest client registry.
@@ -46,7 +47,8 @@ const SHARE_MIN: usize = 256;
 /// A node's identity, round key and pair keys.
 ///
 /// The round key is random and exists only in memory. [`Job::MakeBundle`] with `fresh_key` generates it from a
-/// key-erasure generator, and wipes the previous key with its pair keys and its promise.
+/// key-erasure generator, and wipes the previous key with its pair keys and its promise. [`Job::PrepareKey`] and
+/// [`Job::ActivateKey`] replace the key in two steps.
 ///
 /// The *promise* records the newest header that was signed for the round key, and whether a partial was started or a
 /// disclaimer issued under it. It is kept outside the replicated state, so no log entry, snapshot or leader can roll it
@@ -62,6 +64,8 @@ pub struct Keyring<C = Strict> {
     /// Present if the platform can attest this process. It signs every round key, and makes the countersignatures.
     boot: Option<BootKey>,
     round: Option<RoundKeys>,
+    /// The key that [`Job::PrepareKey`] made. It has no pair keys and no promise.
+    next: Option<RoundKeys>,
     keys: Random,
     slots: Random,
 }
@@ -158,6 +162,7 @@ impl<C: Checks> Keyring<C> {
             floors,
             boot: None,
             round: None,
+            next: None,
             keys: random.fork("round keys"),
             slots: random.fork("slots"),
         }
@@ -180,9 +185,10 @@ impl<C: Checks> Keyring<C> {
         self.round.as_ref().map(|round| round.public)
     }
 
-    /// Wipes the round key, its pair keys and its promise. Jobs for any header that lists the key are then withheld.
+    /// Wipes both round keys, the pair keys and the promise. Jobs for any header that lists either are then withheld.
     pub fn forget_round_key(&mut self) {
         self.round = None;
+        self.next = None;
     }
 
     /// Performs a job to completion on the calling thread.
@@ -194,6 +200,7 @@ impl<C: Checks> Keyring<C> {
     /// - While it holds one round key, it signs at most one header per round, in ascending order of rounds.
     /// - It makes at most one partial per header, only under the newest, and without the clients that it refused there.
     ///   The XOR of two partials over different clients could reveal one client's pad.
+    /// - A partial covers at least the header's minimum number of participants.
     /// - It never issues both a partial and a disclaimer under one header.
     ///
     /// `entropy` must return 32 random bytes from the operating system. It is called once for each fresh round key, so
@@ -221,7 +228,11 @@ impl<C: Checks> Keyring<C> {
             }
             Job::MakePartial { key_epoch, header, clients, registry, .. } => {
                 let digest = header.digest();
-                let promised = self.respects_exclusions(header, registry, clients)
+                let rules = [Check::ParticipantFloor, Check::PromiseKept];
+                let is_enough = clients.len() >= index(header.min_participants)
+                    || !rules.into_iter().all(|rule| self.checks.enforce(rule));
+                let promised = is_enough
+                    && self.respects_exclusions(header, registry, clients)
                     && self.repeats_exactly(header, clients)
                     && self.give(*key_epoch, header.log, header.round, digest, Given::Partial);
                 let starts_series = promised && header.params.code().is_some() && header.repeat.is_none();
@@ -266,7 +277,15 @@ impl<C: Checks> Keyring<C> {
                     self.check_state_of_pairs(clients);
                     let pads: Vec<_> = clients.iter().map(|client| client.peer).zip(pads).collect();
                     let (peer, what) = (self.peer(), Mixture::Partial { aggregate: *aggregate });
-                    self.checks.mixed(&Mixed { peer, header, digest, what, pads: &pads, body: &body });
+                    self.checks.mixed(&Mixed {
+                        peer,
+                        key: self.round_key(),
+                        header,
+                        digest,
+                        what,
+                        pads: &pads,
+                        body: &body,
+                    });
                 }
                 let mut partial = Partial {
                     log: header.log,
@@ -300,6 +319,18 @@ impl<C: Checks> Keyring<C> {
                     self.stir(entropy());
                 }
                 Done::BundleMade(self.make_bundle(epoch, fresh_key))
+            }
+            Job::PrepareKey { epoch } => {
+                self.stir(entropy());
+                Done::KeyPrepared(self.prepare_key(epoch))
+            }
+            Job::ActivateKey { epoch } => {
+                self.activate_key(epoch);
+                Done::KeyActivated
+            }
+            Job::SetFloor { participants } => {
+                self.floors = self.floors.map(|floors| Floors { participants, ..floors });
+                Done::FloorSet
             }
             Job::ForgetKey => {
                 self.forget_round_key();
@@ -365,6 +396,7 @@ impl<C: Checks> Keyring<C> {
                 delegation.signature = self.identity.sign(&delegation.signed_digest());
                 Done::Delegated(delegation)
             }
+            Job::TossCoin { sides } => self.toss_coin(sides),
             Job::Seal { ref header, epoch, ref payload, cover } => self.seal(header, epoch, payload, cover),
             Job::SealCoded { ref header, epoch, ref payload, lot, cover } => {
                 self.seal_coded(header, epoch, payload, lot, cover)
@@ -483,40 +515,6 @@ impl<C: Checks> Keyring<C> {
         keys.promise.as_ref().is_some_and(promised) || !self.checks.enforce(Check::PromiseKept)
     }
 
-    fn make_bundle(&mut self, epoch: Epoch, fresh_key: bool) -> Bundle {
-        let kept = if fresh_key { None } else { self.round.as_mut() };
-        let round_key = match kept {
-            Some(round) => {
-                round.epochs.1 = epoch;
-                round.public
-            }
-            None => {
-                let mut seed = Zeroizing::new(self.peer().0);
-                if self.checks.enforce(Check::KeyDrawn) {
-                    self.keys.fill(seed.as_mut_slice());
-                }
-                let secret = RoundSecret::from_seed(&seed);
-                let public = self.checks.announced(secret.public());
-                let (epochs, pairs) = ((epoch, epoch), Pairs::default());
-                self.round = Some(RoundKeys { secret, public, epochs, pairs, promise: None, first: None });
-                public
-            }
-        };
-        let mut bundle = Bundle {
-            peer: self.peer(),
-            role: self.role,
-            instance: self.instance,
-            epoch,
-            round_key,
-            floors: self.floors,
-            boot: None,
-            signature: Signature::default(),
-        };
-        bundle.boot = self.boot.as_ref().map(|boot| boot.vouch(&bundle));
-        bundle.signature = self.identity.sign(&bundle.digest());
-        bundle
-    }
-
     /// Whether the header is of this node's group, and its roster lists this node with the current round key.
     fn is_listed(&self, header: &Header) -> bool {
         let (me, key) = (self.peer(), self.round_key());
@@ -585,14 +583,6 @@ impl<C: Checks> Keyring<C> {
 /// The party as it enters a pair key. Only a simulated defect ([`Check::PadEnds`]) omits the peer id.
 fn end<C: Checks>(checks: &C, end: PadParty) -> PadParty {
     if checks.enforce(Check::PadEnds) { end } else { PadParty { peer: PeerId::default(), ..end } }
-}
-
-impl RoundKeys {
-    /// Whether the bundle of this epoch announced this key.
-    fn announced_by(&self, epoch: Epoch) -> bool {
-        let (first, last) = self.epochs;
-        first <= epoch && epoch <= last
-    }
 }
 
 /// The first bytes of a vector before and after each pad, for [`Checks::mixed`]. Empty unless [`Checks::OBSERVES`].

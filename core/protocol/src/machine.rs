@@ -263,10 +263,25 @@ pub enum Job {
     MakeBundle {
         /// The bundle's epoch.
         epoch: Epoch,
-        /// Whether to generate a round key first. That wipes the previous key and its pair keys.
+        /// Whether to generate a round key first. That wipes the previous key, its pair keys and any next key.
         fresh_key: bool,
     },
-    /// Wipes the round key, its pair keys and its promise.
+    /// Generates the next round key and signs its bundle. It replaces an earlier next key, and leaves the current one.
+    PrepareKey {
+        /// The bundle's epoch, above all that this process has used.
+        epoch: Epoch,
+    },
+    /// Wipes the round key and its pair keys, and makes the next key current.
+    ActivateKey {
+        /// The epoch under which the next key was prepared. With any other, the job does nothing.
+        epoch: Epoch,
+    },
+    /// Server: changes the participant floor that later bundles announce.
+    SetFloor {
+        /// The minimum number of participants.
+        participants: u32,
+    },
+    /// Wipes the round key, its pair keys, its promise and any next key.
     ForgetKey,
     /// Server: signs a header, which promises a partial.
     SignHeader {
@@ -425,6 +440,11 @@ pub enum Job {
         /// Whether to write nothing: for cover traffic, or for a message whose lot is outside the header's range.
         cover: bool,
     },
+    /// Client: tosses the secret coin that decides whether its next round may hold a message.
+    TossCoin {
+        /// The result is `true` with a probability of one in this number.
+        sides: u32,
+    },
 }
 
 /// The result of a [`Job`].
@@ -432,6 +452,12 @@ pub enum Job {
 pub enum Done {
     /// The bundle from [`Job::MakeBundle`].
     BundleMade(Bundle),
+    /// The bundle from [`Job::PrepareKey`].
+    KeyPrepared(Bundle),
+    /// [`Job::ActivateKey`] is complete.
+    KeyActivated,
+    /// [`Job::SetFloor`] is complete.
+    FloorSet,
     /// [`Job::ForgetKey`] is complete.
     KeyForgotten,
     /// The signature from [`Job::SignHeader`].
@@ -474,6 +500,8 @@ pub enum Done {
         /// The lot and the length, for cover traffic as well.
         entry: Entry,
     },
+    /// The result of [`Job::TossCoin`].
+    CoinTossed(bool),
     /// The keyring refused the job, because it does not hold the round key that the header lists for this node, or
     /// because its promise forbids the job. Retrying does not help.
     Withheld {
@@ -501,7 +529,7 @@ pub enum Outcome {
     /// In a coded instance, the message is *lost*: its series ended without delivering it. The same warning applies.
     Collided,
     /// The message was not revealed. Its rounds were confirmed without this client's envelope, or abandoned and
-    /// disclaimed by their whole roster, or its deadline passed before it was sealed.
+    /// disclaimed by their whole roster, or its deadline passed or the client stopped before it was sealed.
     Dropped,
     /// The envelope was sent, but the client has neither a confirmed record nor all servers' disclaimers for it. The
     /// message may have been read.
@@ -567,7 +595,7 @@ pub enum Report {
         aggregate: Digest,
         /// The number of participants.
         participants: u32,
-        /// This server's own participant floor.
+        /// This server's own participant floor, when it signed the header or that of the series' first round.
         floor: u32,
     },
     /// This server has signed that it made no partial under an abandoned header, and never will.

@@ -18,10 +18,13 @@ use self::countersigning::Countersigning;
 use self::divergence::Divergence;
 use self::failover::Failover;
 use self::failure_detector::FailureDetector;
+use self::held_registrations::HeldRegistrations;
 use self::late_servers::LateServers;
+pub use self::max_absent::MaxAbsent;
 use self::presence::Presence;
 use self::promises::Promises;
 use self::rate_limiter::{RateLimiter, RequestKind};
+use self::rekeying::Rekeying;
 use crate::checks::{Check, Checks};
 use crate::committee::parts::Parts;
 use crate::committee::{self, Committee};
@@ -43,14 +46,17 @@ mod countersigning;
 mod divergence;
 mod failover;
 mod failure_detector;
+mod held_registrations;
 mod history;
 mod invariants;
 mod late_servers;
+mod max_absent;
 mod membership;
 mod presence;
 mod promises;
 mod publication;
 mod rate_limiter;
+mod rekeying;
 mod repeats;
 mod requests;
 mod round;
@@ -64,6 +70,8 @@ pub struct Config {
     pub me: PeerId,
     /// The minimum numbers of participants and servers in a round that this server signs.
     pub floors: Floors,
+    /// How many clients of the allow-list a round may lack. It can raise [`Server::participant_floor`].
+    pub max_absent: Option<MaxAbsent>,
     /// The interval between round openings (`ZIPNET_ROUND_PERIOD`).
     pub round_period: Duration,
     /// How long a round may stay open (`ZIPNET_ROUND_DEADLINE`).
@@ -81,7 +89,7 @@ pub struct Config {
     pub first_round_voters: usize,
     /// The resend interval: the delay before a proposal that has not reached the log is retried.
     pub resend: Duration,
-    /// The age at which the round key is replaced, between rounds.
+    /// The age at which the round key is replaced. A process's first key is replaced up to half of it sooner.
     pub rekey_after: Duration,
     /// The age at which the round key is wiped even during a round, so that a leader cannot keep it alive by never
     /// ending one.
@@ -243,11 +251,12 @@ pub struct Server<C> {
     divergence: Divergence,
     /// The newest header that this process proposed.
     own_opening: Option<Digest>,
-    /// This process's bundle, once made.
+    /// The bundle of this process's current round key, once made.
     bundle: Option<Bundle>,
     /// The epoch of the round key, and the registry for whose clients key agreement was last requested.
     agreed: Option<(Epoch, ClientRegistry)>,
-    bundle_made: Time,
+    rekeying: Rekeying,
+    held: HeldRegistrations,
     promises: Promises,
     countersigning: Option<Box<Countersigning>>,
     /// When this server saw the open round opened, or took over the leadership.
@@ -353,7 +362,8 @@ impl<C: Checks> Server<C> {
             own_opening: None,
             bundle: None,
             agreed: None,
-            bundle_made: Time::default(),
+            rekeying: Rekeying::default(),
+            held: HeldRegistrations::default(),
             promises: Promises::default(),
             countersigning: None,
             opened_at: Time::default(),
@@ -467,14 +477,7 @@ impl<C: Checks> Server<C> {
             let at = self.finalized_at.after(self.config.resend);
             deadline = deadline.or_from(now, at, SIGNATURES, || self.missing_to_publish(kept));
         }
-        if self.bundle.is_some() {
-            deadline = deadline
-                .or_from(now, self.rekey_at(), "a fresh round key", || {
-                    (!self.is_between_rounds()).then_some("the end of the open round")
-                })
-                .or(self.key_ends_at(), "the end of the round key");
-        }
-        deadline
+        self.rekey_deadline(deadline)
     }
 
     /// What the server waits for, if `want` has been attempted and is not yet in the log.
@@ -509,7 +512,7 @@ impl<C: Checks> Server<C> {
 
     /// Replaces the replicated state with a peer's snapshot.
     ///
-    /// A snapshot is unsigned and may be forged, so the server bases no promise on it. It wipes its round key, drops
+    /// A snapshot is unsigned and may be forged, so the server bases no promise on it. It wipes its round keys, drops
     /// its promise, and never signs the records up to this point. It registers another key once it has caught up.
     ///
     /// # Errors
@@ -528,6 +531,7 @@ impl<C: Checks> Server<C> {
         self.promises.restore(committee.open().filter(|_| !kept).zip(key_epoch), &self.config.me);
         self.pending = None;
         self.newcomer = false;
+        self.held = HeldRegistrations::default();
         self.late = LateServers::default();
         self.abandoned = None;
         self.divergence = Divergence::default();
@@ -562,13 +566,6 @@ impl<C: Checks> Server<C> {
     /// approved instead of the first one seen, unless the operator names another. Called at the start.
     pub fn expect_aggregator(&mut self, aggregator: PeerId) {
         self.expected = Some(aggregator);
-    }
-
-    /// Wipes the round key. This server then issues nothing under any header that lists that key.
-    fn forget_key(&mut self, out: &mut Outbox) {
-        self.bundle = None;
-        self.promises.key_forgotten();
-        out.push(Effect::Work(Job::ForgetKey));
     }
 
     /// The checks that this server enforces.
@@ -707,6 +704,7 @@ impl<C: Checks> Server<C> {
     fn linked(&mut self, peer: PeerId, role: Role, out: &mut Outbox) {
         self.links.insert(peer, role);
         self.detector.linked(&peer);
+        self.held.linked(&peer);
         self.failover.forget_offer(&peer);
         self.heard(peer);
         if self.leader == Some(peer) {
@@ -745,29 +743,26 @@ impl<C: Checks> Server<C> {
         match done {
             // A bundle that was completed just before would announce the wiped key.
             Done::KeyForgotten => self.bundle = None,
-            Done::Agreed | Done::Countersigned(None) => {}
+            Done::Agreed | Done::Countersigned(None) | Done::KeyActivated | Done::FloorSet => {}
             Done::Countersigned(Some(own)) => self.countersigned(own, out),
+            Done::KeyPrepared(bundle) => self.key_prepared(bundle, out),
             Done::BundleMade(bundle) => {
                 if bundle.boot.is_some() {
                     self.countersigning.get_or_insert_default();
                 }
-                self.bundle = Some(bundle);
-                self.bundle_made = self.now;
+                self.bundle_made(bundle);
                 self.tried.remove(&Want::Register);
             }
             Done::Announced(announcement) => match announcement.standing {
-                AnnouncedState::Registered => {
-                    let fresh = self.bundle.as_ref().filter(|bundle| bundle.epoch == announcement.epoch);
-                    if let Some(bundle) = fresh.cloned() {
-                        out.push(Effect::Propose(Command::RegisterServer { bundle, announcement }));
-                    }
-                }
+                AnnouncedState::Registered => self.registration_signed(announcement, out),
                 AnnouncedState::Departed => self.say_farewell(Command::DepartServer(announcement), out),
                 AnnouncedState::Leaving => self.say_farewell(Command::RetireServer(announcement), out),
             },
             Done::HeaderSigned(signature) => self.promises.header_signed(signature, out),
             Done::PartialMade(partial) => {
-                self.promises.partial_made(partial, self.config.floors.participants, out)
+                if self.promises.partial_made(partial, out) {
+                    self.follow_partial(out);
+                }
             }
             Done::RecordSigned(signature) => out.push(Effect::Propose(Command::SignRecord(signature))),
             Done::Disclaimed(disclaimer) => {
@@ -783,6 +778,7 @@ impl<C: Checks> Server<C> {
             Done::AggregateSigned(_)
             | Done::BatchSigned(_)
             | Done::Delegated(_)
+            | Done::CoinTossed(_)
             | Done::Sealed { .. }
             | Done::SealedCoded { .. } => {
                 unreachable!("a server does not ask for the work of other roles")
@@ -794,11 +790,7 @@ impl<C: Checks> Server<C> {
         if self.stopping.is_some_and(|stopping| stopping.finished) {
             return;
         }
-        // The key is wiped before its successor is registered, because other servers could delay that indefinitely.
-        let due = self.key_ends_at() <= self.now || (self.rekey_at() <= self.now && self.is_between_rounds());
-        if self.bundle.is_some() && due {
-            self.forget_key(out);
-        }
+        self.rekey(out);
         self.entrusted.retain(|_, announcement| membership::is_missing(&self.committee, announcement));
         self.failover.follow(self.committee.aggregator().map(|bundle| bundle.peer));
         self.review_clients();
@@ -818,11 +810,6 @@ impl<C: Checks> Server<C> {
         self.agree(out);
         self.publish(out);
         self.advance_stop(out);
-    }
-
-    /// Whether this server's round key may be replaced.
-    fn is_between_rounds(&self) -> bool {
-        self.committee.open().is_none() && !self.is_in_series() && !self.is_leaving()
     }
 
     /// Whether this server is retired, so that its proposals are rejected.
@@ -951,14 +938,6 @@ impl<C: Checks> Server<C> {
             }
             (_, None) => unreachable!("without a log, only its start is wanted"),
         }
-    }
-
-    fn rekey_at(&self) -> Time {
-        self.bundle_made.after(self.config.rekey_after)
-    }
-
-    fn key_ends_at(&self) -> Time {
-        self.bundle_made.after(self.config.key_age_max)
     }
 
     /// Asserts the invariants that hold between inputs.

@@ -20,12 +20,12 @@ const WORK: Duration = Duration::from_secs(5);
 /// A key that is never replaced exposes every round since it was generated.
 #[derive(Debug, Default)]
 pub struct FreshKeys {
-    /// The node that generated each key.
-    drawn: BTreeMap<PublicKey, String>,
-    /// When each node's current key was generated, and how long it may be used.
+    /// The node that generated each key, and when.
+    drawn: BTreeMap<PublicKey, (String, Time)>,
+    /// When each node's newest key was generated, and how long any of its keys may be used.
     ages: LiteMap<usize, (Time, Option<Duration>)>,
-    /// The nodes whose clocks have drifted since then, and whether the drift has ended.
-    drifting: LiteMap<usize, bool>,
+    /// Until when each node's clock has drifted.
+    drifted: LiteMap<usize, Time>,
     /// The first bytes of each pad in the last vector.
     pads: Vec<[u8; Mixed::HEAD]>,
 }
@@ -45,11 +45,10 @@ impl Property for FreshKeys {
                 self.ages.insert(subject.node, (now, start.key_age_max));
             }
             Seen::Drawn(key) => {
-                self.drifting.retain(|node, over| *node != subject.node || !*over);
                 if let Some((drawn, _)) = self.ages.get_mut(&subject.node) {
                     *drawn = now;
                 }
-                if let Some(before) = self.drawn.insert(*key, subject.name.clone()) {
+                if let Some((before, _)) = self.drawn.insert(*key, (subject.name.clone(), now)) {
                     let name = &subject.name;
                     return Err(format!(
                         "{name} generated the round key {key}, which {before} had already generated"
@@ -58,15 +57,19 @@ impl Property for FreshKeys {
             }
             // The node measures the age of its key with the drifting clock.
             Seen::Drifts { over } => {
-                self.drifting.insert(subject.node, over);
+                self.drifted.insert(subject.node, if over { now } else { Time::NEVER });
             }
             Seen::PadsGuessed(guess) if guess.pads.iter().any(|(_, pad)| self.pads.contains(pad)) => {
                 return Err(format!("a pad of {} can be computed without its round key", subject.name));
             }
             Seen::Mixed(mixed) => {
                 self.pads = mixed.pads.iter().map(|(_, pad)| *pad).collect();
-                if let Some((drawn, Some(most))) = self.ages.get(&subject.node)
-                    && !self.drifting.contains_key(&subject.node)
+                // A node may hold two keys, so a newer one does not show that the older one is out of use.
+                let used =
+                    mixed.key.and_then(|key| self.drawn.get(&key)).filter(|(name, _)| *name == subject.name);
+                if let Some((newest, Some(most))) = self.ages.get(&subject.node)
+                    && let drawn = used.map_or(newest, |(_, drawn)| drawn)
+                    && self.drifted.get(&subject.node).is_none_or(|until| until <= drawn)
                     && now.since(*drawn) > *most + WORK
                 {
                     let (name, age) = (&subject.name, now.since(*drawn).as_secs());
@@ -92,8 +95,10 @@ impl Property for FreshKeys {
 
 #[cfg(test)]
 mod tests {
+    use zipnet_core::checks::Mixture;
+
     use super::super::Start;
-    use super::super::sample::{Judge, started};
+    use super::super::sample::{Judge, header, peer, started};
     use super::*;
 
     #[test]
@@ -115,11 +120,21 @@ mod tests {
         let start = Start { key_age_max: Some(Duration::from_secs(60)), ..Start::default() };
         judge.see("client-1", Seen::Started(start)).expect("a process");
         judge.see("client-1", Seen::Drawn(&PublicKey([1; 32]))).expect("its key");
+        let seal = |judge: &mut Judge<FreshKeys>, key| {
+            let (header, what) = (&header(1, 1), Mixture::Envelope { payload: None });
+            let (peer, key, digest) = (peer("client-1"), Some(PublicKey([key; 32])), header.digest());
+            judge.see(
+                "client-1",
+                Seen::Mixed(&Mixed { peer, key, header, digest, what, pads: &[], body: &[] }),
+            )
+        };
         judge.pass(Duration::from_secs(60));
-        judge.vector("client-1", 1, 7).expect("at the last moment");
+        judge.see("client-1", Seen::Drawn(&PublicKey([2; 32]))).expect("its next key");
+        seal(&mut judge, 1).expect("at the last moment");
         judge.pass(Duration::from_secs(60));
-        judge.vector("client-1", 2, 7).expect_err("too late");
-        judge.see("client-1", Seen::Drawn(&PublicKey([2; 32]))).expect("another key");
-        judge.vector("client-1", 3, 7).expect("with the new one");
+        seal(&mut judge, 1).expect_err("the next key does not prolong it");
+        seal(&mut judge, 2).expect("with the next one");
+        judge.pass(Duration::from_secs(60));
+        seal(&mut judge, 2).expect_err("its age counts from its creation");
     }
 }

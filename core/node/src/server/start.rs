@@ -79,6 +79,7 @@ pub(super) async fn start<W: Observer, C: Checks>(
         },
         me,
         floors: part.floors,
+        max_absent: part.max_absent,
         round_period: part.round_period,
         round_deadline: part.round_deadline,
         aggregator: part.aggregator,

@@ -9,7 +9,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::{Server, Want};
-use crate::checks::Checks;
+use crate::checks::{Check, Checks};
 use crate::signatures::signed::Attributed;
 use crate::types::id::{PeerId, Role};
 use crate::wire::message::Bundle;
@@ -54,8 +54,8 @@ impl AllowList {
 }
 
 impl<C: Checks> Server<C> {
-    /// Admits only these clients to the rounds whose headers this server has not signed yet. On a running server,
-    /// follow it with a tick.
+    /// Admits only these clients to the rounds whose headers this server has not signed yet, and derives the floor of
+    /// those rounds from them. On a running server, follow it with a tick.
     pub fn allow_clients(&mut self, clients: Arc<BTreeSet<PeerId>>) {
         let reviews = self.allow_list.take().map(|list| list.reviews).unwrap_or_default();
         self.allow_list = Some(AllowList { clients, reviews });
@@ -63,6 +63,16 @@ impl<C: Checks> Server<C> {
         if let Some(promise) = self.promises.current().filter(|promise| promise.signature.is_none()) {
             self.tried.remove(&Want::SignHeader(promise.header));
         }
+    }
+
+    /// The fewest participants that a header must demand for this server to sign it: the configured floor or, if that is
+    /// more, the listed clients less those that may be absent.
+    #[must_use]
+    pub fn participant_floor(&self) -> u32 {
+        let listed = self.allow_list.as_ref().map_or(0, |list| list.clients.len());
+        let max_absent = self.config.max_absent.filter(|_| self.checks.enforce(Check::FloorFollowsList));
+        let derived = max_absent.map_or(0, |most| most.floor(u32::try_from(listed).unwrap_or(u32::MAX)));
+        derived.max(self.config.floors.participants)
     }
 
     /// How many registered clients the allow-list excludes, if that keeps this server from rounds: they exceed its

@@ -5,7 +5,7 @@
 
 use alloc::vec::Vec;
 
-use super::{Abandoned, LATE, Server, Want, kind};
+use super::{Abandoned, HeldRegistrations, LATE, Server, Want, kind};
 use crate::checks::{Check, Checks};
 use crate::committee::Transition;
 use crate::machine::{Abandonment, Outbox, Report};
@@ -135,21 +135,25 @@ impl<C: Checks> Server<C> {
                 self.promises.finalized();
                 self.divergence.finalized(record);
                 self.countersign_record(record, out);
+                self.release_registrations(out);
                 self.forget_clients();
                 if self.checks.enforce(Check::LateForgiven) {
                     self.late.finalized();
                 }
                 self.abandoned = None;
                 self.turnout = None;
-                self.finalized_at = self.now;
+                (self.finalized_at, self.rekeying.idle_since) = (self.now, self.now);
                 if self.committee.series().is_some_and(|series| series.digest == record.header) {
                     self.series_at = self.now;
                 }
             }
             Transition::RoundAbandoned { round, header, missing, reason, .. } => {
+                (self.held, self.rekeying.idle_since) = (HeldRegistrations::default(), self.now);
                 self.round_abandoned(*round, *header, missing, reason, is_news, out);
             }
             Transition::ServerRegistered { server, .. } => {
+                // A round that this registration has abandoned is already being disclaimed, with the old key.
+                self.activate_key(out);
                 if *server == me && self.is_registered() {
                     self.presence.registered(self.committee.opened());
                 }

@@ -118,7 +118,7 @@ impl<C: Checks> Server<C> {
 
     /// Requests a bundle with an epoch above this identity's last one in the log or, once that exists, its
     /// announcement.
-    pub(super) fn attempt_register(&self, log: LogId, out: &mut Outbox) {
+    pub(super) fn attempt_register(&mut self, log: LogId, out: &mut Outbox) {
         let entry = self.committee.servers().get(&self.config.me);
         let last = entry.map(|entry| entry.bundle.epoch).unwrap_or_default();
         match &self.bundle {
@@ -127,9 +127,7 @@ impl<C: Checks> Server<C> {
                 let counter = entry.map(|entry| entry.counter).unwrap_or_default().next();
                 out.push(Effect::Work(Job::Announce { log, epoch, counter, standing }));
             }
-            Some(_) | None => {
-                out.push(Effect::Work(Job::MakeBundle { epoch: last.next(), fresh_key: true }));
-            }
+            Some(_) | None => self.replace_keys(last, out),
         }
     }
 

@@ -21,10 +21,12 @@ use crate::wire::message::{Command, Disclaimer, Header, HeaderSignature, Message
 #[derive(Debug, Default)]
 pub(super) struct Promises {
     current: Option<Promise>,
-    /// Partials that are being made: how many participants each has, by header.
-    making: BTreeMap<Digest, u32>,
+    /// Partials that are being made: the number of participants and the floor of each, by header.
+    making: BTreeMap<Digest, (u32, u32)>,
     /// The last round whose header this process began to sign, and its log. Never forgotten.
     signed: Option<(LogId, Round)>,
+    /// This server's participant floor when it last began to sign a first round. It also applies to the repeats.
+    pub(super) floor: u32,
     /// The newest records that this process began to sign, by round.
     records_signed: BTreeMap<Round, Digest>,
     /// Headers for which a disclaimer is being signed.
@@ -132,15 +134,15 @@ impl Promises {
                     .collect();
                 let (header, aggregate) = (Arc::clone(&open.header), applied.digest);
                 let (key_epoch, registry) = (promise.key_epoch, open.clients.clone());
-                self.making.insert(open.digest, applied.participants.count_ones());
+                self.making.insert(open.digest, (applied.participants.count_ones(), self.floor));
                 out.push(Effect::Work(Job::MakePartial { key_epoch, header, aggregate, clients, registry }));
             }
         }
     }
 
-    /// `floor` is this server's participant floor, for the report.
-    pub(super) fn partial_made(&mut self, partial: Box<Partial>, floor: u32, out: &mut Outbox) {
-        let Some(participants) = self.making.remove(&partial.header) else { return };
+    /// Reports a partial, and proposes it if its round is still open. Returns whether it was proposed.
+    pub(super) fn partial_made(&mut self, partial: Box<Partial>, out: &mut Outbox) -> bool {
+        let Some((participants, floor)) = self.making.remove(&partial.header) else { return false };
         out.report(Report::PartialMade {
             log: partial.log,
             round: partial.round,
@@ -149,10 +151,12 @@ impl Promises {
             participants,
             floor,
         });
-        if let Some(promise) = self.current.as_mut().filter(|promise| promise.header == partial.header) {
-            promise.partial = Some(partial.clone());
-            out.push(Effect::Propose(Command::SubmitPartial(*partial)));
-        }
+        let Some(promise) = self.current.as_mut().filter(|promise| promise.header == partial.header) else {
+            return false;
+        };
+        promise.partial = Some(partial.clone());
+        out.push(Effect::Propose(Command::SubmitPartial(*partial)));
+        true
     }
 
     /// Ends the promise of an abandoned round. If it was signed and no partial was made, none ever will be, and a
@@ -283,7 +287,7 @@ impl Promises {
 /// Lets tests break the invariants.
 #[cfg(test)]
 impl Promises {
-    pub(super) fn round_mut(&mut self) -> (&mut Promise, &mut BTreeMap<Digest, u32>) {
+    pub(super) fn round_mut(&mut self) -> (&mut Promise, &mut BTreeMap<Digest, (u32, u32)>) {
         (self.current.as_mut().expect("a round is open"), &mut self.making)
     }
 

@@ -73,11 +73,11 @@ impl<C: Checks> Server<C> {
             Some(Role::Server) => {
                 self.entrust(from, &command);
                 if self.leads() {
-                    match self.judge_proposal(&command) {
+                    match self.judge_proposal(from, &command) {
                         Err(reason) if self.checks.enforce(Check::ProposalsJudged) => {
                             out.refuse("propose", reason, from)
                         }
-                        Ok(()) | Err(_) => out.push(Effect::Propose(command)),
+                        Ok(()) | Err(_) => self.propose_or_hold(from, command, out),
                     }
                 }
             }
@@ -96,27 +96,33 @@ impl<C: Checks> Server<C> {
 
     /// Rejects another server's command if merely logging it does harm: an oversized vector takes up log space, and an
     /// opening costs every client an envelope. Only the leader starts the log and opens rounds.
-    fn judge_proposal(&self, command: &Command) -> Result<(), Refused> {
+    ///
+    /// A command that a server signs is taken only from that server, because a valid signature does not show that its
+    /// signer still wants it: an election clears approvals, and the log may have rejected or missed a command.
+    /// Departures and farewells are final, so any server may carry them.
+    fn judge_proposal(&self, from: PeerId, command: &Command) -> Result<(), Refused> {
+        let is_direct = |signer: PeerId| signer == from || !self.checks.enforce(Check::ApprovalsDirect);
         let vector_bytes = self.config.committee.params.vector_bytes();
-        match command {
-            Command::StartLog { .. } | Command::OpenRound(_) => Err(Refused::WrongRole),
+        let is_allowed = match command {
+            Command::StartLog { .. } | Command::OpenRound(_) => false,
             Command::SubmitAggregate(Aggregate { body, .. })
             | Command::SubmitPartial(Partial { body, .. })
                 if body.len() != vector_bytes =>
             {
-                Err(Refused::WrongLength)
+                return Err(Refused::WrongLength);
             }
-            Command::SignHeader(_)
-            | Command::SubmitAggregate(_)
-            | Command::SubmitPartial(_)
-            | Command::SignRecord(_)
-            | Command::RegisterServer { .. }
-            | Command::DepartServer(_)
-            | Command::RetireServer(_)
-            | Command::TestifyDead(_)
-            | Command::ApproveAggregator(_)
+            Command::SignHeader(signature) => is_direct(signature.server),
+            Command::SubmitPartial(partial) => is_direct(partial.server),
+            Command::SignRecord(signature) => is_direct(signature.server),
+            Command::RegisterServer { bundle, .. } => is_direct(bundle.peer),
+            Command::TestifyDead(testimony) => is_direct(testimony.witness),
+            Command::ApproveAggregator(approval) => is_direct(approval.server),
+            Command::RefuseClient(refusal) => is_direct(refusal.server),
+            Command::SubmitAggregate(_)
             | Command::ChangeClients(_)
-            | Command::RefuseClient(_) => Ok(()),
-        }
+            | Command::DepartServer(_)
+            | Command::RetireServer(_) => true,
+        };
+        if is_allowed { Ok(()) } else { Err(Refused::WrongRole) }
     }
 }

@@ -99,7 +99,8 @@ impl<C: Checks> Server<C> {
             wanted.push(Want::SignHeader(open.digest));
         }
         if let Some(applied) = &open.aggregate {
-            let floor = self.config.floors.participants;
+            // The signature has fixed the floor together with the excluded clients, whatever the list says by now.
+            let floor = open.header.min_participants.max(self.config.floors.participants);
             let enough =
                 applied.participants.count_ones() >= floor || !self.checks.enforce(Check::ParticipantFloor);
             // The log may hold another signature in this server's name: its host knows the signing key. It may even
@@ -171,6 +172,13 @@ impl<C: Checks> Server<C> {
         clients.bundles().iter().map(PadParty::from).filter(|client| is(verdict(client))).collect()
     }
 
+    /// Whether a round allows fewer participants than this server's present floor. A repeat has those of its first round.
+    pub(super) fn is_below_floor(&self, open: &OpenRound) -> bool {
+        open.header.repeat.is_none()
+            && open.header.min_participants < self.participant_floor()
+            && self.checks.enforce(Check::ParticipantFloor)
+    }
+
     pub(super) fn attempt_sign_header(&mut self, log: LogId, header: Digest, out: &mut Outbox) {
         let (Some(open), Some(promise)) = (self.committee.open(), self.promises.current()) else { return };
         match &promise.signature {
@@ -186,6 +194,10 @@ impl<C: Checks> Server<C> {
                     }
                     return;
                 }
+                // The list may change again before the round ends, so this is not part of the lasting verdict.
+                if self.is_below_floor(open) {
+                    return;
+                }
                 // If the header is signed again, the keyring repeats its first bitmap, even if the operator's list has
                 // changed.
                 let refused = if is_repeat {
@@ -195,6 +207,9 @@ impl<C: Checks> Server<C> {
                 };
                 let Some(refused) = refused else { return };
                 let key_epoch = promise.key_epoch;
+                if !is_repeat {
+                    self.promises.floor = self.participant_floor();
+                }
                 self.promises.signs_header(log, round);
                 out.push(Effect::Work(Job::SignHeader { key_epoch, log, round, header, refused }));
                 self.countersign(Request::Header(header), out);

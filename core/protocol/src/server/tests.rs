@@ -46,6 +46,7 @@ fn config(cast: &Cast) -> Config {
         committee: Cast::config(),
         me: cast.server(0),
         floors: cast.servers[0].bundle.floors.unwrap(),
+        max_absent: None,
         round_period: PERIOD,
         round_deadline: DEADLINE,
         aggregator: None,
@@ -527,7 +528,7 @@ fn a_round_with_a_partial_made_or_under_way_is_never_disclaimed() {
 
     let mut play = Play::at(Step::Live);
     let header = play.server.committee().open().unwrap().digest;
-    play.server.promises.round_mut().1.insert(header, 3);
+    play.server.promises.round_mut().1.insert(header, (3, 2));
     let effects = play.open_next();
     assert!(!asks_to_disclaim(&effects) && disclaimers(&effects).is_empty());
 }
@@ -596,21 +597,6 @@ fn an_aggregator_that_was_away_gets_the_newest_disclaimers() {
     assert!(disclaimers(&play.feed(machine::Input::Linked { peer: other, role: Role::Server })).is_empty());
     let message = Message::Disclaimed { disclaimers: sent };
     assert_eq!(refusals(&play.hear(other, &message)), [Refused::WrongRole]);
-}
-
-#[test]
-fn round_keys_are_renewed_between_rounds() {
-    let mut play = Play::at(Step::Live);
-    let before = play.cast.servers[0].bundle.clone();
-    play.wait(REKEY);
-    assert!(play.proposed.is_empty(), "not while a round is open");
-    play.go(Step::Confirmed);
-    let after = &play.server.committee().servers()[&play.cast.server(0)].bundle;
-    assert_eq!(after.epoch, Epoch(2));
-    assert_ne!(after.round_key, before.round_key);
-    assert!(play.server.is_registered());
-    play.go(Step::Finalized);
-    assert_eq!(play.server.committee().records().len(), 2);
 }
 
 #[test]
@@ -808,6 +794,16 @@ fn proposals_are_taken_from_servers_and_clients_from_the_aggregator() {
     let approval = play.cast.servers[1].approve(&play.cast.rival.bundle.clone());
     let approve = Message::Propose(Command::ApproveAggregator(approval));
     assert_eq!(kinds(&play.hear(server, &approve)), ["approve-aggregator"]);
+    let (other, client) = (play.cast.server(2), play.cast.clients[0].bundle.clone());
+    let signer = &mut play.cast.servers[1];
+    let replays = [
+        Command::TestifyDead(signer.testify(other, 1)),
+        Command::RefuseClient(signer.refuse(1, &client, true)),
+        signer.register(2),
+    ];
+    for replay in replays.map(Message::Propose).iter().chain([&approve]) {
+        assert_eq!(refusals(&play.hear(other, replay)), [Refused::WrongRole], "only from its signer");
+    }
     play.commit(&Command::OpenRound(header));
     play.go(Step::Live);
     let Some(Command::SubmitAggregate(aggregate)) = play.cast.next(play.server.committee(), Step::Aggregated)
@@ -1065,6 +1061,7 @@ mod leading;
 mod leaving;
 mod promises;
 mod refusing;
+mod rekeying;
 mod settings;
 
 /// The clients of each requested key agreement.
@@ -1088,9 +1085,8 @@ fn keys_are_agreed_on_when_clients_come_and_when_the_key_is_fresh() {
     // Removing a client requires no key agreement.
     assert!(agreements(&play.change_clients(vec![], vec![(newcomer.peer, newcomer.epoch)])).is_empty());
     let everybody = all(&play);
-    let fresh = play.wait(REKEY);
-    assert_eq!(agreements(&fresh), [everybody], "a fresh key, all of them");
-    assert!(agreements(&play.settle()).is_empty(), "once");
+    assert!(agreements(&play.wait(REKEY)).is_empty(), "the next key can do nothing yet");
+    assert_eq!(agreements(&play.settle()), [everybody], "a fresh key, all of them, once");
 }
 
 #[test]
@@ -1132,7 +1128,7 @@ fn every_flaw_of_a_server_is_noticed() {
         }),
         ("a partial is made once", |play| {
             let header = promise(play).header;
-            play.server.promises.round_mut().1.insert(header, 2);
+            play.server.promises.round_mut().1.insert(header, (2, 2));
         }),
         ("a disclaimed header is not promised again", |play| {
             let header = promise(play).header;

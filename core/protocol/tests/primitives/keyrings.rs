@@ -162,6 +162,43 @@ fn a_round_of_keyrings_carries_a_message() {
 }
 
 #[test]
+fn the_next_key_does_nothing_until_it_replaces_the_current_one() {
+    let Story { mut clients, header, .. } = story();
+    let client = &mut clients[0];
+    let mut usable_after = |job| {
+        drop(client.perform(&job, || [0x5a; 32]));
+        Vec::from_iter((1..=6).filter(|epoch| seal(client, &header, *epoch, None) != withheld(&header)))
+    };
+    let (prepare, activate) =
+        (|it| Job::PrepareKey { epoch: Epoch(it) }, |it| Job::ActivateKey { epoch: Epoch(it) });
+    let steps: [(Job, &[u64]); 10] = [
+        (prepare(2), &[1]),
+        (prepare(3), &[1]),
+        (activate(2), &[1]),
+        (activate(3), &[3]),
+        (prepare(4), &[3]),
+        (Job::MakeBundle { epoch: Epoch(5), fresh_key: true }, &[5]),
+        (activate(4), &[5]),
+        (prepare(6), &[5]),
+        (Job::ForgetKey, &[]),
+        (activate(6), &[]),
+    ];
+    for (job, usable) in steps {
+        assert_eq!(usable_after(job.clone()), usable, "after {job:?}");
+    }
+}
+
+#[test]
+fn no_partial_covers_fewer_clients_than_its_header_demands() {
+    let Story { mut servers, registry, header, .. } = story();
+    let header = Arc::new(Header { min_participants: 4, ..Header::clone(&header) });
+    let clients = ends(&registry);
+    promised(&mut servers[0], 1, &header);
+    assert_eq!(partial(&mut servers[0], 1, &header, &clients[1..].into()), withheld(&header));
+    assert!(matches!(partial(&mut servers[0], 1, &header, &clients), Done::PartialMade(_)));
+}
+
+#[test]
 fn a_server_that_took_a_new_key_makes_no_partial_of_the_old_round() {
     let Story { mut servers, registry, header, .. } = story();
     let clients = ends(&registry);
@@ -254,7 +291,9 @@ fn a_header_is_signed_again_with_the_refusals_of_the_first_time() {
 #[test]
 fn pads_of_equal_round_keys_do_not_cancel() {
     let Story { mut servers, mut clients, header, .. } = story();
-    let copied = Arc::new(changed(&*header, |it| it.servers[1].round_key = it.servers[0].round_key));
+    let mut copied = Header { min_participants: 1, ..Header::clone(&header) };
+    copied.servers[1].round_key = copied.servers[0].round_key;
+    let copied = Arc::new(copied);
     let (envelope, _) = sealed(&mut clients[0], &copied, Some(vec![0x42; 24]));
     let all: Arc<[PadParty]> =
         [PadParty { peer: clients[0].peer(), round_key: clients[0].round_key().expect("drawn") }].into();
@@ -323,7 +362,7 @@ fn a_peer_key_that_agrees_on_nothing_gets_nothing() {
     assert_eq!(seal(&mut clients[0], &weak, 1, None), withheld(&weak));
     promised(&mut servers[0], 1, &header);
     let nobody = PadParty { peer: clients[0].peer(), round_key: PublicKey([0; 32]) };
-    assert_eq!(partial(&mut servers[0], 1, &header, &[nobody].into()), withheld(&header));
+    assert_eq!(partial(&mut servers[0], 1, &header, &[nobody; 3].into()), withheld(&header));
 }
 
 #[test]
@@ -399,6 +438,7 @@ fn begun(keyring: &mut Keyring, job: &Job, threads: usize) -> Vec<Share<Strict>>
 /// A server that has signed a header, and `number` sorted clients.
 fn crowd(number: usize) -> (Keyring, Arc<Header>, Arc<[PadParty]>) {
     let Story { mut servers, header, .. } = story();
+    let header = Arc::new(changed(&*header, |it| it.min_participants = 0));
     let mut server = servers.remove(0);
     promised(&mut server, 1, &header);
     let seed = |number: usize| *blake3::hash(&number.to_le_bytes()).as_bytes();

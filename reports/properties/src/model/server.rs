@@ -26,6 +26,7 @@ use crate::hash;
 
 mod duties;
 mod failover;
+mod keys;
 mod messages;
 mod parties;
 mod reports;
@@ -33,6 +34,7 @@ mod series;
 
 use self::duties::Deed;
 use self::failover::Failover;
+use self::keys::Keys;
 use self::messages::{Item, Request};
 use self::parties::Pause;
 
@@ -58,6 +60,7 @@ pub(super) struct Server {
     log: Log,
     told: Told,
     own: Own,
+    keys: Keys,
     failover: Failover,
     /// What the present step must send.
     mail: BTreeSet<(PeerId, Item)>,
@@ -152,6 +155,7 @@ impl Server {
             log: Log::default(),
             told: Told::default(),
             own: Own::default(),
+            keys: Keys::default(),
             failover: Failover::new(config),
             mail: BTreeSet::new(),
         }
@@ -206,6 +210,8 @@ impl Server {
             (own.key, own.promise, own.newcomer, self.told.aggregate) = (None, None, false, None);
             (own.has_joined, own.round_is_news) = (false, false);
             own.pauses.clear();
+            self.keys.next = None;
+            self.keys.forget_held();
             self.forget_clients();
         }
         let kept = snapshots.entry(node).or_default();
@@ -261,6 +267,7 @@ impl Server {
             }
             Input::Voters { voters } => self.log.voters.clone_from(voters),
             Input::Led { leader } => {
+                self.keys.idle_since = turn.now;
                 let led = core::mem::replace(&mut told.leads, *leader == Some(self.config.me));
                 if told.leads && !led {
                     (self.own.elected_at, self.own.published) = (turn.now, None);
@@ -288,6 +295,7 @@ impl Server {
     fn link(&mut self, peer: PeerId, role: Role) {
         self.told.links.insert(peer, role);
         self.told.failures.remove(&peer);
+        self.keys.after_partial.remove(&peer);
         self.lives(&peer);
         if self.told.leader == Some(peer) {
             self.hurry(|_| true);
@@ -312,15 +320,18 @@ impl Server {
         let (own, open) = (&mut self.own, self.log.open.as_ref().map(|open| open.digest));
         match done {
             Done::BundleMade(bundle) => {
-                (own.key, own.has_boot_key) = (Some((bundle.clone(), turn.now)), bundle.boot.is_some());
+                self.take_key(bundle, turn.now);
                 self.hurry(|deed| *deed == Deed::Announce(AnnouncedState::Registered));
             }
+            Done::KeyPrepared(bundle) => return self.take_next_key(bundle, turn),
             Done::Announced(said) if said.standing == AnnouncedState::Registered => {
+                if self.keys.signed(said.epoch) {
+                    return Ok(());
+                }
                 let has_key = own.key.as_ref().is_some_and(|(bundle, _)| bundle.epoch == said.epoch);
-                let proposes = turn
-                    .effects
-                    .iter()
-                    .any(|it| matches!(it, Effect::Propose(Command::RegisterServer { .. })));
+                let proposes = turn.effects.iter().any(|it| {
+                    matches!(it, Effect::Propose(Command::RegisterServer { announcement, .. }) if announcement == said)
+                });
                 return exactly(
                     &[(has_key, "it no longer has that key")],
                     proposes,
@@ -389,6 +400,13 @@ impl Server {
         exactly(&conditions, turn.jobs().any(|job| matches!(job, Job::Disclaim { .. })), "disclaim a round")?;
         self.own.disclaiming.extend(before.filter(|_| must));
         for change in changes {
+            if change == Change::Finalized {
+                self.judge_release(turn)?;
+            }
+            if matches!(change, Change::Finalized | Change::Abandoned) {
+                self.keys.forget_held();
+                self.keys.idle_since = turn.now;
+            }
             match change {
                 Change::Live => {
                     self.own.advanced_at = turn.now;
@@ -451,6 +469,7 @@ impl Server {
                 self.owe(self.aggregator(), &[Item::Acknowledgement]);
             }
             Command::RegisterServer { bundle, .. } => {
+                self.judge_activation(bundle, turn)?;
                 if bundle.peer == self.config.me && self.is_registered() {
                     self.own.followed.get_or_insert(self.log.opened);
                     self.own.has_joined = true;
@@ -496,7 +515,7 @@ impl Server {
         need(turn.reports().any(is_true), "misreports what an abandoned round has lacked")
     }
 
-    /// Whether it may take part under a header that the log has just accepted. The log has checked the floors.
+    /// Whether it may take part under a header that the log has just accepted. The log has checked the registered floors.
     fn suits(&self, header: &Header, turn: &Turn<'_>) -> bool {
         let past = header.previous;
         // The model lacks the state digest during a series, but each record corresponds to exactly one state.
@@ -519,33 +538,15 @@ impl Server {
             && has_state
     }
 
-    fn judge_key(&mut self, turn: &Turn<'_>) -> Verdict {
-        let Some((_, made)) = self.own.key else { return Ok(()) };
-        let is_idle = self.log.open.is_none()
-            && !self.is_in_series()
-            && self.standing() != Some(AnnouncedState::Leaving);
-        let end = made.after(if is_idle { self.config.rekey_after } else { self.config.key_age_max });
-        if end <= turn.now {
-            (self.own.key, self.own.promise) = (None, None);
-        } else if turn.effects.iter().any(|effect| matches!(effect, Effect::Stopped)) {
-            return Ok(());
-        }
-        turn.at(end, turn.jobs().any(|job| *job == Job::ForgetKey), "wipe its round key")
-    }
-
     /// Checks the contents of a job. `duties` checks whether it is due.
     fn judge_job(&mut self, job: &Job, now: Time) -> Verdict {
         match (job, &self.log.open) {
-            (Job::MakeBundle { fresh_key, epoch }, _) => {
-                let has_one = self.own.key.as_ref().is_some_and(|(bundle, _)| bundle.epoch >= *epoch);
-                need(!has_one, "replaces a round key that it has yet to register")?;
-                need(*fresh_key, "registers with an old round key")
-            }
             (Job::SignHeader { refused, .. }, Some(open)) => {
                 (self.own.signed, self.own.past) = (Some(open.digest), Some(open.header.previous));
                 if open.header.repeat.is_some() {
                     return need(refused.is_empty(), "excludes a client from a repeat");
                 }
+                need(!self.is_below_floor(), "signs a header that allows more absent clients than it does")?;
                 need(
                     self.awaits_evidence(now).is_none(),
                     "signs a header without waiting for a client's evidence",
@@ -578,7 +579,7 @@ impl Server {
                 need(offers.any(|offer| offer == bundle), "approves a bundle that is not on offer")?;
                 need(self.told.links.contains_key(&bundle.peer), "approves an aggregator that is not linked")
             }
-            _ => Ok(()),
+            _ => self.judge_key_job(job, now),
         }
     }
 

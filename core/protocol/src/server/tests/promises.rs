@@ -186,7 +186,7 @@ fn no_snapshot_gets_a_second_partial() {
         assert!(!asks_for_partial(&effects), "{effects:?}");
     }
     // The keyring also refuses a second partial if it is asked directly.
-    let clients = [PadParty::from(&play.cast.clients[0].bundle)].into();
+    let clients = [0, 1].map(|client| PadParty::from(&play.cast.clients[client].bundle)).into();
     let job = Job::MakePartial {
         registry: ClientRegistry::new(),
         key_epoch: Epoch(1),
@@ -349,13 +349,14 @@ fn a_key_ends_at_its_age_whatever_is_open() {
     assert!(play.server.committee().open().is_none(), "the round that lists the old one is given up");
 }
 
-/// A leader can delay the next key's registration, so the old key is wiped without waiting for it.
+/// A leader can delay the next key's registration, so the maximum age does not wait for it.
 #[test]
 fn a_key_that_is_due_goes_though_no_other_can_be_made() {
     let mut play = Play::at(Step::Finalized);
     play.feed(Input::CaughtUp(false));
-    assert!(play.cast.servers[0].keyring.round_key().is_some());
     play.wait(REKEY);
+    assert!(play.cast.servers[0].keyring.round_key().is_some());
+    play.wait(KEY_AGE_MAX - REKEY);
     assert_eq!(play.cast.servers[0].keyring.round_key(), None);
     play.feed(Input::CaughtUp(true));
     play.settle();

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use zipnet_core::aggregator::STAND_BY;
-use zipnet_core::machine::{self, Effect, Job};
+use zipnet_core::machine::{self, Done, Effect, Job};
 use zipnet_core::types::id::{Digest, PeerId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::{AnnouncedState, Command, Header, Message};
@@ -149,8 +149,10 @@ impl Server {
             && open.header.repeat.is_none()
             && self.own.promise == Some(Promise::Fit)
         {
-            let over_quota = || self.excluded(&open.clients).is_none().then_some(now.after(resend));
-            if let Some(again) = self.awaits_evidence(now).or_else(over_quota) {
+            let is_unable = || self.excluded(&open.clients).is_none() || self.is_below_floor();
+            if let Some(again) =
+                self.awaits_evidence(now).or_else(|| is_unable().then_some(now.after(resend)))
+            {
                 self.own.tried.insert(Deed::SignHeader(open.digest), again);
             }
         }
@@ -177,6 +179,12 @@ impl Server {
     fn deeds(&mut self, turn: &Turn<'_>) -> Vec<(Deed, bool)> {
         let mut deeds =
             Vec::from_iter(turn.effects.iter().filter_map(|effect| Deed::of(effect, self.config.me)));
+        // `keys` checks the registration of the next key.
+        if let Some(machine::Input::Done(Done::KeyPrepared(_))) = turn.common
+            && self.keys.next.is_some()
+        {
+            deeds.retain(|(deed, _)| *deed != Deed::Announce(AnnouncedState::Registered));
+        }
         for (to, message) in &turn.sent {
             match &**message {
                 Message::TestifyWanted { server } if !deeds.contains(&(Deed::ReportDead(*server), true)) => {
@@ -359,7 +367,7 @@ impl Server {
     }
 
     /// Whether it has begun to sign the open round's header, and can keep that promise.
-    fn has_signed(&self) -> bool {
+    pub(super) fn has_signed(&self) -> bool {
         self.own.promise.is_some()
             && self.log.open.as_ref().is_some_and(|open| self.own.signed == Some(open.digest))
     }

@@ -82,12 +82,9 @@ impl Server {
         for (to, message) in &turn.sent {
             sent.extend(Item::of(message).into_iter().map(|item| (*to, item)));
         }
-        sent.extend(turn.effects.iter().filter_map(|effect| match effect {
-            Effect::Exchange { to, exchange } => match &**exchange {
-                Exchange::Signatures(own) => Some((*to, Item::Countersignature(own.topic))),
-                _ => Some((*to, Item::Other)),
-            },
-            _ => None,
+        sent.extend(turn.exchanged().map(|(to, exchange)| match exchange {
+            Exchange::Signatures(own) => (to, Item::Countersignature(own.topic)),
+            _ => (to, Item::Other),
         }));
         let Some(wrong @ (to, item)) = sent.symmetric_difference(&self.mail).next() else { return Ok(()) };
         let what = format!("send {item:?} to {}", to.short());
@@ -205,8 +202,15 @@ impl Server {
                 Some(Role::Server),
                 Command::SubmitAggregate(Aggregate { body, .. })
                 | Command::SubmitPartial(Partial { body, .. }),
-            ) if leads => {
-                rule(body.len() == self.config.committee.params.vector_bytes(), Refused::WrongLength)
+            ) if leads && body.len() != self.config.committee.params.vector_bytes() => {
+                Err(Refused::WrongLength)
+            }
+            (Some(Role::Server), _) if leads && signer(command).is_some_and(|signer| signer != from) => {
+                Err(Refused::WrongRole)
+            }
+            (Some(Role::Server), _) if leads && self.holds(from, command) => {
+                need(!is_passed_on, "proposes a registration that may end a series")?;
+                return judge_rejection(Ok(()), turn);
             }
             (Some(Role::Server), _) => Ok(()),
             (Some(Role::Aggregator), Command::ChangeClients(batch)) if self.log.aggregator == Some(from) => {
@@ -341,6 +345,20 @@ impl Server {
         self.owe([aggregator], &[if is_known { Item::Signatures(record) } else { Item::Record(record) }]);
         self.owe(self.standbys(), &[Item::Record(record)]);
         Ok(())
+    }
+}
+
+/// The only server that may propose a command, unless others may carry it.
+const fn signer(command: &Command) -> Option<PeerId> {
+    match command {
+        Command::SignHeader(one) => Some(one.server),
+        Command::SubmitPartial(one) => Some(one.server),
+        Command::SignRecord(one) => Some(one.server),
+        Command::RegisterServer { bundle, .. } => Some(bundle.peer),
+        Command::TestifyDead(one) => Some(one.witness),
+        Command::ApproveAggregator(one) => Some(one.server),
+        Command::RefuseClient(one) => Some(one.server),
+        _ => None,
     }
 }
 

@@ -1,0 +1,82 @@
+//! Generates, announces and replaces a node's round keys.
+//!
+//! Besides its current key, a keyring may hold a *next* one, so that the node can keep working while it announces that
+//! one. No job can use the next key before [`Job::ActivateKey`](crate::machine::Job::ActivateKey) has wiped the other.
+
+use zeroize::Zeroizing;
+
+use super::{Keyring, Pairs, RoundKeys};
+use crate::checks::{Check, Checks};
+use crate::crypto::key::{PublicKey, RoundSecret, Signature};
+use crate::types::id::Epoch;
+use crate::wire::message::Bundle;
+
+impl<C: Checks> Keyring<C> {
+    /// Announces the current key under `epoch`. With `fresh_key`, or without a key, it first replaces both keys by one.
+    pub(super) fn make_bundle(&mut self, epoch: Epoch, fresh_key: bool) -> Bundle {
+        if fresh_key {
+            self.forget_round_key();
+        }
+        let mut keys = self.round.take().unwrap_or_else(|| self.generate(epoch));
+        keys.epochs.1 = epoch;
+        let round_key = self.round.insert(keys).public;
+        self.bundle(epoch, round_key)
+    }
+
+    /// Generates the next key, in place of an earlier one, and announces it under `epoch`.
+    pub(super) fn prepare_key(&mut self, epoch: Epoch) -> Bundle {
+        let keys = self.generate(epoch);
+        let round_key = self.next.insert(keys).public;
+        self.bundle(epoch, round_key)
+    }
+
+    /// Replaces the current key by the next one, if that was prepared under `epoch`.
+    pub(super) fn activate_key(&mut self, epoch: Epoch) {
+        if let Some(next) = self.next.as_ref().filter(|next| next.announced_by(epoch)) {
+            // The promise has no secret. It stays for the record of a round that has this server's partial already.
+            let promise = self.round.as_mut().and_then(|keys| keys.promise.take());
+            // A move would leave a copy of the secret behind. The assignment wipes it in place.
+            self.round =
+                Some(RoundKeys { promise, ..RoundKeys::new(next.secret.clone(), next.public, epoch) });
+            self.next = None;
+        }
+    }
+
+    fn generate(&mut self, epoch: Epoch) -> RoundKeys {
+        let mut seed = Zeroizing::new(self.peer().0);
+        if self.checks.enforce(Check::KeyDrawn) {
+            self.keys.fill(seed.as_mut_slice());
+        }
+        let secret = RoundSecret::from_seed(&seed);
+        let public = self.checks.announced(secret.public());
+        RoundKeys::new(secret, public, epoch)
+    }
+
+    fn bundle(&self, epoch: Epoch, round_key: PublicKey) -> Bundle {
+        let mut bundle = Bundle {
+            peer: self.peer(),
+            role: self.role,
+            instance: self.instance,
+            epoch,
+            round_key,
+            floors: self.floors,
+            boot: None,
+            signature: Signature::default(),
+        };
+        bundle.boot = self.boot.as_ref().map(|boot| boot.vouch(&bundle));
+        bundle.signature = self.identity.sign(&bundle.digest());
+        bundle
+    }
+}
+
+impl RoundKeys {
+    fn new(secret: RoundSecret, public: PublicKey, epoch: Epoch) -> Self {
+        Self { secret, public, epochs: (epoch, epoch), pairs: Pairs::default(), promise: None, first: None }
+    }
+
+    /// Whether the bundle of this epoch announced this key.
+    pub(super) fn announced_by(&self, epoch: Epoch) -> bool {
+        let (first, last) = self.epochs;
+        first <= epoch && epoch <= last
+    }
+}

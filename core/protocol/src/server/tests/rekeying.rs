@@ -1,0 +1,119 @@
+//! How a server changes its round key and its participant floor.
+
+use super::*;
+
+/// A server that allows none of its listed clients to be absent. The first three are registered.
+fn listing(clients: usize) -> Play {
+    let mut play = Play::new();
+    play.server.config.max_absent = Some(MaxAbsent::Clients(0));
+    list(&mut play, clients);
+    play.go(Step::Enrolled);
+    play
+}
+
+fn list(play: &mut Play, clients: usize) -> Vec<Effect> {
+    play.server.allow_clients(Arc::new((0..clients).map(|client| play.cast.client(client)).collect()));
+    play.feed(machine::Input::Tick)
+}
+
+fn logged_floor(play: &Play) -> u32 {
+    play.server.committee().participant_floor([&play.cast.server(0)])
+}
+
+#[test]
+fn a_key_change_follows_the_partial_and_abandons_no_round() {
+    let mut play = Play::at(Step::Live);
+    let key = play.cast.servers[0].keyring.round_key();
+    assert!(kinds(&play.wait(REKEY)).is_empty(), "not while the round lacks its partial");
+    assert_eq!(kinds(&play.commit_next(Step::Aggregated)), ["submit-partial", "register-server"]);
+    let proposed = play.proposed.clone();
+    assert_eq!(
+        kinds(&play.wait(RESEND)),
+        ["submit-partial"],
+        "a copy could be overtaken by the next opening"
+    );
+    play.proposed = proposed;
+    assert_eq!(play.cast.servers[0].keyring.round_key(), key, "until the log has the next one");
+    play.settle();
+    assert_ne!(play.cast.servers[0].keyring.round_key(), key);
+    play.take(Step::Finalized);
+    play.go(Step::Confirmed);
+    assert_eq!(play.server.committee().records().len(), 2);
+    assert!(play.server.is_registered());
+}
+
+#[test]
+fn a_registration_keeps_clear_of_the_next_opening() {
+    for (before, is_sent) in [(PERIOD / 2, true), (RESEND / 2, false)] {
+        let mut play = Play::at(Step::Enrolled);
+        let due = play.server.deadline().at;
+        assert!((REKEY / 2..=REKEY).contains(&due.since(play.now)), "the first lifetime");
+        play.wait(due.since(play.now) + before - PERIOD);
+        play.go(Step::Confirmed);
+        assert_eq!(kinds(&play.wait(PERIOD - before)).len(), usize::from(is_sent));
+        assert_eq!(kinds(&play.wait(before + DEADLINE)), ["register-server"], "no round was opened");
+    }
+}
+
+#[test]
+fn a_late_registration_is_disclaimed_with_the_old_key() {
+    let mut play = Play::at(Step::Enrolled);
+    play.wait(REKEY);
+    let registration = play.proposed.pop_front().unwrap();
+    play.go(Step::Live);
+    assert_eq!(disclaimers(&play.commit(&registration)).len(), 1);
+    assert_eq!(kinds(&play.open_next()), ["sign-header"]);
+}
+
+#[test]
+fn the_registration_of_a_wiped_key_is_superseded() {
+    let mut play = Play::at(Step::Enrolled);
+    play.wait(REKEY);
+    let registration = play.proposed.pop_front().unwrap();
+    play.install(&play.server.committee().snapshot()).unwrap();
+    play.proposed.clear();
+    play.commit(&registration);
+    assert!(!play.server.is_registered());
+    play.wait(RESEND);
+    play.settle();
+    assert!(play.server.is_registered());
+    assert_eq!(play.server.bundle.as_ref().unwrap().epoch, Epoch(3));
+}
+
+#[test]
+fn a_listed_client_that_never_registered_counts_as_absent() {
+    let mut play = listing(4);
+    assert_eq!((logged_floor(&play), play.server.missing_to_open()), (4, Some("clients")));
+    list(&mut play, 3);
+    play.wait(RESEND);
+    play.settle();
+    assert_eq!((logged_floor(&play), play.server.missing_to_open()), (3, None));
+}
+
+#[test]
+fn a_header_below_the_floor_is_signed_only_if_the_list_shrinks_again() {
+    let mut play = listing(3);
+    assert_eq!(kinds(&list(&mut play, 4)), ["register-server"]);
+    assert!(kinds(&play.open_next()).is_empty());
+    assert_eq!(kinds(&list(&mut play, 3)), ["sign-header"]);
+}
+
+#[test]
+fn a_signed_header_keeps_its_floor() {
+    let mut play = listing(3);
+    play.go(Step::Live);
+    assert!(kinds(&list(&mut play, 4)).is_empty());
+    assert_reported!(1, play.take(Step::Aggregated), Report::PartialMade { participants: 3, floor: 3, .. });
+    assert_eq!(logged_floor(&play), 4);
+}
+
+#[test]
+fn a_lower_floor_ends_a_round_that_no_leader_replaces() {
+    let mut play = listing(3);
+    play.go(Step::Live);
+    list(&mut play, 2);
+    assert_eq!(kinds(&play.wait(DEADLINE)), ["register-server"]);
+    play.settle();
+    assert_eq!(logged_floor(&play), 2);
+    assert!(play.server.committee().open().is_none());
+}
