@@ -83,7 +83,15 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
         let (actions, swarm) = (body.take("actions", None), body.take("swarm", Some("false")));
         let (mistakes, features) =
             (body.take("mistakes", Some("false")), body.take("features", Some("false")));
-        Some(Generated { place, actions: actions?, swarm: swarm?, mistakes: mistakes?, features: features? })
+        let attacks = body.take("attacks", Some("false"))?;
+        Some(Generated {
+            place,
+            actions: actions?,
+            swarm: swarm?,
+            mistakes: mistakes?,
+            features: features?,
+            attacks,
+        })
     });
 
     collect_ids(&mut body);

@@ -239,6 +239,8 @@ pub struct Generated {
     pub mistakes: bool,
     /// Whether the seed also draws attestation, pins, new releases and Byzantine nodes.
     pub features: bool,
+    /// Whether each party is dishonest in turn, in the hardened configuration with short-lived keys.
+    pub attacks: bool,
 }
 
 /// The behavior of links when no fault is active.

@@ -274,6 +274,8 @@ verbs! {
             operator: NodeRef,
             /// Its servers from now on; without any, it resigns.
             servers: Option<Nodes>,
+            /// Nodes that instead get a second statement with the same number, which keeps its servers.
+            except: Option<Nodes>,
         }
         /// Has every operator publish the last record of each ended log. Needs the hardened configuration.
         EndLogs = "end-logs" {

@@ -157,6 +157,7 @@ fn written(scenario: &Scenario) -> String {
         page.key("swarm", generated.swarm.write());
         page.key("mistakes", generated.mistakes.write());
         page.key("features", generated.features.write());
+        page.key("attacks", generated.attacks.write().filter(|_| generated.attacks));
     }
 
     for workload in &scenario.workloads {

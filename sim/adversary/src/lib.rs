@@ -7,6 +7,7 @@
 //! - `overheard`: the replicated log, reconstructed from consensus traffic
 //! - `byzantine_leader`: attacks on the log that use this knowledge
 //! - `replayer`: replay of old messages
+//! - `public_replay`: old bundles, old approvals and junk headers, which need no key
 //! - `forger`: small changes to signed messages
 //! - `scripted`: one forgery for each verification
 //! - `signed_mutator`, `forged_rounds`: validly signed forgeries, for servers and clients; built on `mutation` and `ring`
@@ -50,6 +51,7 @@ mod hosts;
 mod mutation;
 mod overheard;
 mod parts;
+mod public_replay;
 mod quote_replay;
 mod relay;
 mod replayer;
@@ -62,6 +64,7 @@ mod stranger;
 #[doc(hidden)]
 pub use self::PublicRoundData as Hearsay;
 pub use self::overheard::Overheard;
+pub use self::public_replay::{Recorded, unprompted_every};
 pub use self::quote_replay::Shown;
 pub use self::ring::Ring;
 pub use self::stranger::PublicRoundData;
@@ -109,6 +112,7 @@ pub struct Liar {
     openings: Openings,
     overheard: Overheard,
     shown: Shown,
+    recorded: Recorded,
     ring: Ring,
 }
 
@@ -144,6 +148,7 @@ impl Liar {
         overheard: Overheard,
         public_data: PublicRoundData,
         shown: Shown,
+        recorded: Recorded,
         ring: Ring,
         remembers: bool,
     ) -> Self {
@@ -168,7 +173,16 @@ impl Liar {
             committee: None,
         };
         let (left_out, announced, openings) = Default::default();
-        Self { shared: Arc::new(Mutex::new(shared)), left_out, announced, openings, overheard, shown, ring }
+        Self {
+            shared: Arc::new(Mutex::new(shared)),
+            left_out,
+            announced,
+            openings,
+            overheard,
+            shown,
+            recorded,
+            ring,
+        }
     }
 
     /// Switches to this deviation. `other` is the node whose round key it copies, if it copies one.
@@ -228,6 +242,16 @@ impl Liar {
     /// Whether it deviates. A guest whose host leaks its key does not, so all properties still apply to it.
     pub fn is_lying(&self) -> bool {
         self.with(|shared| !matches!(shared.deviation, Deviation::Honest | Deviation::LeakIdentityKey))
+    }
+
+    /// Its present deviation.
+    pub fn deviation(&self) -> Deviation {
+        self.with(|shared| shared.deviation)
+    }
+
+    /// What it sends to a client now, at one of the times that [`unprompted_every`] sets.
+    pub fn unprompted(&self, client: PeerId) -> Vec<(Channel, Bytes)> {
+        self.recorded.unprompted(self.deviation(), client)
     }
 
     /// Whether any node of the run has begun to send scripted forgeries.
@@ -298,7 +322,7 @@ impl Liar {
 
 impl fmt::Debug for Liar {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Liar({})", self.with(|shared| shared.deviation))
+        write!(f, "Liar({})", self.deviation())
     }
 }
 
@@ -350,6 +374,7 @@ impl Tap for Liar {
 
     fn sends(&self, to: PeerId, channel: Channel, message: Bytes) -> Vec<(Channel, Bytes)> {
         self.with(|shared| shared.replayer.hears(channel, &message));
+        self.recorded.sent(channel, &message);
         let old_frame = self.with(|shared| shared.replayer.old_frame(channel, &message));
         let echo = self.with(|shared| shared.replayer.echo(to, channel, &message));
         let mut said = Vec::from_iter(self.with(|shared| shared.forges(to, channel, &message)));
@@ -401,6 +426,12 @@ impl Liar {
                 && let Some(forged) = hosts::future_record(&message, &self.ring)
             {
                 return vec![(channel, message), forged];
+            }
+            if (shared.deviation, channel) == (Deviation::ReplayApprovals, Channel::Protocol)
+                && let Some(identity) = &shared.identity
+            {
+                let replayed = self.recorded.approvals_after(identity.peer(), &message);
+                return [vec![(channel, message)], replayed].concat();
             }
             if stranger::is_one(shared.deviation) {
                 return shared.stranger.says(shared.deviation, to, channel, &message);

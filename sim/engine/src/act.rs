@@ -153,7 +153,7 @@ impl<S: Site> Run<'_, S> {
                 let why = "it needs `[hardened]` in the file, or `hardened = true` in its step";
                 Err(self.impossible(act.verb(), line, Refusal(why.to_owned())))
             }
-            Do::PublishStatement { operator, servers } => {
+            Do::PublishStatement { operator, servers, except } => {
                 let operator = self.choose_one(operator, Purpose::Install).await?;
                 if !self.site.cast().has_operator(operator) {
                     let why = format!(
@@ -163,7 +163,12 @@ impl<S: Site> Run<'_, S> {
                     return Err(self.impossible(act.verb(), line, Refusal(why)));
                 }
                 let servers = self.choose_listed(servers.as_ref()).await?;
-                self.publish_statement(operator, &servers, line).await
+                if except.is_none() {
+                    return self.publish_statement(operator, &servers, line).await;
+                }
+                let except = self.choose_listed(except.as_ref()).await?;
+                let signed = self.site.equivocate(operator, &servers, &except);
+                signed.map_err(|refusal| self.impossible(act.verb(), line, refusal))
             }
             Do::EndLogs { from } => {
                 let from = self.choose_one(from, Purpose::Install).await?;

@@ -14,6 +14,7 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use litemap::LiteMap;
+use zipnet_facts::variable::MAX_ABSENT;
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::{Place, Step};
@@ -22,6 +23,7 @@ use zipnet_sim_world::random::Random;
 use crate::swarm;
 
 mod aggregators;
+mod attacks;
 mod features;
 mod hardened;
 mod layout;
@@ -64,10 +66,19 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
     let mut random = Random::new(seed).fork("generated");
     let actions = generated.actions.0.draw(&mut |bound| random.below(bound)).get();
     let mut whole = scenario.clone();
+    let turns =
+        if generated.attacks { attacks::draw(&mut whole, random.fork("attacks")) } else { Vec::new() };
     let features =
         if generated.features { Features::draw(&mut whole, seed, &random) } else { Features::default() };
     let is_pinned = scenario.seeds.contains(&seed);
-    let mut committee = Committee { features, is_pinned, ..Committee::new(&whole, random) };
+    let mut committee = Committee { features, turns, is_pinned, ..Committee::new(&whole, random) };
+    if generated.attacks && committee.random.permille(100) {
+        committee.step(
+            "renew",
+            "Every node renews its key while all are honest.",
+            "do.wait = { for = \"2m\" }",
+        );
+    }
     for left in (0..actions).rev() {
         // The last action is always a mistake, so that every procedure has one.
         if generated.mistakes && (left == 0 || committee.random.permille(400)) {
@@ -79,6 +90,7 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
         } else if !(generated.features && committee.random.permille(400) && committee.use_feature()) {
             committee.act();
         }
+        committee.attack(left);
         committee.maintain();
         committee.perhaps_move(left);
         committee.disturb_readers(left == 0);
@@ -88,6 +100,9 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
     }
     committee.settle();
     committee.await_readers();
+    if generated.attacks {
+        committee.perhaps_roll_back(&mut whole);
+    }
     whole.generated = None;
     let steps = committee.into_steps(&whole, generated.place);
     whole.steps.extend(steps);
@@ -173,6 +188,10 @@ impl Action {
 struct Committee {
     random: Random,
     features: Features,
+    /// The attacks that are still to come.
+    turns: Vec<attacks::Turn>,
+    /// Whether the servers' floor follows their lists, so that a client that leaves must be taken off them.
+    counts_absent: bool,
     /// The numbers of the nodes that belong to the instance, by role, and whether each is up.
     up: LiteMap<(Role, u32), bool>,
     /// The nodes that can be added.
@@ -219,6 +238,8 @@ impl Committee {
         Self {
             random,
             features: Features::default(),
+            turns: Vec::new(),
+            counts_absent: main.env_of(Role::Server).get(MAX_ABSENT).is_some(),
             relays: members.iter().copied().filter(is_relay).collect(),
             readers: members.iter().copied().filter(reads).collect(),
             resuming: members.iter().copied().filter(|(role, number)| main.resumes(*role, *number)).collect(),
@@ -546,6 +567,9 @@ impl Committee {
         let Some(node) = node else { return false };
         self.leave(node);
         let (name, signal) = (name(node), self.signal());
+        if let Some(lists) = self.update_allow_lists().filter(|_| self.counts_absent) {
+            self.step("unlist", &format!("Take {name} off the allow-lists."), &format!("do = [{lists}]"));
+        }
         self.pausing(
             "quit",
             &format!("{name} leaves permanently."),
@@ -566,11 +590,8 @@ impl Committee {
         self.refused.take_if(|(_, by)| *by == server);
     }
 
-    /// Starts all nodes, and waits until the committee is complete and rounds go on.
-    fn settle(&mut self) {
-        if self.is_settled {
-            return;
-        }
+    /// Starts all nodes, and waits until rounds go on.
+    fn start_all(&mut self) {
         let down: Vec<_> = self.up.iter().filter(|(_, is_up)| !**is_up).map(|(node, _)| *node).collect();
         let mut acts = if self.is_cut { vec!["{ heal = {} }".to_owned()] } else { Vec::new() };
         acts.extend(down.iter().map(|node| format!("{{ {} }}", self.starts(*node, ""))));
@@ -582,6 +603,14 @@ impl Committee {
             if acts.is_empty() { String::new() } else { format!("do = [\n  {},\n]\n", acts.join(",\n  ")) };
         let rounds = "until.rounds-finalized = { count = 2, within = \"240s\" }";
         self.step("all-up", "Start every node that is down: rounds continue.", &format!("{acts}{rounds}"));
+    }
+
+    /// Starts all nodes, and waits until the committee is complete and rounds go on.
+    fn settle(&mut self) {
+        if self.is_settled {
+            return;
+        }
+        self.start_all();
         let (servers, clients) = (self.servers().len(), self.clients().len());
         // A client whose refusal was withdrawn without waiting stays barred for some rounds.
         let within = if self.is_pinned { 120 } else { 300 };

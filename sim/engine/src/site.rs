@@ -279,6 +279,13 @@ pub trait Site {
     /// `zipnet descriptor publish`. The error says why no node took it.
     fn publish_statement(&mut self, operator: NodeId, servers: &[NodeId]) -> Later<Result<(), String>>;
 
+    /// Like [`Site::publish_statement`], but hands the statement to every running node. Those in `except` get another one
+    /// with the same number, which keeps the operator's servers.
+    ///
+    /// # Errors
+    /// Why that is not possible here.
+    fn equivocate(&mut self, operator: NodeId, servers: &[NodeId], except: &[NodeId]) -> Result<(), Refusal>;
+
     /// Replaces a node's file of allowed clients.
     ///
     /// # Errors

@@ -81,6 +81,7 @@ mod site;
 mod start;
 mod submissions;
 mod traffic;
+mod unprompted;
 mod verification;
 
 use activity::Activity;
@@ -184,6 +185,7 @@ impl Machines {
         let borrows = |one: &Deviation| matches!(one, Deviation::ReplayEvidence | Deviation::ReflectEvidence);
         let replays = deviations.iter().any(borrows);
         let shown = if replays { Shown::noted() } else { Shown::default() };
+        let recorded = adversary::Recorded::for_deviations(&deviations);
         let (mut machines, sizes) = (Vec::new(), Sizes::of(scenario.tuning.as_ref()));
         // With the title, the same seed is not thorough in all scenarios of a suite, or in none.
         let looks = simulation.random("looks").fork(&scenario.title);
@@ -212,7 +214,14 @@ impl Machines {
                 exit: None,
                 refused: BTreeSet::new(),
                 told_to_stop: false,
-                liar: Liar::new(heard, public_data.clone(), shown.clone(), ring.clone(), remembers),
+                liar: Liar::new(
+                    heard,
+                    public_data.clone(),
+                    shown.clone(),
+                    recorded.clone(),
+                    ring.clone(),
+                    remembers,
+                ),
                 late: LateSignatures::default(),
                 archive: cast.is_archive(node).then(archive),
                 counters,

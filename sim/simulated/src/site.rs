@@ -301,6 +301,7 @@ impl Site for Machines {
         let other = others.find(|other| !self.get(*other).liar.is_lying());
         let random = self.simulation.random(&format!("lies {node}"));
         self.get(node).liar.deviate(deviation, other.map(|other| &self.get(other).liar), &random);
+        self.send_unprompted(node, deviation);
         let lies = self.get(node).liar.is_lying();
         self.collector.lies(node, self.simulation.now(), lies);
         Ok(lies)
@@ -418,8 +419,23 @@ impl Site for Machines {
         Later::Soon(Box::new(move || told.try_recv().ok().flatten()))
     }
 
+    fn equivocate(&mut self, operator: NodeId, servers: &[NodeId], except: &[NodeId]) -> Result<(), Refusal> {
+        let machines = &self.machines;
+        let statements = self
+            .cast
+            .sign_two_statements(operator, servers, &|node| machines[node].host.address().to_string());
+        statements.iter().for_each(|it| self.collector.look(operator, self.now(), Seen::Declared(it)));
+        for (node, _) in self.cast.all().filter(|(_, member)| member.home == self.cast.get(operator).home) {
+            let Some(handle) = self.get(node).handle.clone() else { continue };
+            let statement = statements[usize::from(except.contains(&node))].clone();
+            madsim::task::spawn(async move { _ = handle.offer_statement(statement).await });
+        }
+        Ok(())
+    }
+
     fn allow_clients(&mut self, node: NodeId, clients: BTreeSet<PeerId>) -> Result<(), Stop> {
         if let Some(handle) = &self.get(node).handle {
+            self.collector.look(node, self.simulation.now(), Seen::AllowsClients(&clients));
             handle.allow_clients(clients);
         }
         Ok(())

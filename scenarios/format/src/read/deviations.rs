@@ -58,6 +58,7 @@ pub(super) fn lacks(
         | D::TakeBackAggregate
         | D::TakeBackParticipant
         | D::TakeBackRecord
+        | D::ReplayApprovals
         | D::ForgeGroupProof => (is_server && deployment.servers > 1, "one of several servers"),
         // Both copy the key of another node of the same role.
         D::CopyServerKey | D::CopyClientKey => {
@@ -66,6 +67,7 @@ pub(super) fn lacks(
         D::ExcludeClient | D::InventCommittee | D::WithholdRecords | D::WithholdRepeats => {
             (is_aggregator, "an aggregator")
         }
+        D::ReplayBundles | D::SendJunkHeaders => (is_aggregator, "an aggregator"),
         // A server accepts what such an aggregator sends.
         D::SingleParticipant | D::ForgeParticipants | D::DropFromRepeats => {
             (is_aggregator || is_server && has(Role::Aggregator, &[deviation]), "an aggregator")

@@ -317,7 +317,7 @@ fn act_fits(reader: &mut Reader<'_>, call: &Value<'_>, act: &Do) {
             expect_role(Role::Client, &client.0);
             expect_role(Role::Server, &node.0);
         }
-        Do::PublishStatement { operator, servers } => {
+        Do::PublishStatement { operator, servers, .. } => {
             expect_role(Role::Server, slice::from_ref(operator));
             expect_role(Role::Server, servers.as_ref().map_or(&[], |servers| &servers.0));
         }

@@ -39,7 +39,7 @@ const DEVIATIONS: [(Role, &str); 11] = [
 const PINNED_DEVIATIONS: usize = 8;
 
 /// Pinned seeds do not draw the last one.
-const RELAY_DEVIATIONS: [&str; 6] = [
+pub(super) const RELAY_DEVIATIONS: [&str; 6] = [
     "exclude-client",
     "single-participant",
     "forge-participants",

@@ -24,12 +24,24 @@ impl Operators {
         active.count() > self.0.len() / 2
     }
 
-    /// The action that publishes an operator's servers, together with `extra`.
-    fn statement(&self, operator: (Role, u32), extra: Option<(Role, u32)>) -> String {
+    /// The action that publishes an operator's servers.
+    fn statement(&self, operator: (Role, u32)) -> String {
+        self.statement_with(operator, None, &[])
+    }
+
+    /// The same together with `extra`, except that the nodes `except` get it without.
+    fn statement_with(
+        &self,
+        operator: (Role, u32),
+        extra: Option<(Role, u32)>,
+        except: &[(Role, u32)],
+    ) -> String {
         let servers: Vec<_> = self.0[&operator].iter().copied().chain(extra).collect();
-        let servers =
-            if servers.is_empty() { String::new() } else { format!(", servers = {}", names(&servers)) };
-        format!("{{ publish-statement = {{ operator = \"{}\"{servers} }} }}", name(operator))
+        let list = |key: &str, nodes: &[(Role, u32)]| {
+            if nodes.is_empty() { String::new() } else { format!(", {key} = {}", names(nodes)) }
+        };
+        let (servers, except) = (list("servers", &servers), list("except", except));
+        format!("{{ publish-statement = {{ operator = \"{}\"{servers}{except} }} }}", name(operator))
     }
 }
 
@@ -42,7 +54,7 @@ impl Committee {
         let chosen = if grows_largest { all.max_by_key(size) } else { all.min_by_key(size) };
         let (&operator, servers) = chosen.expect("a descriptor has operators");
         servers.insert(server);
-        let act = operators.statement(operator, None);
+        let act = operators.statement(operator);
         self.pausing("pin", &format!("The operator of {} names {}.", name(operator), name(server)), &act);
     }
 
@@ -53,18 +65,24 @@ impl Committee {
             .0
             .iter_mut()
             .find_map(|(operator, servers)| servers.remove(&server).then_some(*operator));
-        let act = operators.statement(own.expect("every server has an operator"), None);
+        let act = operators.statement(own.expect("every server has an operator"));
         self.pausing("unpin", &format!("The operator of {} stops naming it.", name(server)), &act);
     }
 
     /// An operator names a server that does not run, so that clients decline, and then corrects its statement.
     pub(super) fn misname(&mut self) {
+        self.misname_except(&[]);
+    }
+
+    /// The same, but these nodes get a correct statement under the number of the wrong one.
+    pub(super) fn misname_except(&mut self, except: &[(Role, u32)]) {
         self.prepare();
         let absent = self.a_spare(Role::Server);
         let operators = self.operators.as_ref().expect("the scenario is hardened");
         let all: Vec<_> = operators.0.keys().copied().collect();
         let operator = *self.random.pick(&all).expect("a descriptor has operators");
-        let (wrong, right) = (operators.statement(operator, absent), operators.statement(operator, None));
+        let (wrong, right) =
+            (operators.statement_with(operator, absent, except), operators.statement(operator));
         let seconds = if self.is_hurried { 0 } else { self.random.range(1, 40) };
         self.pausing(
             "statement",
@@ -80,7 +98,7 @@ impl Committee {
     /// Every operator publishes its servers again.
     pub(super) fn republish(&mut self) {
         let Some(operators) = &self.operators else { return };
-        let acts = Vec::from_iter(operators.0.keys().map(|operator| operators.statement(*operator, None)));
+        let acts = Vec::from_iter(operators.0.keys().map(|operator| operators.statement(*operator)));
         self.pausing("republish", "Every operator publishes a statement with its servers.", &acts.join(", "));
     }
 
@@ -139,11 +157,11 @@ impl Committee {
             .map(|_| format!("{{ allow-servers = {{ node = {servers}, servers = {servers} }} }}"))
     }
 
-    fn list_keepers(&self) -> Vec<(Role, u32)> {
+    pub(super) fn list_keepers(&self) -> Vec<(Role, u32)> {
         self.up.keys().copied().filter(|node| node.0 != Role::Client).collect()
     }
 
-    fn allow(&self, nodes: &[(Role, u32)], except: Option<(Role, u32)>) -> String {
+    pub(super) fn allow(&self, nodes: &[(Role, u32)], except: Option<(Role, u32)>) -> String {
         let clients = self.up.keys().copied().filter(|node| self.is_client(*node) && Some(*node) != except);
         let (nodes, clients) = (names(nodes), names(&Vec::from_iter(clients)));
         format!("{{ allow-clients = {{ node = {nodes}, clients = {clients} }} }}")

@@ -15,7 +15,8 @@ use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::types::instance::Instance;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
-    AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, DESCRIPTOR, INSTANCE, MIN_PARTICIPANTS, SERVERS, UNIVERSE,
+    AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, DESCRIPTOR, INSTANCE, MAX_ABSENT, MIN_PARTICIPANTS,
+    SERVERS, UNIVERSE,
 };
 use zipnet_node::descriptor::Descriptor;
 use zipnet_scenarios_format::Scenario;
@@ -67,7 +68,13 @@ impl Cast {
             if founds && member.role != Role::Client && !self.is_relay(node) {
                 hardening.founders.insert(node, member.peer);
             }
-            if !self.reads(node) {
+            let counts_absent =
+                deployment.env_of(Role::Server).get(MAX_ABSENT).is_some_and(|it| !it.is_empty());
+            if member.role == Role::Client && counts_absent {
+                // A spare identity would count as an absent client.
+                let is_member = self.starts(node) && !self.reads(node);
+                hardening.prepared.extend(is_member.then_some((member.role, member.peer)));
+            } else if !self.reads(node) {
                 let spare = peer_of(&self.fresh_secret(node, 1));
                 hardening.prepared.extend([(member.role, member.peer), (member.role, spare)]);
             }
@@ -218,6 +225,21 @@ impl Cast {
         let sequence = *signed.and_modify(|count| *count += 1).or_insert(1) + 1;
         let servers = Vec::from_iter(servers.iter().map(|server| (*server, self.peer(*server))));
         self.statement(operator, sequence, &servers, address)
+    }
+
+    /// The operator's next statement, and another one with the same number that keeps its servers.
+    pub fn sign_two_statements(
+        &mut self,
+        operator: NodeId,
+        servers: &[NodeId],
+        address: &dyn Fn(NodeId) -> String,
+    ) -> [Statement; 2] {
+        let own =
+            self.statements(self.get(operator).home).into_iter().filter(|(first, _)| *first == operator);
+        let kept = Vec::from_iter(own.flat_map(|(_, servers)| servers).map(|it| (it, self.peer(it))));
+        let next = self.sign_statement(operator, servers, address);
+        let other = self.statement(operator, next.declares.sequence, &kept, address);
+        [next, other]
     }
 
     /// Adds these last records to all later statements. Returns the operators of a node's instance, each with its
