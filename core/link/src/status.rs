@@ -5,14 +5,16 @@
 //!
 //! - `server`, `aggregator`, `relay`, `client`, `reader`: the state of each role; `common`, `round`: what they share
 //! - `node_view`: the conversions; `view`: the flat form
-//! - `cause`: why rounds do not finish; `notes`: other warnings
+//! - `cause`: why rounds do not finish; `notes`, `damage`: other warnings; `anonymity`: what protects a message
 //! - `table`: the text rendering; `nodes`: the table of all nodes
 //! - [`own_rounds`]: how roles other than the server measure progress
 
 mod aggregator;
+mod anonymity;
 mod cause;
 mod client;
 mod common;
+mod damage;
 mod node_view;
 mod nodes;
 mod notes;
@@ -39,11 +41,13 @@ use zipnet_facts::fact::Name;
 #[doc(hidden)]
 pub use self::Diagnostic as Matter;
 pub use self::aggregator::AggregatorView;
+use self::anonymity::anonymity;
 pub(crate) use self::cause::diagnose;
 use self::cause::text::names;
 pub use self::cause::{Cause, causes};
 pub use self::client::{ClientView, Declined, Floors, RoutingView};
 pub use self::common::CommonView;
+pub use self::damage::RecentDamage;
 pub use self::node_view::NodeView;
 pub use self::nodes::{NodeStatus, Nodes};
 use self::notes::notes;
@@ -102,6 +106,8 @@ pub struct Status {
     pub causes: Vec<Diagnostic>,
     /// What an operator should know although rounds may finish.
     pub notes: Vec<Diagnostic>,
+    /// Among how many clients a message hides and who can identify its author, in one sentence.
+    pub anonymity: String,
     /// Seconds since the start.
     pub uptime_s: u64,
     /// The id of a server's committee, derived from the instance, the committee secret and the machine signature.
@@ -126,6 +132,14 @@ pub struct Status {
     pub refusals: BTreeMap<String, usize>,
     /// The participant floor.
     pub min_participants: u32,
+    /// The number of clients in a server's `ZIPNET_ALLOWED_CLIENTS`, if that is set.
+    pub listed_clients: Option<u32>,
+    /// How many listed clients a server's `ZIPNET_MAX_ABSENT` allows to be absent, if that is set.
+    pub max_absent: Option<u32>,
+    /// In how many consecutive first rounds a client has taken part. It is 0 after any absence.
+    pub rounds_in_a_row: Option<u64>,
+    /// A client's `ZIPNET_SEND_DELAY`.
+    pub send_delay: Option<u32>,
     /// The roster floor, if a registered server sets `ZIPNET_MIN_SERVERS`.
     pub min_servers: Option<u32>,
     /// The number of the open round.
@@ -195,15 +209,13 @@ impl EvidenceStatus {
     }
 }
 
-impl Status {
-    /// Derives the status from a view.
+impl ServerStatus {
+    /// The table of servers in the status of this view.
     #[must_use]
-    pub fn of(view: &View) -> Self {
-        let node = NodeView::from(view);
-        let causes: Vec<_> = diagnose(&node).iter().map(Diagnostic::of).collect();
+    pub fn table(view: &View) -> Vec<Self> {
         let mut all: BTreeSet<PeerId> = view.known_servers().collect();
         all.extend(view.servers.keys());
-        let servers = all.iter().map(|peer| ServerStatus {
+        let servers = all.iter().map(|peer| Self {
             server: peer.short(),
             peer: peer.to_string(),
             leader: view.leader == Some(*peer),
@@ -228,6 +240,17 @@ impl Status {
             linked: view.answers(peer),
             in_roster: view.roster.contains(peer),
         });
+        servers.collect()
+    }
+}
+
+impl Status {
+    /// Derives the status from a view.
+    #[must_use]
+    pub fn of(view: &View) -> Self {
+        let node = NodeView::from(view);
+        let causes: Vec<_> = diagnose(&node).iter().map(Diagnostic::of).collect();
+        let is_client = matches!(node, NodeView::Client(_));
         Self {
             instance: view.instance.clone(),
             parameters: view.params,
@@ -240,13 +263,14 @@ impl Status {
             ready: causes.is_empty(),
             causes,
             notes: notes(&node),
+            anonymity: anonymity(&node),
             uptime_s: view.uptime.as_secs(),
             group: view.group.map(|group| group.to_string()),
             log: view.log.map(|log| log.to_string()),
             members_settled: view.members_settled,
             votes: view.votes,
             leader: view.leader.map(|leader| leader.short()),
-            servers: servers.collect(),
+            servers: ServerStatus::table(view),
             evidence: view.evidence.iter().map(EvidenceStatus::of).collect(),
             aggregator: view.aggregator.map(|aggregator| aggregator.short()),
             clients: view.clients,
@@ -256,6 +280,10 @@ impl Status {
                 .map(|(server, clients)| (server.to_string(), clients.len()))
                 .collect(),
             min_participants: view.min_participants,
+            listed_clients: view.listed_clients,
+            max_absent: view.max_absent,
+            rounds_in_a_row: is_client.then_some(view.rounds_in_a_row),
+            send_delay: is_client.then_some(view.send_delay),
             min_servers: view.min_servers,
             open_round: view.open.as_ref().map(|open| open.round.0),
             awaits: node.round().and_then(|round| awaited(round, view.aggregator)),
@@ -303,6 +331,7 @@ fn awaited(round: &RoundView, aggregator: Option<PeerId>) -> Option<String> {
         },
         Awaits::Partials(from) => format!("waiting for the partial of {}", names(from)),
         Awaits::Servers(from) => format!("waiting for {} to append the aggregate to the log", names(from)),
+        Awaits::LongerDeadline => "abandoned at its deadline".to_owned(),
     })
 }
 

@@ -11,6 +11,7 @@ use zipnet_core::committee::Transition;
 use zipnet_core::machine::Report;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::time::Time;
+use zipnet_core::wire::broadcast::Damage;
 
 use crate::consensus;
 use crate::event::{Decoding, Event, Holds};
@@ -32,6 +33,8 @@ const COMMITTED_INDEX: &str = "mosaik_groups_committed_index";
 const FINALIZED: &str = "zipnet_rounds_finalized_total";
 const OPENED: &str = "zipnet_rounds_opened_total";
 const ABANDONED: &str = "zipnet_rounds_abandoned_total";
+const SATURATED: &str = "zipnet_rounds_saturated_total";
+const SPOILED: &str = "zipnet_rounds_spoiled_total";
 const PARTIALS: &str = "zipnet_partials_submitted_total";
 const CLIENTS: &str = "zipnet_client_registry_size";
 const CLIENTS_REFUSED: &str = "zipnet_clients_refused_total";
@@ -117,6 +120,8 @@ const TABLE: &[(&str, Kind, &str)] = &[
     (ABANDONED, Kind::Counter, "Rounds abandoned."),
     (FINALIZED, Kind::Counter, "Rounds finalized."),
     (OPENED, Kind::Counter, "Rounds opened."),
+    (SATURATED, Kind::Counter, "Rounds that were too full to deliver much, through overload or noise."),
+    (SPOILED, Kind::Counter, "Rounds with noise that no load of honest clients explains."),
     (SERVERS, Kind::Gauge, "Registered servers that have not departed."),
 ];
 
@@ -176,7 +181,7 @@ pub struct BuildInfo {
 }
 
 impl Metrics {
-    /// Creates the metrics with all counters at zero. `min_participants` is a server's minimum for a round.
+    /// Creates the metrics with all counters at zero. `min_participants` is a server's configured floor.
     #[must_use]
     pub fn new(
         now: Time,
@@ -212,7 +217,7 @@ impl Metrics {
                 {
                     metrics.set(name, 0);
                 }
-                for name in [PARTICIPANTS, ROSTER, ROSTER_LIVE] {
+                for name in [PARTICIPANTS, ROSTER, ROSTER_LIVE, SATURATED, SPOILED] {
                     metrics.set(name, 0);
                 }
             }
@@ -231,6 +236,9 @@ impl Metrics {
         match event {
             Event::Core(report) => self.report(now, report),
             Event::Decoded(decoding) => self.decoded(decoding),
+            Event::Damaged(Damage::Spoiled) => self.add(SPOILED, Labels::new()),
+            Event::Damaged(Damage::Saturated) => self.add(SATURATED, Labels::new()),
+            Event::FloorChanged(floor) => self.set(MIN_PARTICIPANTS, (*floor).into()),
             Event::Consensus(event) => self.consensus(event),
             Event::Restored { index, .. } => self.committed(*index),
             Event::Holds(Holds { servers, clients, roster }) => {
@@ -683,7 +691,7 @@ mod tests {
 
     /// The metrics of a server that has seen a wide range of events.
     fn busy() -> Metrics {
-        let mut metrics = Metrics::new(Time(0), "acme.mainnet", peer(1), &build(Role::Server), Some(2));
+        let mut metrics = Metrics::new(Time(0), "acme.mainnet", peer(1), &build(Role::Server), Some(1));
         let leader = RaftId { peer: peer(1), store: StoreId(1) };
         let events = [
             Event::Restored { index: 5, clients: 3, servers: vec![peer(1), peer(2)] },
@@ -730,6 +738,10 @@ mod tests {
             decoded(Verdict::Delivered, true, false),
             decoded(Verdict::Full, false, true),
             decoded(Verdict::Garbled, false, false),
+            Event::Damaged(Damage::Saturated),
+            Event::Damaged(Damage::Saturated),
+            Event::Damaged(Damage::Spoiled),
+            Event::FloorChanged(2),
             Event::Consensus(consensus::Event::Applied { index: 16, term: 1, digest: Digest([0; 32]) }),
         ];
         for (second, event) in events.iter().enumerate() {

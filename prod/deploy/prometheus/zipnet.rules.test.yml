@@ -226,6 +226,24 @@ tests:
         eval_time: 20m
         exp_samples: [{labels: '{instance_name="acme"}', value: 1}]
 
+  - name: one instance has noise, one is overloaded, and one has a little of both
+    interval: 15s
+    input_series:
+      - {series: 'up{job="zipnet",instance="calm:9100"}', values: '1x80'}
+      - {series: 'zipnet_rounds_finalized_total{instance_name="noisy",instance="noisy:9100"}', values: '0+5x80'}
+      - {series: 'zipnet_rounds_spoiled_total{instance_name="noisy",instance="noisy:9100"}', values: '0+1x80'}
+      - {series: 'zipnet_rounds_finalized_total{instance_name="full",instance="full:9100"}', values: '0+5x80'}
+      - {series: 'zipnet_rounds_saturated_total{instance_name="full",instance="full:9100"}', values: '0+3x80'}
+      - {series: 'zipnet_rounds_finalized_total{instance_name="calm",instance="calm:9100"}', values: '0+5x80'}
+      - {series: 'zipnet_rounds_spoiled_total{instance_name="calm",instance="calm:9100"}', values: '0x60 5x20'}
+      - {series: 'zipnet_rounds_saturated_total{instance_name="calm",instance="calm:9100"}', values: '0+2x80'}
+    promql_expr_test:
+      - expr: count by (alertname, instance_name) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="ZipnetRoundsSpoiled", instance_name="noisy"}', value: 1}
+          - {labels: '{alertname="ZipnetRoundsSaturated", instance_name="full"}', value: 1}
+
   - name: rounds take almost as long as they may
     interval: 15s
     input_series:

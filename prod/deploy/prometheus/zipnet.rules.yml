@@ -140,9 +140,33 @@ groups:
         annotations:
           summary: "{{ $labels.instance_name }}: series keep ending early, and their undelivered messages are lost"
           action: >-
-            Lower the load, or choose a larger vector. `round abandoned` lines point to clients that miss repeats, and the
-            verdict `garbled` to a participant that spoils rounds.
+            Lower the load, or choose a larger vector. `round abandoned` lines point to clients that miss repeats. If
+            ZipnetRoundsSpoiled fires too, the cause is noise and not load.
           runbook: docs/operating/layouts.md
+
+      - alert: ZipnetRoundsSpoiled
+        expr: |
+          max by (instance_name) (increase(zipnet_rounds_spoiled_total[10m])) / zipnet:rounds_finalized:increase10m > 0.1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance_name }}: noise spoils {{ $value | humanizePercentage }} of the rounds"
+          action: >-
+            A client or another node disrupts rounds, and may be the only one that can read them. Ask the members to stop
+            publishing and to keep their clients running, then search for it.
+          runbook: docs/procedures/find-a-disruptor.md
+
+      - alert: ZipnetRoundsSaturated
+        expr: |
+          max by (instance_name) (increase(zipnet_rounds_saturated_total[10m])) / zipnet:rounds_finalized:increase10m > 0.5
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance_name }}: {{ $value | humanizePercentage }} of the rounds are too full to deliver their messages"
+          action: Lower the load, or choose a larger vector. If few members publish, the cause is noise, so search for its source.
+          runbook: docs/procedures/find-a-disruptor.md
 
       # 12 s is the last bucket below the default deadline of 15 s.
       - alert: ZipnetRoundsSlow
@@ -230,7 +254,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance_name }}: {{ $value }} clients are registered, fewer than a round needs"
-          action: Start clients, or find out why they do not reach the aggregator. Do not lower the floor for it.
+          action: The aggregator's `zipnet status` names the absent clients. Ask their members to start them. Do not lower the floor for it.
           runbook: docs/procedures/diagnose-stalled-rounds.md
 
   # The log line `refused peer=… reason=…` names the peer. Any host that reaches the port can trigger the alerts about

@@ -4,6 +4,7 @@
 //! a missing or miscounted fact, through which alerts would disagree with the status that operators see.
 
 mod counters;
+pub(crate) mod noise;
 
 use litemap::LiteMap;
 use zipnet_core::types::time::Time;
@@ -21,6 +22,8 @@ pub struct Gauges {
     wrong: LiteMap<(usize, &'static str), Time>,
     /// The counters of each node's latest process.
     counters: LiteMap<usize, Counters>,
+    /// Whether any node has been Byzantine.
+    is_byzantine: bool,
     cases: u64,
 }
 
@@ -40,6 +43,10 @@ impl Property for Gauges {
         }
         if let (Seen::Misreports(what), false) = (seen, subject.liar) {
             return Err(format!("{} answers a query with {what}", subject.name));
+        }
+        self.is_byzantine |= subject.liar || matches!(seen, Seen::Deviates);
+        if let Some(counters) = self.counters.get_mut(&subject.node) {
+            counters.noise.see(seen, self.is_byzantine);
         }
         match (seen, self.counters.get_mut(&subject.node)) {
             (Seen::Configured(config), _) => {

@@ -105,6 +105,11 @@ impl Statuses {
             }
             Seen::Fact(Fact::AggregateForwarded { round, .. }) if self.faults.simulated => {
                 self.forwarded.insert(*round);
+                let is_own = |it: &&Opening| (it.round, it.aggregator) == (*round, subject.peer);
+                let mut logs = self.openings.values().filter(is_own).map(|it| (it.log, now));
+                if let Some(own) = self.processes.get_mut(&subject.node) {
+                    own.forwarded = logs.next().filter(|_| logs.next().is_none());
+                }
             }
             // A server that changes its log starts again within its process, and a stopping node reports nothing new.
             Seen::Started(_)
@@ -126,6 +131,7 @@ impl Statuses {
         }
         let Some(own) = self.processes.get_mut(&subject.node) else { return Ok(()) };
         own.see(now, seen);
+        own.noise.see(seen, self.faults.byzantine);
         own.progress.see(now, seen).map_err(|text| ("progress", text))?;
         match seen {
             Seen::Fact(Fact::Stalled { causes }) if subject.role != Role::Server => {

@@ -27,6 +27,8 @@ pub struct AggregatorView {
     pub untrusted_round: Option<Round>,
     /// How many clients have declined the newest round, by reason.
     pub declines: Vec<(Refused, u32)>,
+    /// The listed or registered clients that the last attempt at a round lacked.
+    pub absent: Vec<PeerId>,
     /// The configured relays, each with its number of clients if it is linked and accepted.
     pub relays: Vec<(PeerId, Option<usize>)>,
     /// The newest finalized rounds, oldest first.

@@ -193,11 +193,13 @@ pub enum Cause {
     UntrustedRoster(Round),
     /// Since the opening of this round, the log contradicts the state that a server has computed from it.
     Diverged(Round),
+    /// Linked nodes have missed a round deadline that is too short to blame them for it.
+    DeadlineTooShort,
 }
 
 impl Cause {
     /// All names, in the order of the documentation.
-    pub const NAMES: [&'static str; 46] = [
+    pub const NAMES: [&'static str; 47] = [
         "not-in-committee",
         "no-quorum",
         "election",
@@ -244,6 +246,7 @@ impl Cause {
         "no-usable-relay",
         "untrusted-roster",
         "diverged",
+        "deadline-too-short",
     ];
 
     /// The stable name used in metrics, scripts and scenarios.
@@ -296,6 +299,7 @@ impl Cause {
             Self::NoUsableRelay(_) => "no-usable-relay",
             Self::UntrustedRoster(_) => "untrusted-roster",
             Self::Diverged(_) => "diverged",
+            Self::DeadlineTooShort => "deadline-too-short",
         }
     }
 
@@ -345,6 +349,7 @@ impl Cause {
             | Self::StrangersOnly
             | Self::UntrustedRoster(_)
             | Self::Diverged(_)
+            | Self::DeadlineTooShort
             | Self::NoHeader
             | Self::ConnectTimeout { .. }
             | Self::NoAggregatorKnown
@@ -415,6 +420,7 @@ mod tests {
             Cause::NoUsableRelay(vec![peer(8)]),
             Cause::UntrustedRoster(round),
             Cause::Diverged(round),
+            Cause::DeadlineTooShort,
         ]
     }
 

@@ -28,6 +28,10 @@ pub struct ClientView {
     pub is_unpinned: bool,
     /// The participant floors, once the client has taken part in a round.
     pub floors: Option<Floors>,
+    /// In how many consecutive first rounds the client has taken part. It is 0 after any absence.
+    pub rounds_in_a_row: u64,
+    /// The client's `ZIPNET_SEND_DELAY`.
+    pub send_delay: u32,
     /// The roster of the last round.
     pub roster: Vec<PeerId>,
     /// The last header, if the client has declined it.

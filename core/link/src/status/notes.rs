@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use zipnet_core::types::id::{LogId, PeerId, Round};
 use zipnet_core::types::refused::Refused;
-use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS};
+use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS, MAX_ABSENT};
 
 use super::Diagnostic;
 use super::aggregator::AggregatorView;
@@ -15,6 +15,9 @@ use super::reader::ReaderView;
 use super::server::{AggregatorChoice, Exclusions, ServerView};
 use crate::committee::members::ServerState;
 use crate::config::Warning;
+
+/// How many absent clients a note names.
+const ABSENT_NAMED_MAX: usize = 16;
 
 pub(super) fn notes(view: &NodeView) -> Vec<Diagnostic> {
     let warnings = view.common().warnings.iter();
@@ -58,6 +61,15 @@ impl Notes {
 }
 
 fn of_server(view: &ServerView, notes: &mut Notes) {
+    notes.0.extend(view.damage.note());
+    if let Some(listed) = view.listed_clients.filter(|listed| *listed < view.round.min_participants) {
+        let text = format!(
+            "the participant floor is {}, but {ALLOWED_CLIENTS} lists only {listed} clients, so this server can \
+             finish no round: check that the list is complete",
+            view.round.min_participants
+        );
+        notes.add("floor-exceeds-list", &[], text);
+    }
     of_voters(view, notes);
     of_aggregator_choice(view, notes);
     let risk = "as the leader, this server admits any server with the committee secret";
@@ -190,6 +202,17 @@ fn of_aggregator(view: &AggregatorView, notes: &mut Notes) {
         }
     }
     notes.client_list_missing(&view.with_client_list);
+    if !view.absent.is_empty() {
+        let (named, others) = view.absent.split_at(view.absent.len().min(ABSENT_NAMED_MAX));
+        let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+        let text = format!(
+            "clients absent from the last round: {}{more}. Ask these members over another channel to start or \
+             reconnect their clients. An aggregator or the network can make any client look absent, so remove a \
+             member or raise {MAX_ABSENT} only after its answer",
+            Vec::from_iter(named.iter().map(PeerId::short)).join(", ")
+        );
+        notes.add("clients-absent", named, text);
+    }
     // While rounds stall, a cause reports the declines.
     if !view.common.progress.is_stalled() {
         for (reason, clients) in view.declines.iter().filter(|(reason, _)| *reason != Refused::NotInRegistry)

@@ -91,6 +91,8 @@ pub enum Awaits {
     Partials(Vec<PeerId>),
     /// These servers have not appended the aggregate to the log. A server lists only the leader.
     Servers(Vec<PeerId>),
+    /// The round was abandoned under a deadline that healthy nodes can miss, and every node that it lacked is linked.
+    LongerDeadline,
 }
 
 /// The last finalized round.

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use zipnet_core::types::id::{GroupId, LogId, PeerId, Round};
 
 use super::common::CommonView;
+use super::damage::RecentDamage;
 use super::round::{OpenRound, RecordView, RoundView};
 use crate::committee::founding::{Step, is_majority_lost};
 use crate::committee::members::ServerState;
@@ -37,6 +38,12 @@ pub struct ServerView {
     pub min_servers: Option<u32>,
     /// The aggregators that the operator has chosen.
     pub aggregators: AggregatorChoice,
+    /// The participant floor that this server enforces, whatever the others do.
+    pub own_floor: u32,
+    /// The number of clients in `ZIPNET_ALLOWED_CLIENTS`, if that is set.
+    pub listed_clients: Option<u32>,
+    /// How many listed clients `ZIPNET_MAX_ABSENT` allows to be absent, if that is set.
+    pub max_absent: Option<u32>,
     /// The clients that are kept out of rounds.
     pub exclusions: Exclusions,
     /// The current round.
@@ -47,6 +54,8 @@ pub struct ServerView {
     pub unexplained_for: Duration,
     /// The number of registered clients that missed a round: the lower count of the last two records.
     pub missed_clients: u32,
+    /// Which of the latest rounds were spoiled or saturated.
+    pub damage: RecentDamage,
     /// The newest finalized rounds, oldest first.
     pub records: Vec<RecordView>,
     /// The known peers that have a server allow-list, if this server has none.

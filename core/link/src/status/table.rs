@@ -70,6 +70,10 @@ impl fmt::Display for Status {
                 _ => writeln!(f, "evidence: {peer} is refused: {refusal}")?,
             }
         }
+        // Earlier releases do not report it.
+        if !self.anonymity.is_empty() {
+            writeln!(f, "\nanonymity: {}", self.anonymity)?;
+        }
         for (title, matters) in [("not ready", &self.causes), ("note", &self.notes)] {
             if !matters.is_empty() {
                 writeln!(f)?;

@@ -3,6 +3,7 @@
 use zipnet_core::layout::coded::Code;
 use zipnet_core::types::id::{Digest, GroupId, LogId, Role, Round};
 use zipnet_core::types::refused::Refused;
+use zipnet_core::wire::broadcast::Damage;
 use zipnet_core::wire::message::Turnout;
 
 use super::*;
@@ -26,6 +27,7 @@ fn healthy() -> View {
         roster: (1..=3).map(peer).collect(),
         clients: 4,
         min_participants: 2,
+        own_floor: 2,
         finalized: Some(Finalized { round: Round(17), participants: 4, age: Duration::from_secs(2) }),
         ..lonely(Role::Server)
     }
@@ -102,10 +104,7 @@ fn a_new_disk_is_no_voter_before_it_has_the_vote() {
 #[test]
 fn causes_of_stuck_rounds_are_named_in_words() {
     let table: [(View, &str); 9] = [
-        (
-            View { clients: 1, ..healthy() },
-            "too few clients: 1 registered, but ZIPNET_MIN_PARTICIPANTS requires 2",
-        ),
+        (View { clients: 1, ..healthy() }, "too few clients: 1 registered, but the participant floor is 2"),
         (
             View { leader: None, linked: BTreeSet::new(), ..healthy() },
             "no leader: 1 of 3 voters are reachable and 2 are needed; not reachable: server-0202020202, \
@@ -551,6 +550,65 @@ fn a_peer_that_refuses_evidence_is_not_reported_as_down() {
     assert_eq!(status.causes[0].peers, [peer(2).to_string()]);
 }
 
+/// A healthy server after rounds with this damage, oldest first.
+fn damaged(rounds: &[Option<Damage>]) -> View {
+    let mut view = healthy();
+    rounds.iter().for_each(|damage| view.damage.push(*damage));
+    view
+}
+
+#[test]
+fn a_note_lasts_while_most_rounds_are_damaged() {
+    let (spoiled, saturated) = ([Some(Damage::Spoiled); 8], [Some(Damage::Saturated); 8]);
+    for (rounds, expected) in [
+        (spoiled[..4].to_vec(), None),
+        (spoiled[..5].to_vec(), Some("rounds-spoiled")),
+        ([&spoiled[..], &[None; 3]].concat(), Some("rounds-spoiled")),
+        ([&spoiled[..], &[None; 4]].concat(), None),
+        ([&spoiled[..4], &saturated[..1]].concat(), Some("rounds-saturated")),
+    ] {
+        let status = Status::of(&damaged(&rounds));
+        assert_eq!(
+            (status.ready, status.notes.first().map(|note| &*note.name)),
+            (true, expected),
+            "{rounds:?}"
+        );
+    }
+}
+
+#[test]
+fn a_node_claims_only_the_anonymity_that_it_can_vouch_for() {
+    let listed = |clients| View { listed_clients: Some(clients), ..healthy() };
+    let client = View { client_floors: Some((2, 8)), ..linked_client() };
+    for (view, words) in [
+        (healthy(), "this server accepts any client"),
+        (View { min_participants: 8, ..listed(12) }, "2 of the 12 listed clients (the floor does not follow"),
+        (View { own_floor: 10, max_absent: Some(2), ..listed(12) }, "10 of the 12 listed clients, less"),
+        (View { own_floor: 1, ..listed(12) }, "every reader can identify"),
+        (listed(1), "2 listed clients, once that many are listed"),
+        (View { role: Role::Aggregator, ..healthy() }, "(the last round required 2)"),
+        (lonely(Role::Aggregator), "the participants of its round, less"),
+        (client.clone(), "(this client requires 2, and its last round required 8)"),
+        (View { unpinned: true, ..client }, "this client pins no server"),
+    ] {
+        let sentence = Status::of(&view).anonymity;
+        assert!(sentence.contains(words), "{sentence}");
+    }
+    assert!(
+        notes(&listed(1))[0]
+            .starts_with("the participant floor is 2, but ZIPNET_ALLOWED_CLIENTS lists only 1")
+    );
+    assert!(notes(&listed(2)).is_empty());
+}
+
+#[test]
+fn an_aggregator_names_a_limited_number_of_absent_clients() {
+    let view = View { absent: (100..120).map(peer).collect(), ..lonely(Role::Aggregator) };
+    let [Diagnostic { peers, text, .. }] = &Status::of(&view).notes[..] else { panic!("{:?}", notes(&view)) };
+    assert_eq!((peers.len(), &peers[0]), (16, &peer(100).to_string()));
+    assert!(text.contains("7373737373 and 4 more. Ask these members over another channel"), "{text}");
+}
+
 /// A stalled node whose common fields all differ from their defaults, and from each other.
 fn populated(role: Role) -> View {
     View {
@@ -632,6 +690,10 @@ fn the_flat_and_the_typed_form_agree_for_each_role() {
         abandoned: round(17, 200, Awaits::Aggregate),
         unexplained: Duration::from_secs(10),
         missed_clients: 12,
+        own_floor: 13,
+        listed_clients: Some(14),
+        max_absent: Some(15),
+        damage: damaged(&[Some(Damage::Spoiled)]).damage,
         with_server_list: set(41),
         ..running_rounds(Role::Server)
     };
@@ -641,6 +703,7 @@ fn the_flat_and_the_typed_form_agree_for_each_role() {
         untrusted_round: Some(Round(19)),
         declines: vec![(Refused::PinMissing, 2)],
         relays: vec![(peer(8), Some(3))],
+        absent: vec![peer(42)],
         ..running_rounds(Role::Aggregator)
     };
     let relaying = Some(Relaying { clients: 3, unaccepted_by: vec![peer(8)] });
@@ -655,6 +718,8 @@ fn the_flat_and_the_typed_form_agree_for_each_role() {
         barred: true,
         unpinned: true,
         client_floors: Some((2, 3)),
+        rounds_in_a_row: 5,
+        send_delay: 6,
         min_participants: 3,
         roster: vec![peer(2)],
         declined: Some(Declined {
@@ -687,6 +752,7 @@ fn the_flat_and_the_typed_form_agree_for_each_role() {
 fn table_for_people_is_stable() {
     let mut view = View { clients: 1, open: open(Awaits::Partials(vec![peer(3)])), ..healthy() };
     view.linked.remove(&peer(3));
+    (view.listed_clients, view.max_absent) = (Some(3), Some(1));
     let expected = "\
 instance      acme.mainnet
 node          server 0101010101010101010101010101010101010101010101010101010101010101
@@ -702,7 +768,11 @@ server      vote     standing    linked  roster
 0202020202  voter    registered  yes     yes     leads
 0303030303  voter    registered  no      yes
 
-not ready: too few clients: 1 registered, but ZIPNET_MIN_PARTICIPANTS requires 2
+anonymity: if its author pins this server, a message hides among at least 2 of the 3 listed clients, less the \
+dishonest ones; the author can be identified by all its pinned servers together, by all other participants \
+together, or by comparing many rounds
+
+not ready: too few clients: 1 registered, but the participant floor is 2
 
 note: server 0303030303 is not reachable and did not announce its departure; its vote still counts
 ";
@@ -750,7 +820,7 @@ fn data_for_scripts_is_stable() {
     assert_eq!(json["open_round"], serde_json::Value::Null);
     assert_eq!(json["parameters"]["num_slots"], 64);
     let names: Vec<_> = json.as_object().unwrap().keys().map(String::as_str).collect();
-    assert_eq!(names.len(), 26, "{names:?}");
+    assert_eq!(names.len(), 31, "{names:?}");
     let cause = serde_json::to_value(Diagnostic::of(&Cause::Election { far: Vec::new() })).unwrap();
     assert_eq!((&cause["name"], &cause["peers"]), (&"election".into(), &serde_json::json!([])));
 }

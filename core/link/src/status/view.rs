@@ -11,6 +11,7 @@ use zipnet_core::types::refused::Refused;
 use zipnet_core::wire::message::{Record, Turnout};
 
 use super::client::Declined;
+use super::damage::RecentDamage;
 use super::round::{Finalized, OpenRound, Progress, RecordView, announced_repeat};
 use crate::committee::founding::Step;
 use crate::committee::members::{Removal, ServerState};
@@ -93,6 +94,18 @@ pub struct View {
     pub missed_clients: u32,
     /// The participant floor of a client, and that of the last round in which it took part.
     pub client_floors: Option<(u32, u32)>,
+    /// In how many consecutive first rounds a client has taken part. It is 0 after any absence.
+    pub rounds_in_a_row: u64,
+    /// A client's `ZIPNET_SEND_DELAY`.
+    pub send_delay: u32,
+    /// The listed or registered clients that an aggregator's last attempt at a round lacked.
+    pub absent: Vec<PeerId>,
+    /// The participant floor that a server enforces, whatever the others do.
+    pub own_floor: u32,
+    /// The number of clients in a server's `ZIPNET_ALLOWED_CLIENTS`, if that is set.
+    pub listed_clients: Option<u32>,
+    /// How many listed clients a server's `ZIPNET_MAX_ABSENT` allows to be absent, if that is set.
+    pub max_absent: Option<u32>,
     /// The round that a client is skipping for lack of countersignatures, and the servers that lack one.
     pub uncountersigned: Option<(Round, Vec<PeerId>)>,
     /// A reader's first round, and the log with its newest round if that is far from reaching it.
@@ -144,6 +157,8 @@ pub struct View {
     pub finalized: Option<Finalized>,
     /// The number of such rounds.
     pub finalized_count: u64,
+    /// Which of a server's latest rounds were spoiled or saturated.
+    pub damage: RecentDamage,
     /// The newest finalized rounds, oldest first.
     pub records: Vec<RecordView>,
     /// How long a round may take. A server adds its round period and deadline; other roles estimate it.
@@ -227,6 +242,12 @@ impl View {
             declines: Vec::new(),
             missed_clients: 0,
             client_floors: None,
+            rounds_in_a_row: 0,
+            send_delay: 0,
+            absent: Vec::new(),
+            own_floor: 1,
+            listed_clients: None,
+            max_absent: None,
             uncountersigned: None,
             behind_start: None,
             open: None,
@@ -252,6 +273,7 @@ impl View {
             declined: None,
             finalized: None,
             finalized_count: 0,
+            damage: RecentDamage::default(),
             records: Vec::new(),
             patience: Progress::STALL_AFTER,
             strangers_only: false,

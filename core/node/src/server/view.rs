@@ -37,7 +37,8 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for ServerDriver<W, C> {
     }
 
     fn node_view(&self, node: &Node<W, C>, now: Time) -> Option<NodeView> {
-        let server = &lock(&self.member).server;
+        let member = lock(&self.member);
+        let server = &member.server;
         let (committee, params) = (server.committee(), &node.own.params);
         let aggregator = committee.aggregator().map(|bundle| bundle.peer);
         let mut common = node.common_view(self.round_progress(node, server, now), aggregator);
@@ -52,6 +53,8 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for ServerDriver<W, C> {
         }
         let mut floors = committee.servers().values().filter_map(|entry| entry.bundle.floors);
         let is_floor_set = floors.any(|floors| floors.servers.is_some());
+        let listed =
+            node.config.allowed_clients.as_ref().map(|list| u32::try_from(list.len()).unwrap_or(u32::MAX));
         let records = committee.records().iter();
         let records =
             records.map(|kept| RecordView::with_params(params, &kept.record, kept.digest, kept.confirmed()));
@@ -73,10 +76,14 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for ServerDriver<W, C> {
                 appointed: server.appointed(),
                 rejects_current: aggregator.is_some_and(|it| !server.accepts_aggregator(it)),
             },
+            own_floor: server.participant_floor(),
+            listed_clients: listed,
+            max_absent: self.part.max_absent.zip(listed).map(|(most, listed)| most.of(listed)),
             exclusions: exclusions(server),
             abandoned: self.abandoned(node, server, now),
             unexplained_for: now.since(node.stalls.explained_at),
             missed_clients: missed_clients(committee, params),
+            damage: member.damage,
             records: records.collect(),
             with_server_list: node.peers_with_list(|lists| lists.servers, is_member),
             with_client_list: node.peers_with_list(|lists| lists.clients, is_member),
@@ -106,10 +113,9 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
             let linked = node.linked_listeners();
             missing.retain(|peer| *peer != self.me.peer && !linked.contains(peer));
         }
-        let awaits = match abandoned.reason {
-            Abandonment::NoAggregate if !is_fair => Awaits::Servers(missing),
-            reason => awaits(reason, missing),
-        };
+        let blames_deadline =
+            !is_fair && missing.is_empty() && abandoned.reason != Abandonment::TooFewEnvelopes;
+        let awaits = if blames_deadline { Awaits::LongerDeadline } else { awaits(abandoned.reason, missing) };
         Some(OpenRound { round: abandoned.round, age: now.since(abandoned.at), awaits })
     }
 
@@ -179,7 +185,7 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
             clients: committee.clients().len(),
             min_participants: committee
                 .participant_floor(committee.servers().keys())
-                .max(self.part.floors.participants),
+                .max(server.participant_floor()),
             turnout: server.turnout().filter(is_shown).cloned(),
             repeat: newest.and_then(|kept| announced_repeat(&node.own.params, &kept.record)),
         }

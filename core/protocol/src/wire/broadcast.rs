@@ -7,11 +7,14 @@
 //! u8 verdict ‖ u8 flags ‖ u8 dropped messages ‖ for each message: u64 entry ‖ its bytes
 //! ```
 
+mod damage;
+
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 use subtle::{Choice, ConstantTimeEq};
 
+pub use self::damage::Damage;
 use crate::crypto::tree::Tree;
 use crate::layout::coded::{Code, Decoded, ENTRIES_MAX, Entry};
 use crate::layout::params::RoundParams;

@@ -7,6 +7,7 @@ use std::path::Path;
 use clap::{Arg, ArgMatches, Command};
 use serde::Deserialize;
 use serde_json::Value;
+use zipnet_node::status::Status;
 
 use crate::error::{Outcome, bail};
 use crate::tool::node::arguments::with_format;
@@ -50,6 +51,7 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         bail!("{client} is not a peer id: expected 64 hexadecimal digits or a prefix of them");
     }
     let path = format!("/{}/{client}", if withdraw { "unrefuse" } else { "refuse" });
+    let before: Status = page(folder, "/status").await?;
     let page = order(folder, &path).await??;
     let client = page["client"].as_str().unwrap_or(client);
     terminal::to_stderr(&match (page["changed"] == true, withdraw) {
@@ -64,7 +66,23 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         ),
         (false, true) => format!("{client} was not on the list"),
     });
+    if let Some(warning) = below_floor(&before).filter(|_| page["changed"] == true && !withdraw) {
+        terminal::to_stderr(&warning);
+    }
     Ok(0)
+}
+
+/// The warning for a server whose rounds cannot spare another participant.
+fn below_floor(status: &Status) -> Option<String> {
+    // The registry already lacks the clients that were refused since the last round.
+    let present = status.finalized_participants.unwrap_or(u32::MAX).min(status.clients);
+    let floor = status.min_participants;
+    (present <= floor).then(|| {
+        format!(
+            "warning: a round needs {floor} clients, and at most {present} take part. If this client is one of \
+             them, rounds stop until you withdraw the refusal or another client joins"
+        )
+    })
 }
 
 async fn list(folder: &Path, matches: &ArgMatches) -> Outcome {
@@ -85,4 +103,19 @@ async fn list(folder: &Path, matches: &ArgMatches) -> Outcome {
     }
     terminal::to_stdout(&terminal::escape(&text));
     Ok(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_is_warned_about_if_no_participant_is_spare() {
+        for (clients, finalized_participants, warns) in
+            [(9, Some(9), false), (9, None, false), (12, Some(8), true), (8, Some(12), true)]
+        {
+            let status = Status { clients, finalized_participants, min_participants: 8, ..Status::default() };
+            assert_eq!(below_floor(&status).is_some(), warns, "{clients} {finalized_participants:?}");
+        }
+    }
 }

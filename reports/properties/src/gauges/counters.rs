@@ -8,6 +8,8 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 use zipnet_link::config::{Config, Part};
 
+use super::noise::Noise;
+
 const BUCKET: &str = "zipnet_round_duration_seconds_bucket";
 const CLIENTS: &str = "zipnet_client_registry_size";
 const FINALIZED: &str = "zipnet_rounds_finalized_total";
@@ -18,6 +20,8 @@ const MISSING: &str = "zipnet_round_envelopes_missing";
 const OPENED: &str = "zipnet_rounds_opened_total";
 const PARTIALS: &str = "zipnet_partials_submitted_total";
 const PARTICIPANTS: &str = "zipnet_round_participants";
+const SATURATED: &str = "zipnet_rounds_saturated_total";
+const SPOILED: &str = "zipnet_rounds_spoiled_total";
 const STALL_CAUSES: &str = "zipnet_round_stall_cause";
 /// The gauges that every server has from its start, and whose values the property takes from its state.
 const OF_STATE: [&str; 3] =
@@ -42,6 +46,7 @@ pub(super) struct Counters {
     durations: Vec<u64>,
     /// Whether the last coded round announced a repeat.
     awaits_repeat: bool,
+    pub(super) noise: Noise,
 }
 
 impl Counters {
@@ -53,7 +58,10 @@ impl Counters {
             Part::Server(part) => {
                 counters.is_server = true;
                 counters.minima.extend(OF_STATE.map(|name| (name, 0)));
-                counters.set("zipnet_min_participants", String::new(), part.floors.participants.into());
+                counters.minima.extend([(SATURATED, 0), (SPOILED, 0)]);
+                counters.noise = Noise::new(config.build.params);
+                // A floor that follows the list is also compared with the server's state.
+                counters.minima.insert("zipnet_min_participants", part.floors.participants.into());
                 for name in [FINALIZED, INDEX, OPENED, PARTIALS, PARTICIPANTS] {
                     counters.add(name, 0);
                 }
@@ -176,6 +184,7 @@ impl Counters {
         {
             return Err(format!("shows or lacks {name}, which exactly the servers have"));
         }
+        self.noise.check_counts(sum(SPOILED).unwrap_or(0), sum(SATURATED).unwrap_or(0))?;
         let mut logged =
             Vec::from_iter(self.values.iter().map(|((name, labels), value)| ((*name, &**labels), *value)));
         if self.is_server {

@@ -16,8 +16,9 @@ use super::{Matters, Reading, matters, same};
 /// The causes that are reported alone, or that replace others.
 const HIDING: [&str; 5] = ["catching-up", "diverged", "evidence-refused", "not-in-committee", "retired"];
 /// The causes that only a lack of rounds shows.
-const OF_STALLS: [&str; 7] = [
+const OF_STALLS: [&str; 8] = [
     "aggregator-away",
+    "deadline-too-short",
     "missing-partial",
     "no-aggregate",
     "no-broadcast",

@@ -125,7 +125,9 @@ fn of_round(view: &View, own: &Process, round: &OpenRound, due: &mut Due) {
     let (cause, missing) = match &round.awaits {
         Awaits::HeaderSignatures(missing) => ("unsigned", missing),
         Awaits::Partials(missing) => ("missing-partial", missing),
-        Awaits::Servers(missing) if missing.is_empty() => return due.each(&[(of_leader, true)]),
+        Awaits::LongerDeadline => {
+            return due.each(&[(of_leader, silent.is_some()), ("deadline-too-short", silent.is_none())]);
+        }
         Awaits::Servers(missing) => {
             return due.about("aggregate-not-applied", missing.iter().copied().collect());
         }

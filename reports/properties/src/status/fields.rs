@@ -102,6 +102,16 @@ fn check_server(Reading { now, view, own, all, .. }: &Reading<'_>, part: &Server
     {
         same("whether it knows what its abandoned round waited for", &!missing.is_empty(), &true)?;
     }
+    if view.abandoned.as_ref().is_some_and(|it| it.awaits == Awaits::LongerDeadline) {
+        same("whether its deadline is below 1 s", &true, &(part.round_deadline < Duration::from_secs(1)))?;
+    }
+    same("the number of listed clients", &view.listed_clients.map(|it| it as usize), &own.listed_clients)?;
+    same("whether its floor follows the list", &view.max_absent.is_some(), &part.max_absent.is_some())?;
+    // Other properties check that rounds reach the floor which the list requires.
+    let required = view.listed_clients.zip(view.max_absent).map_or(0, |(listed, absent)| listed - absent);
+    let floor = view.own_floor.min(required).max(part.floors.participants);
+    same("its own floor", &view.own_floor, &floor)?;
+    same("the participant floor", &view.min_participants, &view.min_participants.max(floor))?;
     if view.uptime < LATE {
         same("the voters that it has learned of a moment ago", &view.new_voters, &view.voters)?;
     }
@@ -136,6 +146,7 @@ fn check_log(Reading { view, status, own, all, .. }: &Reading<'_>, part: &Server
     let shown = view.open.as_ref().map(|open| match &open.awaits {
         Awaits::HeaderSignatures(_) => (open.round, Stage::Signatures),
         Awaits::Aggregate | Awaits::Servers(_) => (open.round, Stage::Aggregate),
+        Awaits::LongerDeadline => (open.round, Stage::Nothing),
         Awaits::Partials(_) => (open.round, Stage::Partials),
     });
     let truth = Some((opening.round, opening.stage)).filter(|_| opening.stage != Stage::Nothing);
@@ -153,7 +164,7 @@ fn check_log(Reading { view, status, own, all, .. }: &Reading<'_>, part: &Server
             same("whether a round with an aggregate lacks envelopes", &is_low, &false)?;
             same("the leader", missing, &Vec::from_iter(view.leader))
         }
-        Awaits::HeaderSignatures(_) | Awaits::Aggregate => Ok(()),
+        Awaits::HeaderSignatures(_) | Awaits::Aggregate | Awaits::LongerDeadline => Ok(()),
     }
 }
 
@@ -162,9 +173,14 @@ fn check_header(Reading { view, own, all, .. }: &Reading<'_>) -> Result<(), Stri
     let is_own = |it: &&Opening| {
         own.contributed == Some(it.round) && (own.log == Some(it.log) || it.aggregator == own.peer)
     };
-    // An aggregator's facts do not name the log.
-    let is_certain = !all.faults.byzantine && (own.log.is_some() || all.logs.len() == 1);
-    let Some(opening) = all.openings.values().find(is_own).filter(|_| is_certain) else { return Ok(()) };
+    // An aggregator forgets its header when it leaves for another log. After a change of its links it may have been
+    // there and back.
+    let is_in_log = |it: &&Opening| {
+        let has_stayed = |(log, at)| log == it.log && view.log == Some(log) && own.relinked_at <= at;
+        own.log.is_some() || all.logs.len() == 1 || own.forwarded.is_some_and(has_stayed)
+    };
+    let opening = all.openings.values().filter(is_own).find(is_in_log);
+    let Some(opening) = opening.filter(|_| !all.faults.byzantine) else { return Ok(()) };
     if opening.aggregator == own.peer && view.aggregator != Some(own.peer) && own.was_hindered {
         return Ok(());
     }

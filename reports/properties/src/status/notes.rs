@@ -45,6 +45,8 @@ pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
         Part::Client(part) => of_client(reading, part, &mut expected),
         Part::Reader(_) => of_reader(own, &mut expected),
     }
+    own.noise
+        .check_notes(shown.remove("rounds-spoiled").is_some(), shown.remove("rounds-saturated").is_some())?;
     check_lists(reading, &shown.remove("list-missing").unwrap_or_default())?;
     shown.retain(|name, _| !expected.undecided.contains(name));
     same("its notes", &shown, &expected.notes)
@@ -58,6 +60,8 @@ fn of_server(
     let voters = view.voters.len();
     expected.note("few-voters", voters == 1 || voters == 2);
     expected.note("even-voters", voters > 2 && voters % 2 == 0);
+    expected
+        .note("floor-exceeds-list", own.listed_clients.is_some_and(|it| it < view.min_participants as usize));
     expected.note("new-log-set", part.new_log);
     expected.about("vote-of-old-disk", view.old_disks.iter().copied().filter(|it| *it != own.peer));
     for voter in view.voters.iter().filter(|voter| !own.reaches(voter)) {
@@ -96,6 +100,7 @@ fn of_aggregator(
     expected: &mut Expected<'_>,
 ) {
     expected.about("standby", view.aggregator.filter(|in_use| *in_use != own.peer));
+    expected.about("clients-absent", view.absent.iter().copied().take(16));
     for relay in &part.relays {
         // A linked relay may not be accepted.
         let is_accepted = view.relays.iter().any(|(peer, clients)| peer == relay && clients.is_some());

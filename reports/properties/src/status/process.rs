@@ -4,6 +4,7 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::committee::RECORDS_KEPT;
+use zipnet_core::step::Step;
 use zipnet_core::types::id::{Digest, LogId, PeerId, Role, Round, StoreId};
 use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
@@ -11,6 +12,7 @@ use zipnet_facts::{Fact, Refusal};
 use zipnet_link::config::{Config, Part};
 
 use super::progress::Progress;
+use crate::gauges::noise::Noise;
 use crate::{Seen, Subject};
 
 #[derive(Debug)]
@@ -20,6 +22,8 @@ pub(super) struct Process {
     pub(super) part: Part,
     pub(super) has_descriptor: bool,
     pub(super) has_client_list: bool,
+    /// The number of clients on a server's current list.
+    pub(super) listed_clients: Option<usize>,
     /// The time of its last fact.
     pub(super) reported_at: Time,
     /// Whether a fault has affected it.
@@ -46,7 +50,10 @@ pub(super) struct Process {
     pub(super) applied: Applied,
     /// The last round for which it has sealed an envelope or forwarded an aggregate.
     pub(super) contributed: Option<Round>,
-    /// The log of that round, or of the last record that it has seen.
+    /// The log of an aggregator's last aggregate, if only one log can have had that round, and when it was sent.
+    pub(super) forwarded: Option<(LogId, Time)>,
+    pub(super) noise: Noise,
+    /// The log of the last envelope, or of the last record that it has seen.
     pub(super) log: Option<LogId>,
     /// The records that it has seen last, oldest first, and whether each was confirmed.
     pub(super) records: Vec<(Digest, bool)>,
@@ -137,6 +144,7 @@ impl Process {
             part: config.part.clone(),
             has_descriptor: config.descriptor.is_some(),
             has_client_list: config.allowed_clients.is_some(),
+            listed_clients: config.allowed_clients.as_ref().map(|list| list.len()),
             reported_at: Time::default(),
             was_hindered: false,
             links: BTreeMap::new(),
@@ -153,6 +161,8 @@ impl Process {
             members: None,
             applied: Applied::default(),
             contributed: None,
+            forwarded: None,
+            noise: Noise::new(config.build.params),
             log: None,
             records: Vec::new(),
             declined: None,
@@ -165,6 +175,9 @@ impl Process {
         match seen {
             Seen::Hindered { .. } => self.was_hindered = true,
             Seen::Fact(Fact::ServerRegistered { server, .. }) => self.has_registered |= *server == self.peer,
+            Seen::Step(Step::Allows(list)) => {
+                (self.listed_clients, self.reported_at) = (Some(list.len()), now)
+            }
             Seen::OpensRepeat(_) => self.applied.opens_repeat = true,
             Seen::Approves(aggregator) => (self.approved, self.reported_at) = (Some(aggregator), now),
             _ => {}

@@ -155,7 +155,8 @@ fn awaited(view: &ServerView, open: &OpenRound) -> Vec<Cause> {
     let servers = |cause: Cause, missing: &[PeerId]| [cause].into_iter().chain(cut(missing)).collect();
     let of_leader = || vec![cut(silent_leader.as_slice()).unwrap_or(Cause::NoRounds)];
     match &open.awaits {
-        Awaits::Servers(missing) if missing.is_empty() => of_leader(),
+        Awaits::LongerDeadline if silent_leader.is_some() => of_leader(),
+        Awaits::LongerDeadline => vec![Cause::DeadlineTooShort],
         Awaits::HeaderSignatures(missing) | Awaits::Partials(missing) if linked(missing).is_empty() => {
             of_leader()
         }

@@ -79,7 +79,7 @@ impl fmt::Display for Cause {
                 aggregator.short()
             ),
             Self::TooFewClients { clients, floor } => {
-                write!(f, "too few clients: {clients} registered, but ZIPNET_MIN_PARTICIPANTS requires {floor}")
+                write!(f, "too few clients: {clients} registered, but the participant floor is {floor}")
             }
             Self::UnfitClients(clients) => write!(
                 f,
@@ -121,6 +121,10 @@ impl fmt::Display for Cause {
                 "no round was finalized within the time that this server expects: see the leader's log, \
                  compare its ZIPNET_ROUND_PERIOD with this server's, and check that ZIPNET_ROUND_DEADLINE \
                  leaves time for a round",
+            ),
+            Self::DeadlineTooShort => f.write_str(
+                "rounds are abandoned, and this server's ZIPNET_ROUND_DEADLINE is below 1 s, which healthy nodes \
+                 can miss: raise it on every server",
             ),
             Self::NoAnonymity => f.write_str(
                 "no anonymity: ZIPNET_MIN_PARTICIPANTS is 1, so a round with one participant reveals its \

@@ -5,6 +5,8 @@ use alloc::vec;
 use proptest::prelude::*;
 
 use super::*;
+use crate::layout::slot::write_slot;
+use crate::types::bitmap::Bitmap;
 
 const PARAMS: RoundParams = RoundParams::coded(Code::DEFAULT);
 
@@ -70,7 +72,65 @@ fn parameters_of_both_layouts_are_read_back() {
     assert!(serde_json::from_str::<RoundParams>(&coded.replace("row_bytes", "slot_bytes")).is_err());
 }
 
+/// The record of a round with this many participants.
+fn record(params: &RoundParams, participants: u32, broadcast: Vec<u8>) -> Record {
+    let (log, round, header, previous, aggregate, chain) = Default::default();
+    Record {
+        participants: Bitmap::from_ones(participants, 0..participants).expect("the test made it"),
+        messages: Contents::read(params, &header, &broadcast).expect("the test made it").tree(),
+        servers: Vec::new(),
+        partials: Vec::new(),
+        index: 0,
+        broadcast,
+        log,
+        round,
+        header,
+        previous,
+        aggregate,
+        chain,
+    }
+}
+
+#[test]
+fn noise_spoils_a_round_unless_its_participants_could_overload_it() {
+    use Damage::{Saturated, Spoiled};
+    let slots = RoundParams::DEFAULT;
+    let noise = |garbled: usize| [vec![7; garbled * 256], vec![0; (64 - garbled) * 256]].concat();
+    let coded = |decoded| encode(&decoded, false, false);
+    let one =
+        Decoded::Delivered { entries: vec![Entry::new(1, 0)], messages: vec![(Entry::new(1, 0), vec![])] };
+    for (params, participants, broadcast, expected) in [
+        (slots, 12, noise(6), None),
+        (slots, 12, noise(7), Some(Spoiled)),
+        (slots, 127, noise(64), Some(Spoiled)),
+        (slots, 128, noise(64), Some(Saturated)),
+        (slots, 128, noise(49), Some(Saturated)),
+        (slots, 128, noise(48), None),
+        (PARAMS, 1, coded(one.clone()), None),
+        (PARAMS, 0, coded(one), Some(Spoiled)),
+        (PARAMS, 12, delivered(&[(1, b"another message was dropped")]), Some(Spoiled)),
+        (PARAMS, 12, coded(Decoded::Full(Vec::new())), Some(Saturated)),
+        (PARAMS, 127, coded(Decoded::Unreadable), Some(Spoiled)),
+        (PARAMS, 128, coded(Decoded::Unreadable), Some(Saturated)),
+        (PARAMS, 1000, coded(Decoded::Garbled), Some(Spoiled)),
+    ] {
+        let damage = Damage::of(&params, &record(&params, participants, broadcast));
+        assert_eq!(damage, expected, "{params:?} {participants}");
+    }
+}
+
 proptest! {
+    #[test]
+    fn honest_writers_spoil_no_round(writes in prop::collection::vec((0..8_u32, any::<u8>()), 0..40)) {
+        let params = RoundParams::new(8, 2, 1).expect("the test made it");
+        let (mut vector, mut writers) = (vec![0; 16], 0);
+        for (slot, byte) in writes {
+            write_slot(&params, &Digest::default(), slot, &[byte], 0xff, &mut vector);
+            writers += 1;
+        }
+        prop_assert_ne!(Damage::of(&params, &record(&params, writers, vector)), Some(Damage::Spoiled));
+    }
+
     #[test]
     fn no_bytes_panic(broadcast in prop::collection::vec(0..3_u8, 0..64)) {
         let length = |contents: Contents<'_>| contents.messages.iter().map(|it| 8 + it.payload.len()).sum::<usize>();
