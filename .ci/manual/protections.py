@@ -59,6 +59,7 @@ def _of_node(role: str, environment: dict[str, str]) -> Iterator[tuple[str, str]
     if role == "client":
         yield "descriptor-floor", str(descriptor["min_participants"])
     if role == "server":
+        yield "max-absent", setting("MAX_ABSENT")
         yield "servers", peers("ALLOWED_SERVERS")
         yield "aggregators", peers("AGGREGATOR")
 

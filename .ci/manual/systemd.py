@@ -128,6 +128,9 @@ class Systemd:
             shutil.copy(self.layout.path(source), credentials / key)
         settings = {"ZIPNET_LISTEN": "127.0.0.1:0"} | self.timing.get(name.partition("@")[0], {}) | unit.environment()
         settings |= units.assignments(self.layout.path(unit.one("EnvironmentFile")).read_text(encoding="utf-8"))
+        # A random wait of messages would look like a pause of the rounds.
+        if "ZIPNET_SEND_DELAY" in settings:
+            settings["ZIPNET_SEND_DELAY"] = "0"
         mapped = {key: self.layout.addresses(self.layout.paths(value)) for key, value in settings.items()}
         return mapped | {"CREDENTIALS_DIRECTORY": str(credentials)}
 

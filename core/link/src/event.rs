@@ -9,7 +9,7 @@ use zipnet_core::signatures::attestation::{Clearance, Rejection};
 use zipnet_core::signatures::evidence::Contradiction;
 use zipnet_core::types::id::{LogId, PeerId, RaftId, Role, Round, StoreId};
 use zipnet_core::types::refused::Refused;
-use zipnet_core::wire::broadcast::{Contents, Status, Verdict};
+use zipnet_core::wire::broadcast::{Contents, Damage, Status, Verdict};
 use zipnet_core::wire::message::{Header, Record};
 use zipnet_facts::{Change, ExitCode, Fact, Line, RoundEnd, Stall};
 
@@ -64,6 +64,10 @@ pub enum Event {
     },
     /// The round that was just finished is a coded one, with this result.
     Decoded(Decoding),
+    /// The round that was just finished was spoiled or saturated.
+    Damaged(Damage),
+    /// This server's participant floor has this value from now on. Also reported at the start.
+    FloorChanged(u32),
     /// A report about a log entry from before this process took part. Metrics do not count it.
     Past(Report),
     /// An event of the consensus layer.
@@ -296,7 +300,9 @@ impl Event {
             Self::Exiting { code, reason } => Fact::Exiting { code: *code, reason: reason.clone() },
             Self::Warned(text) | Self::FileFailed(text) => Fact::Warning { text: text.clone() },
             Self::Fatal(text) => Fact::Fatal { text: text.clone() },
-            Self::EvidenceEnding(_) | Self::Holds(_) => return None,
+            Self::EvidenceEnding(_) | Self::Holds(_) | Self::Damaged(_) | Self::FloorChanged(_) => {
+                return None;
+            }
         })
     }
 }
@@ -784,6 +790,7 @@ mod tests {
             vector_bytes: 16_384,
         }));
         events.push(Event::Holds(Holds::default()));
+        events.extend([Event::Damaged(Damage::Spoiled), Event::FloorChanged(2)]);
         events.push(Event::EvidenceEnding(BTreeMap::new()));
         events
     }

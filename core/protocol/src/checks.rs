@@ -157,6 +157,24 @@ pub enum Check {
     GapsConfirmed,
     /// A running server uses its newest server allow-list.
     ServersReloaded,
+    /// A server's participant floor follows its list of clients.
+    FloorFollowsList,
+    /// A client seals with its old round key until a header lists the new one.
+    KeysOverlap,
+    /// A server signs with its old round key until the log has the new one.
+    ServerKeysOverlap,
+    /// A client with a send delay writes only in rounds that it has drawn.
+    MessagesDelayed,
+    /// A leader takes an approval, or another signed command, only from the server that signed it.
+    ApprovalsDirect,
+    /// A client takes a refusal of its bundle only from the named aggregator or a listed relay.
+    RefusalsNamed,
+    /// Only a header with valid signatures replaces one that a client has put aside.
+    HeldVerified,
+    /// A node exits on refusals only before it was accepted, and only if most of its pinned servers refuse it.
+    MostRefuse,
+    /// Two statements of an operator under one sequence number are both forwarded and pinned.
+    StatementsCompared,
 }
 
 /// A vector that a keyring has made, with its inputs. The simulator uses it to check what a run reveals.
@@ -164,6 +182,8 @@ pub enum Check {
 pub struct Mixed<'a> {
     /// The keyring's node.
     pub peer: PeerId,
+    /// The public round key that it used, if the observer is told.
+    pub key: Option<PublicKey>,
     /// The round's header.
     pub header: &'a Header,
     /// The header's digest.

@@ -563,6 +563,12 @@ fn a_former_statement_excuses_no_signer_unless_its_servers_have_signed() {
     let former = vec![resignation(), statement(RETIRED, &[])];
     let trust = Trust { operators: Some(operators(&[])), former, ..Trust::default() };
     assert_eq!(trust.missing_signers(&unsigned), [key(PINNED).peer()]);
+
+    // The servers of two conflicting statements must all have signed.
+    let mut both = operators(&[]);
+    assert_eq!(both.merge(statement(RETIRED, &[]), &Strict), Ok(true));
+    let missing = Trust { operators: Some(both), ..Trust::default() }.missing_signers(&unsigned);
+    assert!([PINNED, RETIRED].into_iter().all(|server| missing.contains(&key(server).peer())));
 }
 
 #[test]

@@ -37,20 +37,16 @@ impl Trust {
             let mut own = self.former.iter().filter(|it| it.operator == current.operator && !it.resigns());
             own.any(|former| former.declares.servers.iter().all(has_signed))
         };
-        let statements = self.operators.iter().flat_map(Operators::active).filter(|it| !signed_earlier(it));
+        let statements = self.operators.iter().flat_map(Operators::held).filter(|it| !signed_earlier(it));
         let pins = statements.flat_map(|statement| &statement.declares.servers).chain(&self.local);
         pins.filter(|server| !has_signed(server)).copied().collect()
     }
 
     /// The logs whose last record all operators name.
     pub(crate) fn ended_logs(&self) -> Vec<LogId> {
-        let named = self
-            .operators
-            .iter()
-            .flat_map(Operators::active)
-            .take(1)
-            .flat_map(|it| it.declares.ended_logs.keys());
-        named.copied().filter(|log| self.end_of(*log).is_some()).collect()
+        let statements = self.operators.iter().flat_map(Operators::held);
+        let named = BTreeSet::from_iter(statements.flat_map(|it| it.declares.ended_logs.keys()));
+        named.into_iter().copied().filter(|log| self.end_of(*log).is_some()).collect()
     }
 
     /// The last record of a log, if all operators name it.

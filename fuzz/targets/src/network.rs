@@ -137,6 +137,7 @@ impl Node {
                     aggregator: None,
                     standbys: Vec::new(),
                     gates_clients: false,
+                    max_absent: None,
                     first_round_voters: SERVERS,
                     resend: RESEND,
                     rekey_after,

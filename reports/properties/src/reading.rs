@@ -107,8 +107,8 @@ pub struct Reading {
 #[derive(Debug, Default)]
 struct Reader {
     pins: BTreeSet<PeerId>,
-    /// The sequence number of each operator's statement that it has accepted.
-    sequences: LiteMap<PeerId, u64>,
+    /// By operator: the highest sequence number that it has accepted, and the servers of those statements.
+    sequences: LiteMap<PeerId, (u64, BTreeSet<PeerId>)>,
     wait: Duration,
     /// The time of its start, or of its last new record.
     progress: Time,
@@ -142,9 +142,12 @@ impl Log {
 impl Reading {
     /// The statements in force at a reader, without resignations.
     fn in_force<'a>(&'a self, reader: &'a Reader) -> impl Iterator<Item = &'a Statement> {
-        self.statements
-            .iter()
-            .filter(|it| !it.resigns() && reader.sequences.get(&it.operator) == Some(&it.declares.sequence))
+        self.statements.iter().filter(|it| {
+            let is_held = |(sequence, servers): &(u64, BTreeSet<PeerId>)| {
+                *sequence == it.declares.sequence && servers.is_superset(&it.declares.servers)
+            };
+            !it.resigns() && reader.sequences.get(&it.operator).is_some_and(is_held)
+        })
     }
 
     fn pins(&self, reader: &Reader) -> Vec<PeerId> {
@@ -335,14 +338,19 @@ impl Property for Reading {
         {
             owed.follow(now, fact, *log, &self.nodes);
         }
-        let mut accept = |operator: PeerId, sequence: u64| {
+        let mut accept = |operator: PeerId, sequence: u64, mut servers: BTreeSet<PeerId>| {
             let known = self.readers.entry(subject.node).or_default().sequences.entry(operator).or_default();
-            *known = sequence.max(*known);
+            match sequence.cmp(&known.0) {
+                core::cmp::Ordering::Less => {}
+                core::cmp::Ordering::Equal => known.1.append(&mut servers),
+                core::cmp::Ordering::Greater => *known = (sequence, servers),
+            }
         };
         match (seen, seen.fact()) {
             (Seen::Described { operators, .. }, _) => {
                 for statement in operators.statements() {
-                    accept(statement.operator, statement.declares.sequence);
+                    let declares = &statement.declares;
+                    accept(statement.operator, declares.sequence, declares.servers.clone());
                     if !self.statements.contains(statement) {
                         self.statements.push(statement.clone());
                     }
@@ -364,7 +372,9 @@ impl Property for Reading {
                     return Err(format!("{} {what}", subject.name));
                 }
             }
-            (_, Some(Fact::StatementAccepted { operator, sequence, .. })) => accept(*operator, *sequence),
+            (_, Some(Fact::StatementAccepted { operator, sequence, servers })) => {
+                accept(*operator, *sequence, servers.iter().copied().collect());
+            }
             (_, Some(Fact::RoundFinalized { end } | Fact::RoundApplied { end })) => {
                 self.genuine.insert(end.record, end.round);
                 self.newest = self.newest.max(end.round);

@@ -43,6 +43,7 @@ pub(crate) const RUNBOOKS: &[(&str, u32)] = &[
     ("procedures/handle-a-server-outage", 3),
     ("procedures/raise-the-participant-floor", 3),
     ("procedures/refuse-a-client", 3),
+    ("procedures/find-a-disruptor", 3),
     ("procedures/replace-the-aggregator", 3),
     ("procedures/add-a-standby-aggregator", 3),
     ("procedures/add-a-relay", 3),

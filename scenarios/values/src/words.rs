@@ -364,6 +364,12 @@ words! {
         ForgeGroupProof = "forge-group-proof",
         /// A client, or an aggregator with leaked identity keys, announces a round key that no boot key has signed.
         ForgeBootSignature = "forge-boot-signature",
+        /// A follower proposes the other servers' earlier approvals of aggregators again.
+        ReplayApprovals = "replay-approvals",
+        /// An aggregator keeps telling each client that an earlier bundle of that client supersedes its present one.
+        ReplayBundles = "replay-bundles",
+        /// An aggregator sends clients headers with invalid signatures while they await the countersignatures of a genuine one.
+        SendJunkHeaders = "send-junk-headers",
     }
 }
 
@@ -554,6 +560,12 @@ words! {
         UntrustedRoster = "untrusted-roster",
         /// A server's state differs from the leader's.
         Diverged = "diverged",
+        /// Linked nodes have missed a round deadline below 1 s.
+        DeadlineTooShort = "deadline-too-short",
+        /// The note that noise has spoiled most of a server's latest rounds.
+        RoundsSpoiled = "rounds-spoiled",
+        /// The note in which an aggregator names the absent clients.
+        ClientsAbsent = "clients-absent",
     }
 }
 
@@ -604,6 +616,9 @@ impl Deviation {
             | Self::ForgeSignatures
             | Self::ForgeGroupProof
             | Self::ForgeBootSignature
+            | Self::ReplayApprovals
+            | Self::ReplayBundles
+            | Self::SendJunkHeaders
             | Self::SayNothing => &[],
         }
     }
@@ -618,6 +633,8 @@ impl Cause {
             Self::NoLeader => vec!["no-quorum", "election"],
             // Nodes distinguish their own missing bundle from those of other nodes.
             Self::BundlesMissing => vec!["bundles-missing", "not-registered"],
+            // Earlier releases report a short deadline under this name.
+            Self::NoRounds => vec!["no-rounds", "deadline-too-short"],
             Self::AwaitingServer => vec!["unsigned", "missing-partial"],
             _ => vec![self.name()],
         }
@@ -922,6 +939,24 @@ words! {
         GapsConfirmed = "gaps-confirmed",
         /// A running server uses its newest server allow-list.
         ServersReloaded = "servers-reloaded",
+        /// A server's participant floor follows its list of clients.
+        FloorFollowsList = "floor-follows-list",
+        /// A client seals with its old round key until a header lists the new one.
+        KeysOverlap = "keys-overlap",
+        /// A server signs with its old round key until the log has the new one.
+        ServerKeysOverlap = "server-keys-overlap",
+        /// A client with a send delay writes only in rounds that it has drawn.
+        MessagesDelayed = "messages-delayed",
+        /// A leader takes an approval only from the server that signed it.
+        ApprovalsDirect = "approvals-direct",
+        /// A client takes a refusal of its bundle only from the named aggregator or a listed relay.
+        RefusalsNamed = "refusals-named",
+        /// Only a header with valid signatures replaces one that a client has put aside.
+        HeldVerified = "held-verified",
+        /// A node exits on refusals only before it was accepted, and only if most of its pinned servers refuse it.
+        MostRefuse = "most-refuse",
+        /// Two statements of an operator under one sequence number are both forwarded and pinned.
+        StatementsCompared = "statements-compared",
         /// Every loop of a node ends.
         LoopsEnd = "loops-end",
         /// A task that has nothing to do waits, instead of waking itself.
@@ -970,6 +1005,10 @@ words! {
         RoundEnvelopesMissing = "zipnet_round_envelopes_missing",
         /// Nodes whose attestation evidence will be refused unless an operator acts.
         EvidenceEnding = "zipnet_evidence_ending",
+        /// Rounds with noise that load does not explain.
+        RoundsSpoiled = "zipnet_rounds_spoiled_total",
+        /// Other rounds that were too full to deliver much.
+        RoundsSaturated = "zipnet_rounds_saturated_total",
         /// Messages and commands refused.
         Rejected = "zipnet_rejected_total",
         /// Rounds that the aggregator has folded.

@@ -9,37 +9,19 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use litemap::LiteMap;
-use zipnet_core::checks::{Check, Checks};
 use zipnet_core::committee::{self, Committee};
-use zipnet_core::crypto::key::Signature;
-use zipnet_core::layout::coded::{Code, Decoded, LotRange};
 use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::types::id::{Digest, LogId as Log, PeerId};
 use zipnet_core::wire;
 use zipnet_core::wire::message::{Aggregate, Command, Header, Partial, RecordSignature};
 use zipnet_node::consensus::codec::{Frame, Request, decode_frame};
 use zipnet_node::consensus::types::{Entry, LogId, Payload, StoredMembership, Vote};
+use zipnet_properties::authenticity::Unsigned;
 use zipnet_sim_world::decodings;
 use zipnet_sim_world::util::lock;
 
-/// The checks of the adversary's state machine: its own unsigned forgeries pass verification, and it can take a
-/// participant out of a repeat. All other rules apply.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Unsigned;
-
-impl Checks for Unsigned {
-    fn enforce(&self, check: Check) -> bool {
-        check != Check::RepeatClients
-    }
-
-    fn verify(&self, _: &PeerId, _: &[u8], _: &Signature) -> bool {
-        true
-    }
-
-    fn decode(&self, code: &Code, header: &Digest, lots: LotRange, vector: &[u8]) -> Decoded {
-        decodings::decode(code, header, lots, vector)
-    }
-}
+/// The checks of the adversary's state machine, under which its own forgeries pass.
+pub(super) const UNSIGNED: Unsigned = Unsigned(decodings::decode);
 
 /// Observes the consensus traffic of all servers of a deployment. Clones share state.
 #[derive(Clone, Default)]
@@ -144,7 +126,7 @@ impl Heard {
                 if index > self.applied
                     && let Some(config) = &self.config
                 {
-                    let mut machine = Committee::new(config.clone(), Unsigned);
+                    let mut machine = Committee::new(config.clone(), UNSIGNED);
                     if machine.restore(&snapshot).is_ok() {
                         self.machine = Some(machine);
                         self.applied = index;
@@ -170,7 +152,7 @@ impl Heard {
     /// A state for a forged snapshot: the real one, an empty one, that of another log, or the one before the newest
     /// aggregate.
     pub(super) fn made_up(&self, turn: u64) -> Option<Bytes> {
-        let mut empty = Committee::new(self.config.clone()?, Unsigned);
+        let mut empty = Committee::new(self.config.clone()?, UNSIGNED);
         Some(match turn % 4 {
             0 => self.machine.as_ref()?.snapshot().into(),
             1 => empty.snapshot().into(),
@@ -185,7 +167,7 @@ impl Heard {
     /// The state after an aggregate that lacks the first participant of the true one. No state holds the signature of an
     /// aggregate.
     pub(super) fn thinned_out(&self, round: &Opened) -> Option<Bytes> {
-        let mut machine = Committee::new(self.config.clone()?, Unsigned);
+        let mut machine = Committee::new(self.config.clone()?, UNSIGNED);
         machine.restore(round.unfolded.as_ref()?).ok()?;
         let (index, mut aggregate) = round.aggregate.clone()?;
         let others = aggregate.participants.iter_ones().skip(1);
@@ -209,7 +191,7 @@ impl Heard {
     fn advance(&mut self) {
         let (Some(config), Some(committed)) = (&self.config, self.committed) else { return };
         let config = config.clone();
-        let mut machine = self.machine.take().unwrap_or_else(|| Committee::new(config, Unsigned));
+        let mut machine = self.machine.take().unwrap_or_else(|| Committee::new(config, UNSIGNED));
         loop {
             let next = self.applied.map_or(0, |applied| applied + 1);
             if next > committed.index || !self.entries.contains_key(&next) {

@@ -759,6 +759,10 @@ impl Site for Machines<'_> {
         )
     }
 
+    fn equivocate(&mut self, _: NodeId, _: &[NodeId], _: &[NodeId]) -> Result<(), Refusal> {
+        Err(self.uncontrolled("two statements with one number".to_owned()))
+    }
+
     fn allow_clients(&mut self, node: NodeId, clients: BTreeSet<PeerId>) -> Result<(), Stop> {
         let written = self.put_file(node, zipnet_facts::variable::ALLOWED_CLIENTS, &list_text(&clients));
         written.map(drop).map_err(|reason| broken("write an allow-list", &reason))

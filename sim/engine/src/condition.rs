@@ -523,7 +523,8 @@ mod tests {
 
     #[test]
     fn whatever_a_scenario_asks_for_a_node_can_say() {
-        let notes = [&crate::story::NOTES[..], &["vote-still-counts"]].concat();
+        let others = ["vote-still-counts", "rounds-spoiled", "clients-absent"];
+        let notes = [&crate::story::NOTES[..], &others].concat();
         for (cause, word, _) in Cause::ALL {
             for name in cause.names() {
                 assert!(status::Cause::NAMES.contains(&name) || notes.contains(&name), "{word}: {name}");

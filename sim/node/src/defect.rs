@@ -109,6 +109,15 @@ const RULES: &[(Check, &str)] = &[
     (Check::ArchivesRetried, "zipnet-canary:archives-retried"),
     (Check::GapsConfirmed, "zipnet-canary:gaps-confirmed"),
     (Check::ServersReloaded, "zipnet-canary:servers-reloaded"),
+    (Check::FloorFollowsList, "zipnet-canary:floor-follows-list"),
+    (Check::KeysOverlap, "zipnet-canary:keys-overlap"),
+    (Check::ServerKeysOverlap, "zipnet-canary:server-keys-overlap"),
+    (Check::MessagesDelayed, "zipnet-canary:messages-delayed"),
+    (Check::ApprovalsDirect, "zipnet-canary:approvals-direct"),
+    (Check::RefusalsNamed, "zipnet-canary:refusals-named"),
+    (Check::HeldVerified, "zipnet-canary:held-verified"),
+    (Check::MostRefuse, "zipnet-canary:most-refuse"),
+    (Check::StatementsCompared, "zipnet-canary:statements-compared"),
 ];
 
 /// The engine reads the host's wall clock.

@@ -200,7 +200,9 @@ const fn change_name(change: &Change) -> &'static str {
 
 const fn job_name(job: &Job) -> &'static str {
     match job {
-        Job::MakeBundle { fresh_key: true, .. } => "round key",
+        Job::MakeBundle { fresh_key: true, .. } | Job::PrepareKey { .. } => "round key",
+        Job::ActivateKey { .. } => "key activation",
+        Job::SetFloor { .. } => "floor change",
         Job::MakeBundle { .. } => "bundle",
         Job::ForgetKey => "key erasure",
         Job::SignHeader { .. } => "header signature",
@@ -216,6 +218,7 @@ const fn job_name(job: &Job) -> &'static str {
         Job::SignAggregate { .. } => "aggregate signature",
         Job::SignBatch { .. } => "batch signature",
         Job::Delegate { .. } => "delegation",
+        Job::TossCoin { .. } => "coin",
         Job::Seal { .. } | Job::SealCoded { .. } => "envelope",
     }
 }

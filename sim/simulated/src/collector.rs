@@ -230,6 +230,7 @@ impl Collector {
         let is_live = |server: &&PeerId| **server == view.me || view.linked.contains(server);
         let mut held = vec![
             ("zipnet_client_registry_size", view.clients.into()),
+            ("zipnet_min_participants", view.own_floor.into()),
             ("mosaik_groups_leader_is_local", (view.leader == Some(view.me)).into()),
             ("mosaik_groups_bonds", count(view.linked.len())),
         ];

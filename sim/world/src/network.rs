@@ -122,6 +122,11 @@ impl Network {
         self.act(|state, effects| state.reset(node, effects));
     }
 
+    /// Sends a message on a node's open connections with another one, without its process.
+    pub fn inject(&self, from: NodeIndex, to: NodeIndex, channel: Channel, message: Bytes) {
+        self.act(|state, effects| state.inject(from, to, channel, message, effects));
+    }
+
     /// Undoes [`Network::pause`].
     pub fn resume(&self, node: NodeIndex) {
         self.act(|state, effects| {

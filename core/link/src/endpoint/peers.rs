@@ -182,7 +182,7 @@ impl<H: Host> Endpoint<H> {
                 continue;
             }
             let (is_renewal, next) = (self.book.is_renewal(&entry), self.book.next_sequence());
-            let before = H::FOLLOWS.then(|| self.book.clone());
+            let before = H::FOLLOWS.then(|| self.book.before(&entry));
             let received = self.book.receive_with(self.host.checks(), now, entry.clone(), source);
             self.book.check_state_after_entry(before.as_ref(), &entry, source);
             match received {

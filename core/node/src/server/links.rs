@@ -260,6 +260,12 @@ impl<W: Observer, C: Checks> Peers<NodeHost<W, C>> for ServerDriver<W, C> {
         self.known_servers().into_iter().chain(self.aggregator()).collect()
     }
 
+    fn servers_of_log(&self) -> BTreeSet<PeerId> {
+        // A server that its own log has retired needs no confirmation from servers that may have moved since.
+        let is_retired = lock(&self.member).server.committee().retired().contains(&self.me.peer);
+        if is_retired { BTreeSet::new() } else { self.known_servers() }
+    }
+
     fn is_registered(&self, peer: &PeerId) -> bool {
         lock(&self.member).server.committee().clients().get(peer).is_some()
     }

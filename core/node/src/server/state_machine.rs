@@ -9,11 +9,13 @@ use std::sync::Arc;
 
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::committee::{BadSnapshot, Transition};
+use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{Effect, Outbox, Report};
 use zipnet_core::server::{Input, Server};
 use zipnet_core::step::Step;
 use zipnet_core::types::id::{PeerId, Round};
 use zipnet_core::types::time::Time;
+use zipnet_core::wire::broadcast::Damage;
 use zipnet_core::wire::message::Header;
 use zipnet_link::drivers::machine::Machine as _;
 use zipnet_link::endpoint::Mailbox;
@@ -22,6 +24,7 @@ use zipnet_link::host::Host;
 use super::ServerEvent;
 use crate::consensus::{CorruptSnapshot, Machine, Members, Source};
 use crate::event::{Decoding, Event, Holds};
+use crate::status::RecentDamage;
 
 /// A server's state machine and its queued effects.
 pub(super) struct Member<H: Host> {
@@ -37,6 +40,11 @@ pub(super) struct Member<H: Host> {
     term: u64,
     /// The header of the coded round that was open before that entry.
     coded: Option<Arc<Header>>,
+    /// The parameters of the last round that was open before an entry.
+    params: RoundParams,
+    pub(super) damage: RecentDamage,
+    /// The participant floor that was last reported, or 0.
+    floor: u32,
     /// The last summary of the replicated state that was reported.
     reported: Option<Holds>,
     mailbox: Mailbox<H, ServerEvent>,
@@ -64,6 +72,9 @@ impl<H: Host> Member<H> {
             index: 0,
             term: 0,
             coded: None,
+            params: RoundParams::DEFAULT,
+            damage: RecentDamage::default(),
+            floor: 0,
             reported: None,
             mailbox,
             is_notified: false,
@@ -75,6 +86,7 @@ impl<H: Host> Member<H> {
     pub(super) fn opened(&mut self, last_log: u64) {
         assert_eq!(self.started_at, None, "a disk is opened once");
         self.started_at = Some(last_log);
+        self.report_floor();
         self.report_state();
     }
 
@@ -114,6 +126,20 @@ impl<H: Host> Member<H> {
     pub(super) fn handle(&mut self, input: impl Into<Input>) {
         self.server.step(&self.host, input, &mut self.outbox);
         self.drain();
+        self.report_floor();
+    }
+
+    /// Reports the participant floor if it has changed, and warns if it is lower.
+    fn report_floor(&mut self) {
+        let floor = self.server.participant_floor();
+        let before = core::mem::replace(&mut self.floor, floor);
+        if floor != before {
+            self.host.observe(Event::FloorChanged(floor));
+        }
+        if floor < before {
+            let text = format!("a shorter client list lowers the participant floor from {before} to {floor}");
+            self.host.observe(Event::Warned(text));
+        }
     }
 
     fn drain(&mut self) {
@@ -192,8 +218,13 @@ impl<H: Host> Member<H> {
             }
             _ => None,
         };
+        let mut damage = None;
+        if let Report::Applied(Transition::RoundFinalized { record, .. }) = &report {
+            damage = Damage::of(&self.params, record);
+            self.damage.push(damage);
+        }
         self.host.observe(Event::Core(report));
-        for event in finished.into_iter().chain(decoded) {
+        for event in finished.into_iter().chain(decoded).chain(damage.map(Event::Damaged)) {
             self.host.observe(event);
         }
     }
@@ -216,6 +247,7 @@ impl<H: Host> Machine for Member<H> {
         assert!((self.term, self.index) < (term, index), "the log goes back");
         (self.index, self.term) = (index, term);
         let open = self.server.committee().open().map(|open| &open.header);
+        self.params = open.map_or(self.params, |header| header.params);
         self.coded = open.filter(|header| header.params.code().is_some()).cloned();
         self.handle(Input::Committed { index, command: command.to_vec() });
         self.report_state();

@@ -255,6 +255,7 @@ impl Cast {
             aggregator: None,
             standbys: Vec::new(),
             gates_clients: false,
+            max_absent: None,
             first_round_voters: 3,
             resend: RESEND,
             rekey_after: Duration::from_secs(3600),
@@ -356,7 +357,7 @@ impl<M: Machine> Play<M> {
                 if let Effect::Work(job) = &effect {
                     let member = M::member(&mut self.cast);
                     let done = member.keyring.perform(job, || [0x5a; 32]);
-                    if let Done::BundleMade(bundle) = &done {
+                    if let Done::BundleMade(bundle) | Done::KeyPrepared(bundle) = &done {
                         member.bundle = bundle.clone();
                     }
                     inputs.push_back(Input::Done(done).into());

@@ -190,7 +190,7 @@ pub(in crate::tool) fn adopt(
     statement: &Statement,
 ) -> Result<Option<u64>, CliError> {
     operators.update(statement.clone(), &Strict)?;
-    match operators.get(&statement.operator).filter(|current| current.declares != statement.declares) {
+    match operators.held_of(&statement.operator).find(|current| current.declares != statement.declares) {
         Some(current) if current.declares.sequence == statement.declares.sequence => {
             Err(reused_sequence(statement))
         }

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use zipnet_core::checks::{Mixed, Mixture};
 use zipnet_core::client::Input as ClientInput;
 use zipnet_core::layout::coded::Entry;
-use zipnet_core::machine::{Effect, Job, Outcome, Report, RequestId};
+use zipnet_core::machine::{self, Done, Effect, Job, Outcome, Report, RequestId};
 use zipnet_core::step::{Input, Step};
 use zipnet_core::types::id::{Digest, Round};
 use zipnet_facts::Fact;
@@ -21,6 +21,8 @@ use crate::{Seen, hash};
 pub(super) struct Writer {
     cadence: u32,
     participant_floor: u32,
+    /// Its last coin, which depends on no message, allows none.
+    is_delayed: bool,
     /// Messages that it has accepted and never sealed.
     waiting: BTreeSet<RequestId>,
     first: Option<First>,
@@ -90,6 +92,7 @@ impl Writer {
         };
         match input {
             ClientInput::ParticipantFloor(floor) => self.participant_floor = *floor,
+            ClientInput::Common(machine::Input::Done(Done::CoinTossed(coin))) => self.is_delayed = !coin,
             ClientInput::Publish { request, .. } if effects.is_empty() => _ = self.waiting.insert(*request),
             _ => {}
         }
@@ -100,6 +103,7 @@ impl Writer {
                     if header.repeat.is_none()
                         && header.round.0.is_multiple_of(self.cadence.max(1).into())
                         && header.min_participants >= self.participant_floor
+                        && !self.is_delayed
                         && !self.waiting.is_empty() =>
                 {
                     return Err(format!(

@@ -46,7 +46,7 @@ impl Play {
         let header = header(round);
         let pads: Vec<_> = pads.iter().map(|(with, pad)| (peer(with), *pad)).collect();
         let digest = header.digest();
-        let mixed = Mixed { peer: peer(name), header: &header, digest, what, pads: &pads, body };
+        let mixed = Mixed { peer: peer(name), key: None, header: &header, digest, what, pads: &pads, body };
         self.see(name, Seen::Mixed(&mixed))
     }
 

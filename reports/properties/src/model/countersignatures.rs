@@ -9,24 +9,25 @@ use zipnet_core::wire::message::{Disclaimer, Header};
 
 use super::signatures::is_countersigned;
 
-/// How many sets a client remembers while it does not have what they cover.
+/// How many sets of each kind of sender a client remembers while it does not have what they cover.
 const EARLY_KEPT: usize = 8;
 
 #[derive(Debug, Default)]
 pub(super) struct Required {
-    shown: Vec<Countersignatures>,
+    /// The sets of the peers that the client does not rely on, and those of the others.
+    shown: [Vec<Countersignatures>; 2],
     /// By header: disclaimers that identity keys have signed, and the first of `shown` that counts for them.
-    disclaimers: BTreeMap<Digest, (Vec<Disclaimer>, usize)>,
+    disclaimers: BTreeMap<Digest, (Vec<Disclaimer>, [usize; 2])>,
 }
 
 impl Required {
-    pub(super) fn add(&mut self, set: &Countersignatures) {
-        self.shown.push(set.clone());
+    pub(super) fn add(&mut self, set: &Countersignatures, is_reliable: bool) {
+        self.shown[usize::from(is_reliable)].push(set.clone());
     }
 
     /// The first of the received sets that a client still has.
-    pub(super) const fn oldest_kept(&self) -> usize {
-        self.shown.len().saturating_sub(EARLY_KEPT)
+    pub(super) fn oldest_kept(&self) -> [usize; 2] {
+        self.shown.each_ref().map(|sets| sets.len().saturating_sub(EARLY_KEPT))
     }
 
     pub(super) fn hold(&mut self, header: Digest, disclaimers: &[Disclaimer]) {
@@ -43,23 +44,21 @@ impl Required {
 
     /// Whether each server of the header has countersigned its digest of `covered`.
     pub(super) fn confirm(&self, kind: Kind, header: &Header, covered: impl Iterator<Item = Digest>) -> bool {
-        self.confirm_since(0, kind, header, covered)
+        self.confirm_since([0; 2], kind, header, covered)
     }
 
     /// Like [`Self::confirm`], without the sets that were received before the `first`.
     pub(super) fn confirm_since(
         &self,
-        first: usize,
+        first: [usize; 2],
         kind: Kind,
         header: &Header,
         covered: impl Iterator<Item = Digest>,
     ) -> bool {
         let topic = Topic { log: header.log, round: header.round, kind };
         header.servers.iter().zip(covered).all(|(server, covered)| {
-            self.shown[first..]
-                .iter()
-                .rev()
-                .any(|set| set.topic == topic && is_countersigned(set, server, &covered))
+            let mut sets = self.shown.iter().zip(first).flat_map(|(sets, first)| &sets[first..]).rev();
+            sets.any(|set| set.topic == topic && is_countersigned(set, server, &covered))
         })
     }
 }

@@ -5,7 +5,7 @@ mod duties;
 use std::collections::{BTreeMap, BTreeSet};
 
 use litemap::LiteMap;
-use zipnet_core::machine::{Effect, Input, Report};
+use zipnet_core::machine::Report;
 use zipnet_core::reader::Config;
 use zipnet_core::signatures::checkpoint::Note;
 use zipnet_core::signatures::descriptor::Pins;
@@ -22,7 +22,6 @@ use super::words::{Shown, are_most, is_roster, signers};
 pub(super) struct Reader {
     config: Config,
     pins: Pins,
-    has_stopped: bool,
     duties: Duties,
     signatures: Shown,
     /// The records that it has reason to trust, and their rosters.
@@ -36,17 +35,7 @@ pub(super) struct Reader {
 impl Reader {
     pub(super) fn new(config: &Config) -> Self {
         let (pins, duties, signatures, credible, rosters, shown, gaps) = Default::default();
-        Self {
-            config: config.clone(),
-            pins,
-            has_stopped: false,
-            duties,
-            signatures,
-            credible,
-            rosters,
-            shown,
-            gaps,
-        }
+        Self { config: config.clone(), pins, duties, signatures, credible, rosters, shown, gaps }
     }
 
     pub(super) fn pin(&mut self, pins: &Pins) {
@@ -59,13 +48,6 @@ impl Reader {
     }
 
     pub(super) fn judge(&mut self, turn: &Turn<'_>) -> Verdict {
-        self.has_stopped |= matches!(turn.common, Some(Input::Stop));
-        if self.has_stopped {
-            return need(
-                turn.effects.iter().all(|it| matches!(it, Effect::Stopped)),
-                "acts after it has stopped",
-            );
-        }
         if let Some((_, message)) = &turn.received {
             self.signatures.add(message);
             if let Message::Record { record, signatures } = message {

@@ -9,9 +9,9 @@ use zipnet_core::types::id::PeerId;
 use zipnet_core::wire;
 use zipnet_core::wire::message::RecordSignature;
 use zipnet_node::consensus::codec::{Frame, Request, decode_frame, encode_frame};
-use zipnet_properties::authenticity::forged;
+use zipnet_properties::authenticity::{Unsigned, forged};
 
-use crate::overheard::Unsigned;
+use crate::overheard::UNSIGNED;
 
 /// Each follower gets one forgery for each kind of signature in the state, each [`misplaced`] record signature, and
 /// then the genuine snapshot.
@@ -28,7 +28,7 @@ impl SnapshotForger {
         else {
             return None;
         };
-        let mut state = Committee::new(config.clone(), Unsigned);
+        let mut state = Committee::new(config.clone(), UNSIGNED);
         state.restore(&snapshot).ok()?;
         let signatures = [
             state

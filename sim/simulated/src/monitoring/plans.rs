@@ -2,7 +2,7 @@
 
 use zipnet_core::types::id::PeerId;
 use zipnet_node::server::plan::{Plan, Rounds, Step};
-use zipnet_node::status::{ServerStatus, Status, View};
+use zipnet_node::status::{ServerStatus, View};
 
 /// The votes that exist, and how many of them can be cast.
 #[derive(Clone, Copy)]
@@ -29,7 +29,7 @@ struct Promise {
 
 /// Describes the first wrong plan for any step, with any server, the aggregator or a stranger.
 pub(super) fn flaw_in_plans(view: &View) -> Option<&'static str> {
-    let status = Status::of(view);
+    let servers = ServerStatus::table(view);
     let known = view.voters.iter().chain(&view.learners).chain(view.servers.keys());
     let mut peers =
         Vec::from_iter(known.chain(&view.aggregator).chain([&view.me, &PeerId::default()]).copied());
@@ -39,7 +39,7 @@ pub(super) fn flaw_in_plans(view: &View) -> Option<&'static str> {
         peers.into_iter().flat_map(|peer| [Step::Stop(peer), Step::ReplaceDisk(peer), Step::Remove(peer)]);
     steps.chain([Step::Add]).find_map(|step| {
         let (plan, Promise { rounds, votes, mut warnings }) =
-            (Plan::of(view, step), promise(view, &status, step));
+            (Plan::of(view, step), promise(view, &servers, step));
         let says = |words: &str| plan.consequences.iter().any(|sentence| sentence.contains(words));
         warnings.push(("refused: ", rounds == Rounds::Refused));
         warnings.push(("rounds are still opened", rounds == Rounds::ClientsDecide));
@@ -58,20 +58,20 @@ pub(super) fn flaw_in_plans(view: &View) -> Option<&'static str> {
     })
 }
 
-fn promise(view: &View, status: &Status, step: Step) -> Promise {
+fn promise(view: &View, servers: &[ServerStatus], step: Step) -> Promise {
     let target = match step {
         Step::Stop(peer) | Step::ReplaceDisk(peer) | Step::Remove(peer) => Some(peer),
         Step::Add => None,
     };
     let name = target.map(|peer| peer.to_string()).unwrap_or_default();
-    let row = status.servers.iter().find(|row| row.peer == name);
-    let others = || status.servers.iter().filter(|row| row.peer != name);
+    let row = servers.iter().find(|row| row.peer == name);
+    let others = || servers.iter().filter(|row| row.peer != name);
     let has_vote = |row: &ServerStatus| row.vote == "voter" || row.vote == "old-disk";
-    let all = status.servers.iter().filter(|row| has_vote(row)).count();
+    let all = servers.iter().filter(|row| has_vote(row)).count();
     let without = Votes { all, able: others().filter(|row| row.vote == "voter" && row.linked).count() };
     let (is_voter, has_majority) = (row.is_some_and(has_vote), without.spare().is_some());
     let staying = others().filter(|row| row.in_roster).count();
-    let pauses = status.min_servers.is_some_and(|floor| staying < floor as usize);
+    let pauses = view.min_servers.is_some_and(|floor| staying < floor as usize);
     let while_away = match row {
         Some(row) if row.in_roster && pauses => Rounds::Pause,
         Some(row) if row.in_roster => Rounds::ClientsDecide,
@@ -105,10 +105,10 @@ fn promise(view: &View, status: &Status, step: Step) -> Promise {
         Step::ReplaceDisk(_) => {
             let (is_second, loses_log) =
                 (others().any(|row| row.vote == "old-disk"), is_voter && !has_majority);
-            let is_allowed = status.members_settled && !is_second && !loses_log;
+            let is_allowed = view.members_settled && !is_second && !loses_log;
             let warnings = vec![
                 ("wait vote there first", is_second),
-                ("change is in progress", !is_second && !status.members_settled),
+                ("change is in progress", !is_second && !view.members_settled),
                 ("would lose the log", loses_log),
                 ("keeps its majority", is_allowed && is_voter),
                 ("rejoins as a new member", is_allowed),

@@ -543,6 +543,23 @@ impl State {
         Ok(())
     }
 
+    pub(super) fn inject(
+        &mut self,
+        from: NodeIndex,
+        to: NodeIndex,
+        channel: Channel,
+        message: Bytes,
+        effects: &mut Effects,
+    ) {
+        for id in self.connections_of(from) {
+            let leads_there = |side: &Side| self.connections[&id].end(side.other()).node == to;
+            if let Some(side) = [Side::Dialler, Side::Acceptor].into_iter().find(leads_there) {
+                // A closed or full connection takes nothing.
+                self.send(id, side, channel, message.clone(), effects).ok();
+            }
+        }
+    }
+
     fn send_datagram(
         &mut self,
         id: u64,

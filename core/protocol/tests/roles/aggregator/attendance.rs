@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use zipnet_core::layout::coded::LotRange;
+use zipnet_core::crypto::key::Signature;
+use zipnet_core::layout::coded::{Code, LotRange};
+use zipnet_core::layout::params::RoundParams;
 use zipnet_core::wire::series::Repeat;
 
 use super::*;
@@ -36,9 +38,24 @@ fn a_client_that_links_with_a_newer_bundle_takes_part_under_the_listed_one() {
     assert_eq!(folded(&send(&mut play, 0, &envelope)), [0, 1, 2]);
 }
 
+/// These clients send envelopes of zeros. The cast cannot seal coded ones, and an aggregator does not verify them.
+fn answer(play: &mut Play<Aggregator<Strict>>, clients: &[usize], live: &LiveHeader) {
+    let envelope = Envelope {
+        log: LOG,
+        round: live.header.round,
+        header: live.header.digest(),
+        epoch: Epoch(1),
+        body: vec![0; live.header.params.vector_bytes()],
+        signature: Signature::default(),
+    };
+    for client in clients {
+        assert_eq!(refusals(&send(play, *client, &envelope)), []);
+    }
+}
+
 /// Four linked clients, of which the first has missed a repeat, and the next header, whose floor is 3.
 fn after_a_missed_repeat() -> (Play<Aggregator<Strict>>, LiveHeader) {
-    let cast = Cast::with_clients(4);
+    let cast = Cast { params: RoundParams::coded(Code::new(1, 400).unwrap()), ..Cast::with_clients(4) };
     let machine = Aggregator::new(cast.aggregator_config(), Strict);
     let mut play = Play::new(cast, machine);
     let plan = |round| Plan { clients: vec![0, 1, 2, 3], min_participants: 3, ..Plan::round(round) };
@@ -46,11 +63,11 @@ fn after_a_missed_repeat() -> (Play<Aggregator<Strict>>, LiveHeader) {
     play.hear(server, &all);
     (0..4).for_each(|client| drop(introduce(&mut play, client)));
     let first = live(&mut play, &plan(1));
-    submit(&mut play, &[0, 1, 2, 3], &first);
+    answer(&mut play, &[0, 1, 2, 3], &first);
     let mut header = play.cast.live(&plan(2)).header;
     header.repeat = Some(Repeat { first: first.header.digest(), lots: LotRange::ALL });
     let repeat = play.cast.sign_header(header, &[0, 1, 2], &[]);
-    from_server(&mut play, &Message::Live(repeat.clone()));
+    assert_eq!(refusals(&from_server(&mut play, &Message::Live(repeat.clone()))), []);
     for client in 1..4 {
         let reason = Refused::WrongRound;
         let declined = Message::Declined { round: Round(2), header: repeat.header.digest(), reason };
@@ -76,9 +93,9 @@ fn a_penalized_client_is_admitted_at_the_deadline_if_too_few_others_answer() {
     let (mut play, live) = after_a_missed_repeat();
     let effects = from_server(&mut play, &Message::Live(live.clone()));
     assert_eq!(shown(&effects), [1, 2, 3].map(|it| play.cast.client(it)));
-    submit(&mut play, &[2, 3], &live);
+    answer(&mut play, &[2, 3], &live);
     assert_eq!(shown(&play.wait(FOLD_DEADLINE)), [play.cast.client(0)]);
-    submit(&mut play, &[0], &live);
+    answer(&mut play, &[0], &live);
     assert_eq!(folded(&play.wait(FOLD_DEADLINE)), [0, 2, 3]);
 }
 

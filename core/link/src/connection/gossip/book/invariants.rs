@@ -1,11 +1,17 @@
 //! The invariants of the address book. Only the simulator checks them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::time::Time;
 
 use super::{DIGEST_LEN_MAX, INTERVALS_MAX, Kept, PeerBook, PeerEntry, STRANGERS_MAX, Source};
+
+/// The entries that a received one may change, and the size of the book.
+pub(crate) struct Before {
+    kept: BTreeMap<PeerId, Kept>,
+    len: usize,
+}
 
 impl PeerBook {
     pub(crate) fn check_state(&self, now: Time, members: &BTreeSet<PeerId>, accepts_hearsay: bool) {
@@ -52,10 +58,17 @@ impl PeerBook {
         );
     }
 
+    /// Only the entry of an unknown peer may evict another, so only then is the whole book copied.
+    pub(crate) fn before(&self, entry: &PeerEntry) -> Before {
+        let known = self.kept.get(&entry.peer).map(|kept| [(entry.peer, kept.clone())].into());
+        Before { kept: known.unwrap_or_else(|| self.kept.clone()), len: self.kept.len() }
+    }
+
     /// Compares the book with its state `before` an entry arrived, if that is known.
-    pub(crate) fn check_state_after_entry(&self, before: Option<&Self>, entry: &PeerEntry, source: Source) {
+    pub(crate) fn check_state_after_entry(&self, before: Option<&Before>, entry: &PeerEntry, source: Source) {
         let Some(before) = before else { return };
         let (old, new) = (before.kept.get(&entry.peer), self.kept.get(&entry.peer));
+        assert!(old.is_none() || self.kept.len() == before.len, "a known peer's entry has evicted another");
         let is_vouched = |kept: Option<&Kept>| kept.is_some_and(|kept| kept.vouched);
         let is_held = new.is_some_and(|kept| kept.entry == *entry);
         if is_held && source.vouches || is_vouched(old) {
