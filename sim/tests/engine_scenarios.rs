@@ -591,7 +591,7 @@ fn the_models_object_to_a_broken_rule() {
             "complete-roster",
             "applies submit-partial and reports a finalized round",
         ),
-        ("canaries/keys-renewed", "keys-renewed", "fails to register"),
+        ("canaries/keys-renewed", "keys-renewed", "tries to wipe its round key without a reason"),
         ("canaries/deadline-restarts", "deadline-restarts", "tries to open a round without a reason"),
         ("canaries/vote-synced", "vote-synced", "has not stored its vote"),
         ("canaries/slot-read", "slot-read", "landed without a reason"),
