@@ -17,8 +17,8 @@ pub(super) fn anonymity(view: &NodeView) -> String {
     let floor = match view {
         NodeView::Server(view) => return of_server(view),
         NodeView::Client(ClientView { is_unpinned: true, .. }) => {
-            return "this client pins no server, so a message may hide among no other client: whoever supplies \
-                    its servers can identify the author"
+            return "this client pins no server, so a message may hide among no other client: any party that \
+                    supplies its servers can identify the author"
                 .to_owned();
         }
         NodeView::Client(ClientView { floors: Some(Floors { own, round }), .. }) => {

@@ -277,7 +277,7 @@ impl Nodes {
 fn promise(listed: u32, floor: u32) -> String {
     let sentence = format!(
         "A message hides among at least {floor} of the {listed} clients, less any dishonest ones, but its author can be \
-         identified by all servers together, by whoever holds all operator keys, or by comparing the participants of \
+         identified by all servers together, by a holder of all operator keys, or by comparing the participants of \
          many rounds."
     );
     report::fill(&sentence, "", "")
