@@ -26,6 +26,7 @@ use zipnet_facts::Fact;
 
 use self::algebra::{Sum, eliminate, is_sum_of};
 use self::authors::Promises;
+pub(crate) use self::authors::allowed_absences;
 use self::guessers::Guessers;
 use self::senders::{Sender, Senders};
 use self::series::Writer;

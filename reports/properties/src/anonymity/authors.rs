@@ -19,6 +19,14 @@ use crate::Seen;
 
 type List = Arc<BTreeSet<PeerId>>;
 
+/// How many of `listed` clients the setting allows to be absent. It does not call the nodes' arithmetic, which it checks.
+pub(crate) fn allowed_absences(setting: MaxAbsent, listed: usize) -> usize {
+    match setting {
+        MaxAbsent::Clients(clients) => clients as usize,
+        MaxAbsent::Percent(percent) => listed * usize::from(percent) / 100,
+    }
+}
+
 /// The latest process of each server that has `ZIPNET_MAX_ABSENT`.
 #[derive(Debug, Default)]
 pub(super) struct Promises(LiteMap<PeerId, Server>);
@@ -68,11 +76,7 @@ impl Promises {
     fn of(&self, server: &PeerId, header: &Digest) -> Option<(&List, usize)> {
         let server = self.0.get(server)?;
         let (_, list) = server.signed.iter().find(|(known, _)| known == header)?;
-        let absent = match server.max_absent {
-            MaxAbsent::Clients(clients) => clients as usize,
-            MaxAbsent::Percent(percent) => list.len() * usize::from(percent) / 100,
-        };
-        Some((list, absent))
+        Some((list, allowed_absences(server.max_absent, list.len())))
     }
 }
 

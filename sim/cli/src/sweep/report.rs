@@ -409,7 +409,8 @@ impl<'o> Reporter<'o> {
 
         let sums = Sums::of(&task.results().collect::<Vec<_>>());
         let coverage = Coverage::of(task.sweep.results());
-        let smallest = smallest_set(task).map(|size| (size, task.scenario.name.clone()));
+        let smallest_anonymity_set = smallest_set(task);
+        let smallest = smallest_anonymity_set.map(|size| (size, task.scenario.name.clone()));
         self.smallest_set =
             self.smallest_set.take().into_iter().chain(smallest).min_by_key(|(size, _)| *size);
         let mut own = Tally::default();
@@ -448,7 +449,7 @@ impl<'o> Reporter<'o> {
             cpu_s: sums.cpu,
             wall_s: elapsed,
             counts: sums.counts,
-            smallest_anonymity_set: smallest_set(task),
+            smallest_anonymity_set,
             coverage,
             sometimes: judgement.sometimes,
             faults: judgement.faults,

@@ -4,12 +4,12 @@
 use std::collections::BTreeSet;
 
 use zipnet_core::machine::{Done, Effect, Input, Job};
-use zipnet_core::server::MaxAbsent;
 use zipnet_core::types::id::{Epoch, PeerId};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::{AnnouncedState, Bundle, Command};
 
 use super::Server;
+use crate::anonymity::allowed_absences;
 use crate::model::turn::{Turn, Verdict, exactly, need};
 use crate::model::words::roster;
 
@@ -55,12 +55,8 @@ impl Keys {
 impl Server {
     /// The fewest participants that a first round's header must demand.
     fn floor(&self) -> u32 {
-        let listed = self.told.allowed.as_ref().map_or(0, BTreeSet::len) as u64;
-        let absent = match self.config.max_absent {
-            None => listed,
-            Some(MaxAbsent::Clients(clients)) => clients.into(),
-            Some(MaxAbsent::Percent(percent)) => listed * u64::from(percent) / 100,
-        };
+        let listed = self.told.allowed.as_ref().map_or(0, BTreeSet::len);
+        let absent = self.config.max_absent.map_or(listed, |setting| allowed_absences(setting, listed));
         u32::try_from(listed.saturating_sub(absent)).unwrap_or(u32::MAX).max(self.config.floors.participants)
     }
 
