@@ -148,7 +148,6 @@ impl Liar {
         overheard: Overheard,
         public_data: PublicRoundData,
         shown: Shown,
-        recorded: Recorded,
         ring: Ring,
         remembers: bool,
     ) -> Self {
@@ -172,7 +171,7 @@ impl Liar {
             script: None,
             committee: None,
         };
-        let (left_out, announced, openings) = Default::default();
+        let (left_out, announced, openings, recorded) = Default::default();
         Self {
             shared: Arc::new(Mutex::new(shared)),
             left_out,
@@ -183,6 +182,12 @@ impl Liar {
             recorded,
             ring,
         }
+    }
+
+    /// Shares this record of public values with the other nodes, for the deviations that replay them.
+    #[must_use]
+    pub fn sharing(self, recorded: Recorded) -> Self {
+        Self { recorded, ..self }
     }
 
     /// Switches to this deviation. `other` is the node whose round key it copies, if it copies one.

@@ -214,14 +214,8 @@ impl Machines {
                 exit: None,
                 refused: BTreeSet::new(),
                 told_to_stop: false,
-                liar: Liar::new(
-                    heard,
-                    public_data.clone(),
-                    shown.clone(),
-                    recorded.clone(),
-                    ring.clone(),
-                    remembers,
-                ),
+                liar: Liar::new(heard, public_data.clone(), shown.clone(), ring.clone(), remembers)
+                    .sharing(recorded.clone()),
                 late: LateSignatures::default(),
                 archive: cast.is_archive(node).then(archive),
                 counters,
