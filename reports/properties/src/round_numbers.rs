@@ -35,6 +35,10 @@ impl Property for RoundNumbers {
             self.last.retain(|(node, _), _| *node != subject.node);
         }
         let Some(Fact::RoundOpened { log, round, index, header, .. }) = seen.fact() else { return Ok(()) };
+        // A Byzantine server may apply an opening that the honest ones reject, so that its number stays free.
+        if subject.liar {
+            return Ok(());
+        }
         self.cases += 1;
         let (first, place) = *self.headers.entry((*log, *round)).or_insert((*header, *index));
         if first != *header {
