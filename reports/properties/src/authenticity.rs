@@ -3,11 +3,12 @@
 //! The adversary makes its forgeries with the values of this module, so the property recognizes them without verifying
 //! anything. Where a node acts on a forgery without repeating it, as a client does when it seals, the `model` notices.
 //!
-//! Signatures protect nothing if a digest omits a field. So every run also compares the `digests` of some `samples` of
-//! its messages with the specification.
+//! Signatures protect nothing if a digest omits a field, or if a server takes a message from the wrong sender. So every
+//! run also checks `senders`, and compares the `digests` of some `samples` of its messages with the specification.
 
 mod digests;
 mod samples;
+mod senders;
 mod snapshots;
 
 use core::time::Duration;
@@ -24,7 +25,9 @@ use zipnet_core::{committee, server, wire};
 use zipnet_facts::Fact;
 
 use self::samples::Samples;
+use self::senders::Senders;
 pub use self::snapshots::Unsigned;
+use super::model::common_input;
 use super::{Property, Seen, Subject};
 
 /// The start of every forged signature and handshake.
@@ -90,11 +93,23 @@ pub struct Authenticity {
     hellos: BTreeMap<(usize, PeerId), (bool, Option<Time>)>,
     /// The committee of each server.
     committees: BTreeMap<usize, committee::Config>,
+    /// By server.
+    senders: BTreeMap<usize, Senders>,
     samples: Samples,
     cases: u64,
 }
 
 impl Authenticity {
+    /// The checks that need no forgery.
+    fn conforms(&mut self, node: usize, seen: Seen<'_>) -> Verdict {
+        if let Seen::Step(Step::Took { input, effects, .. }) = seen
+            && let Some((senders, input)) = self.senders.get_mut(&node).zip(common_input(input))
+        {
+            senders.see(input, effects)?;
+        }
+        self.samples.see(seen)
+    }
+
     /// What an honest node has done with a forgery, if anything.
     fn misuse(&self, now: Time, subject: &Subject, seen: Seen<'_>) -> Option<String> {
         match seen {
@@ -206,10 +221,12 @@ impl Property for Authenticity {
             Seen::Started(_) => {
                 self.attesting.remove(&subject.node);
                 self.relays.remove(&subject.node);
+                self.senders.remove(&subject.node);
             }
             Seen::Step(Step::Relay(_)) => _ = self.relays.insert(subject.node),
             Seen::Step(Step::Server(config)) => {
-                _ = self.committees.insert(subject.node, config.committee.clone())
+                self.committees.insert(subject.node, config.committee.clone());
+                self.senders.insert(subject.node, Senders::default());
             }
             Seen::Admits { clients, .. } => _ = self.attesting.insert(subject.node, clients),
             Seen::Traffic(Traffic::Greeted { peer, is_forged }) => {
@@ -219,7 +236,7 @@ impl Property for Authenticity {
             _ => {}
         }
         self.cases += u64::from(matches!(seen, Seen::Traffic(_)));
-        if let Err(what) = self.samples.see(seen)
+        if let Err(what) = self.conforms(subject.node, seen)
             && !subject.liar
         {
             return Err(format!("{} {what}", subject.name));

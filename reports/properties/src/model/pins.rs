@@ -30,6 +30,8 @@ struct Process {
     /// By operator: the servers of what this process has accepted last. Until then it may hold a newer statement than is
     /// known to be stored, because its predecessor may have ended between the write and the report.
     operators: BTreeMap<PeerId, Option<Servers>>,
+    /// By operator and sequence number: how many statements this process has accepted.
+    accepted: BTreeMap<(PeerId, u64), usize>,
     min_operators: usize,
     local: Servers,
 }
@@ -48,6 +50,7 @@ impl Statements {
                 }
                 let process = Process {
                     operators: operators.statements().map(|statement| (statement.operator, None)).collect(),
+                    accepted: BTreeMap::new(),
                     min_operators: operators.min_operators() as usize,
                     local: pins.clone(),
                 };
@@ -64,9 +67,13 @@ impl Statements {
                         && process.operators.insert(*operator, Some(servers.clone())).is_some(),
                     "accepts a statement that none of its operators has signed",
                 )?;
+                let accepted = process.accepted.entry((*operator, *sequence)).or_default();
+                *accepted += 1;
                 let stored = self.stored.insert((node, *operator), *sequence);
+                // Each acceptance adds a statement.
+                let is_another = names_them(true) && Some(*accepted) <= signed.map(BTreeMap::len);
                 need(
-                    stored < Some(*sequence) || stored == Some(*sequence) && names_them(true),
+                    stored < Some(*sequence) || stored == Some(*sequence) && is_another,
                     "accepts a statement that is not newer than its stored one",
                 )?;
             }
@@ -163,8 +170,10 @@ mod tests {
         model.see(0, Seen::Declared(&statement(1, 2))).unwrap();
         assert!(!accepts(&mut model, 1, 2));
         let (operator, servers) = (statement(1, 1).operator, vec![PeerId([1; 32]), PeerId([2; 32])]);
-        model.see(0, Seen::Fact(&Fact::StatementAccepted { operator, sequence: 1, servers })).unwrap();
+        let pair = Fact::StatementAccepted { operator, sequence: 1, servers };
+        model.see(0, Seen::Fact(&pair)).unwrap();
         assert!(!pins(&mut model, 1) && !pins(&mut model, 2));
+        model.see(0, Seen::Fact(&pair)).expect_err("the pair is not new");
     }
 
     #[test]
