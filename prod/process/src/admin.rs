@@ -1,7 +1,7 @@
 //! The admin socket: HTTP over a Unix socket in the state folder, which only the node's user can open.
 //!
 //! It serves the pages of [`crate::observation`], `/counts` and, on a server, `/refused` and `/parts/<round>`. `POST`
-//! requests control the node: `/stop`, `/retire[/<peer id>]`, `/leave[?force=true]`,
+//! requests control the node: `/stop`, `/retire[?force=true]`, `/retire/<peer id>`, `/leave[?force=true]`,
 //! `/transfer-leadership[/<peer id>]`, `/approve/<peer id>`, `/refuse/<client>`, `/unrefuse/<client>` and, on a client,
 //! `/publish`. [`ask`] is the client side, and `curl --unix-socket` works too.
 
@@ -151,7 +151,13 @@ async fn stop(State(state): State<AdminState>) -> Response {
     json(&serde_json::json!({ "stopping": true }))
 }
 
-async fn retire(State(state): State<AdminState>) -> Response {
+async fn retire(State(state): State<AdminState>, RawQuery(query): RawQuery) -> Response {
+    if query.as_deref() != Some("force=true") && is_pinned(&state.observed.handle).await {
+        return refused(
+            "leave: its operator's newest statement pins this server, so all rounds would stop. Publish a \
+             statement without it first, or pass --force",
+        );
+    }
     retired(&state, None).await
 }
 
@@ -169,16 +175,10 @@ async fn retired(state: &AdminState, dead: Option<PeerId>) -> Response {
 }
 
 /// Retires this server, and stops it one gossip cycle after the log has the announcement.
-async fn leave(State(state): State<AdminState>, RawQuery(query): RawQuery) -> Response {
-    if query.as_deref() != Some("force=true") && is_pinned(&state.observed.handle).await {
-        return refused(
-            "leave: its operator's newest statement pins this server, so all rounds would stop. Publish a statement \
-             without it first, or pass --force",
-        );
-    }
-    let answer = retired(&state, None).await;
+async fn leave(state: State<AdminState>, query: RawQuery) -> Response {
+    let handle = state.observed.handle.clone();
+    let answer = retire(state, query).await;
     if answer.status().is_success() {
-        let handle = state.observed.handle;
         drop(tokio::spawn(async move {
             while let Some(view) = handle.view().await {
                 if matches!(view.servers.get(&view.me), Some(ServerState::Leaving | ServerState::Retired)) {

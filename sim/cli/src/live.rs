@@ -775,7 +775,7 @@ impl Site for Machines<'_> {
     }
 
     async fn retire(&mut self, asked: NodeId, dead: Option<PeerId>) -> Later<Retired> {
-        let path = dead.map_or_else(|| "/retire".to_owned(), |dead| format!("/retire/{dead}"));
+        let path = dead.map_or_else(|| "/retire?force=true".to_owned(), |dead| format!("/retire/{dead}"));
         let (name, state) = (self.cast.name(asked).to_owned(), self.get(asked).state.clone());
         beside(
             move || admin::ask(&state, &path, Some(&[]), RETIRE_PATIENCE),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{ArgMatches, Command};
 use serde_json::Value;
 
-use super::retire::announce;
+use super::retire::{announce, force};
 use super::stop::exited;
 use crate::error::{Outcome, bail};
 use crate::tool::node::arguments::{endpoint, with_node};
@@ -24,10 +24,7 @@ pub(crate) fn command() -> Command {
             "Also wait until the server at this ZIPNET_METRICS address reports that the vote is removed",
         ),
     )
-    .arg(
-        flags::switch("force")
-            .help("Leave although an operator's statement pins this server, which stops all rounds"),
-    )
+    .arg(force())
     .arg(flags::duration_option("within").default_value("2m").help("Timeout for each step"))
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use clap::{ArgMatches, Command};
+use clap::{Arg, ArgMatches, Command};
 use serde_json::Value;
 use zipnet_world::network::DEAD_AFTER;
 
@@ -25,10 +25,16 @@ pub(crate) fn command() -> Command {
             .requires("peer")
             .help("Retire a server that is permanently down and cannot announce this itself"),
     )
+    .arg(force().conflicts_with("dead"))
+}
+
+pub(super) fn force() -> Arg {
+    flags::switch("force")
+        .help("Leave although an operator's statement pins this server, which stops all rounds")
 }
 
 /// # Errors
-/// If the node does not answer, or the committee would lose its majority.
+/// If the node does not answer, a statement pins it, or the committee would lose its majority.
 pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
     let folder = &node::find(matches, environment).await?;
     let status: Value = page(folder, "/status").await?;
@@ -44,7 +50,8 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
              permanently down"
         );
     }
-    let path = if dead { format!("/retire/{peer}") } else { "/retire".to_owned() };
+    let query = if matches.get_flag("force") { "?force=true" } else { "" };
+    let path = if dead { format!("/retire/{peer}") } else { format!("/retire{query}") };
     announce(folder, &path).await?;
     terminal::to_stderr(if dead {
         "reported as dead: run this on every other running server too, or they wait ten minutes; the dead \

@@ -66,7 +66,10 @@ fn a_server_is_rotated_without_a_restart_and_no_statement_stops_the_rounds() {
         .run(&format!("{statement} {WITHIN_REFUSED_FOR}"))
         .assert_code(1)
         .assert_stderr("takes part in no round");
-    folder.run("leave --state-dir ./server-3/state").assert_code(1).assert_stderr("pins this server");
+    for command in ["leave", "retire"] {
+        let refused = folder.run(&format!("{command} --state-dir ./server-3/state"));
+        refused.assert_code(1).assert_stderr("pins this server");
+    }
     lands("after three refusals");
     assert!(nodes.iter().flat_map(|node| node.lines()).all(|line| line.event != "statement-accepted"));
 
