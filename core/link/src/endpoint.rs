@@ -126,6 +126,8 @@ pub struct Endpoint<H: Host> {
     pub random: Random,
     /// The peers to dial first. A server that has given up its log adds the owner of the other log.
     pub bootstrap: Vec<PeerAddress>,
+    /// Those of them that are not a descriptor's address hints. No statement removes them.
+    own_bootstrap: Vec<PeerAddress>,
     /// A client's relays, or a relay's aggregators. They are dialled at these addresses.
     pub uplinks: Vec<PeerAddress>,
     /// The peers that the operator named besides the bootstrap peers.

@@ -152,8 +152,8 @@ impl<H: Host> Endpoint<H> {
             assert_eq!(self.bootstrap, self.config.bootstrap, "a client dials other peers than it trusts");
             let hints = address_hints(&statements.current);
             assert!(
-                hints.iter().all(|hint| self.bootstrap.contains(hint)),
-                "a stated address is not dialled"
+                hints.iter().chain(&self.own_bootstrap).all(|first| self.bootstrap.contains(first)),
+                "a stated or configured address is not dialled"
             );
             for first in address_hints(&descriptor.operators) {
                 assert!(

@@ -19,6 +19,7 @@ use super::inbox::{Inbox, LoopEvent, Mailbox};
 use super::last_seen::Remembered;
 use super::links::Links;
 use super::{Endpoint, Listener, Stalls};
+use crate::config::descriptor::address_hints;
 use crate::config::tuning::count;
 use crate::config::{Config, Part, PeerAddress};
 use crate::connection::admit::counterparts::Counterparts;
@@ -172,7 +173,9 @@ impl<H: Host> Startup<H> {
         let now = host.now();
         let (accepting, acceptor) = abortable(accept(host.link().clone(), inbox.arrivals.clone()));
         drop(H::Runtime::spawn(async move { accepting.await.unwrap_or_default() }));
+        let hints = config.descriptor.as_ref().map(|it| address_hints(&it.operators)).unwrap_or_default();
         let mut endpoint = Endpoint {
+            own_bootstrap: bootstrap.iter().filter(|first| !hints.contains(first)).cloned().collect(),
             links: Links::new(ConnectionLimits::new(config.strangers_max)),
             duplicates: Duplicates::new(me, random.next_u64()),
             book: PeerBook::new(me, own.instance, config.announce_interval),

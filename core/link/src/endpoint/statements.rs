@@ -135,28 +135,29 @@ impl<H: Host> Endpoint<H> {
                     .to_owned(),
             ));
         }
-        self.use_statements(driver, &before, &saved);
+        self.use_statements(driver, &saved);
         self.stay_active(self.host.now());
         self.save_statements();
     }
 
     /// Gives the driver the statements that this node starts with.
     pub(super) fn use_stored_statements(&mut self, driver: &mut dyn Driver<H>) {
-        if let (Some(descriptor), Some(statements)) = (self.config.descriptor.clone(), &self.statements) {
-            self.use_statements(driver, &descriptor.operators, &statements.current.clone());
+        if let Some(statements) = &self.statements {
+            self.use_statements(driver, &statements.current.clone());
         }
     }
 
-    fn use_statements(&mut self, driver: &mut dyn Driver<H>, before: &Operators, now: &Operators) {
+    fn use_statements(&mut self, driver: &mut dyn Driver<H>, now: &Operators) {
         driver.statements_changed(&self.host, now);
         let former = self.statements.as_ref().and_then(|statements| statements.former.as_deref());
         driver.statements_replaced(now, former.unwrap_or_default());
         // A server's bootstrap peers decide which log it joins, so only clients and readers take addresses from
         // statements.
         if self.own.role == Role::Client {
-            let (old, new) = (address_hints(before), address_hints(now));
-            self.bootstrap.retain(|first| !old.contains(first) && !new.contains(first));
-            self.bootstrap.extend(new);
+            let hints = address_hints(now);
+            self.bootstrap =
+                self.own_bootstrap.iter().filter(|first| !hints.contains(first)).cloned().collect();
+            self.bootstrap.extend(hints);
             self.config.bootstrap.clone_from(&self.bootstrap);
         }
         for warning in self.statements.iter().flat_map(Statements::warnings) {
