@@ -202,11 +202,18 @@ fn of_aggregator(view: &AggregatorView, notes: &mut Notes) {
         }
     }
     notes.client_list_missing(&view.with_client_list);
+    let declines = || view.declines.iter().filter(|(reason, _)| *reason != Refused::NotInRegistry);
     if !view.absent.is_empty() {
         let (named, others) = view.absent.split_at(view.absent.len().min(ABSENT_NAMED_MAX));
         let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+        let declined: u32 = declines().map(|(_, clients)| clients).sum();
+        let first = if declined == 0 {
+            "Ask these members".to_owned()
+        } else {
+            format!("Correct the reason for which {declined} decline rounds. Ask any other members")
+        };
         let text = format!(
-            "clients absent from the last round: {}{more}. Ask these members over another channel to start or \
+            "clients absent from the last round: {}{more}. {first} over another channel to start or \
              reconnect their clients. An aggregator or the network can make any client look absent, so remove a \
              member or raise {MAX_ABSENT} only after its answer",
             Vec::from_iter(named.iter().map(PeerId::short)).join(", ")
@@ -215,8 +222,7 @@ fn of_aggregator(view: &AggregatorView, notes: &mut Notes) {
     }
     // While rounds stall, a cause reports the declines.
     if !view.common.progress.is_stalled() {
-        for (reason, clients) in view.declines.iter().filter(|(reason, _)| *reason != Refused::NotInRegistry)
-        {
+        for (reason, clients) in declines() {
             let text = format!(
                 "{clients} of {} clients decline rounds, reason {reason}: {}",
                 view.round.clients,
