@@ -175,6 +175,10 @@ pub enum Check {
     MostRefuse,
     /// Two statements of an operator under one sequence number are both forwarded and pinned.
     StatementsCompared,
+    /// A client that cannot seal asks the servers for addresses again, although it is linked with an aggregator.
+    ServersAsked,
+    /// A server counts the rounds that noise has spoiled.
+    NoiseCounted,
 }
 
 /// A vector that a keyring has made, with its inputs. The simulator uses it to check what a run reveals.

@@ -957,6 +957,10 @@ words! {
         MostRefuse = "most-refuse",
         /// Two statements of an operator under one sequence number are both forwarded and pinned.
         StatementsCompared = "statements-compared",
+        /// A client that cannot seal asks the servers for addresses again, although it is linked with an aggregator.
+        ServersAsked = "servers-asked",
+        /// A server counts the rounds that noise has spoiled.
+        NoiseCounted = "noise-counted",
         /// Every loop of a node ends.
         LoopsEnd = "loops-end",
         /// A task that has nothing to do waits, instead of waking itself.

@@ -118,6 +118,8 @@ const RULES: &[(Check, &str)] = &[
     (Check::HeldVerified, "zipnet-canary:held-verified"),
     (Check::MostRefuse, "zipnet-canary:most-refuse"),
     (Check::StatementsCompared, "zipnet-canary:statements-compared"),
+    (Check::ServersAsked, "zipnet-canary:servers-asked"),
+    (Check::NoiseCounted, "zipnet-canary:noise-counted"),
 ];
 
 /// The engine reads the host's wall clock.

@@ -1,10 +1,12 @@
 //! The driver of a client, which takes part in every round with a message or with cover traffic.
 
+mod inquiry;
 mod relays;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_channel::oneshot;
+use zipnet_core::checks::{Check, Checks as _};
 use zipnet_core::client::{self, Client, PublishError};
 use zipnet_core::crypto::pad::PadParty;
 use zipnet_core::machine::{Effect, Input, Outcome, Report, RequestId};
@@ -14,6 +16,7 @@ use zipnet_core::types::id::{Digest, Epoch, PeerId, Role};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::RosterServer;
 
+use self::inquiry::{Inquiry, PAUSE};
 use self::relays::{Reach, Routing, SILENCE, by_preference};
 use crate::config::tuning::{ROUND_DEADLINE, count};
 use crate::config::{ClientPart, Config, Part};
@@ -68,6 +71,7 @@ pub async fn run<H: Host>(
         warnings: Warnings::new(endpoint.started),
         output,
         routing: None,
+        inquiry: Inquiry::new(endpoint.started, &endpoint.own.peer),
     };
     if !part.relays.is_empty() {
         endpoint.uplinks = by_preference(&part.relays, &endpoint.own.peer);
@@ -109,6 +113,7 @@ struct ClientDriver<H: Host> {
     output: Output,
     /// `None` without `ZIPNET_RELAYS`.
     routing: Option<Routing>,
+    inquiry: Inquiry,
 }
 
 impl<H: Host> ClientDriver<H> {
@@ -116,6 +121,14 @@ impl<H: Host> ClientDriver<H> {
         self.runner.machine.accepts(&payload)?;
         self.runner.step(host, client::Input::Publish { request, payload });
         Ok(())
+    }
+
+    /// The links with servers, if the client has found its aggregator. It needs servers for nothing else.
+    fn spare_servers(&self, endpoint: &Endpoint<H>) -> Vec<ConnectionId> {
+        let is_found = endpoint.links.peers(Role::Aggregator).next().is_some()
+            && self.runner.machine.wanted_aggregator().is_none()
+            && !self.inquiry.is_open();
+        if is_found { endpoint.links.of_role(Role::Server) } else { Vec::new() }
     }
 
     fn floors(&self) -> Option<Floors> {
@@ -137,6 +150,9 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
             match self.runner.next_effect(&endpoint.host)? {
                 Effect::Report(outcome @ Report::Published { .. }) => self.outcomes.push(outcome),
                 Effect::Report(report) => {
+                    if matches!(report, Report::Sealed { .. }) {
+                        self.inquiry.sealed_at = endpoint.host.now();
+                    }
                     (self.output)(&report);
                     return Some(Effect::Report(report));
                 }
@@ -195,6 +211,7 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
             && client.wanted_aggregator().is_none()
             && endpoint.links.peers(Role::Aggregator).next().is_some()
             && !self.is_stalled(endpoint, later)
+            && self.inquiry.rests_until(later, self.runner.rounds.patience(PAUSE))
     }
 
     fn check(&self, endpoint: &Endpoint<H>, ticked: Time) {
@@ -222,6 +239,9 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
             assert!(!self.is_stalled(endpoint, now), "housekeeping pauses during a stall");
         }
         match &self.routing {
+            None if self.inquiry.is_open() => {
+                assert!(self.dial_targets(endpoint).servers, "a client that inquires asks no server");
+            }
             None => check_state_of_search(endpoint, self, lacks_named),
             Some(routing) => {
                 routing.check_state(now);
@@ -251,19 +271,19 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
 }
 
 impl<H: Host> Handshake<H> for ClientDriver<H> {
-    /// A client needs servers only to find its aggregator.
     fn spare_links(&self, endpoint: &Endpoint<H>, role: Role) -> Vec<ConnectionId> {
-        let found = role == Role::Aggregator
-            && endpoint.links.peers(Role::Aggregator).next().is_some()
-            && self.runner.machine.wanted_aggregator().is_none();
-        if found { endpoint.links.of_role(Role::Server) } else { Vec::new() }
+        if role == Role::Aggregator { self.spare_servers(endpoint) } else { Vec::new() }
     }
 
     /// A client that has a usable relay needs no other link, except to relays that it prefers. One that has fallen back
     /// needs none to a relay that it avoids. It keeps its links during a series, whose repeats take the path of the
     /// first round.
     fn unused_links(&mut self, endpoint: &Endpoint<H>, now: Time) -> Vec<ConnectionId> {
-        let (Some(routing), client) = (&mut self.routing, &self.runner.machine) else { return Vec::new() };
+        let has_inquired = endpoint.host.checks().enforce(Check::ServersAsked)
+            && self.inquiry.update(now, self.runner.rounds.patience(PAUSE));
+        let (Some(routing), client) = (&mut self.routing, &self.runner.machine) else {
+            return if has_inquired { self.spare_servers(endpoint) } else { Vec::new() };
+        };
         let is_silent =
             now.since(client.header_at().max(endpoint.started)) > self.runner.rounds.patience(SILENCE);
         let relays = endpoint.uplinks.iter().map(|relay| {
@@ -295,7 +315,8 @@ fn rank<H: Host>(endpoint: &Endpoint<H>, peer: &PeerId) -> Option<usize> {
 
 impl<H: Host> Peers<H> for ClientDriver<H> {
     fn dial_targets(&self, endpoint: &Endpoint<H>) -> DialTargets {
-        let is_found = finds_aggregator(endpoint, self.runner.machine.wanted_aggregator());
+        let is_found =
+            !self.inquiry.is_open() && finds_aggregator(endpoint, self.runner.machine.wanted_aggregator());
         match &self.routing {
             None => dial_targets(endpoint, self, !is_found),
             Some(routing) if routing.falls_back(endpoint.host.now()) => {

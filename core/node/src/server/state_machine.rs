@@ -220,7 +220,8 @@ impl<H: Host> Member<H> {
         };
         let mut damage = None;
         if let Report::Applied(Transition::RoundFinalized { record, .. }) = &report {
-            damage = Damage::of(&self.params, record);
+            damage = Damage::of(&self.params, record)
+                .filter(|_| self.server.checks().enforce(Check::NoiseCounted));
             self.damage.push(damage);
         }
         self.host.observe(Event::Core(report));
