@@ -429,9 +429,13 @@ impl Memory {
 async fn write<W: World>(inner: Arc<Inner<W>>, mut operations: mpsc::UnboundedReceiver<Operation<W>>) {
     while let Some(first) = operations.next().await {
         let mut batch = vec![first];
-        while let Ok(next) = operations.try_recv() {
-            batch.push(next);
-        }
+        // Other threads queue entries and then move the positions. One lock covers the queue and the positions, so that
+        // no transaction stores a position without the entries before it, or answers a flush without its position.
+        let waiting = {
+            let mut memory = lock(&inner.memory);
+            batch.extend(std::iter::from_fn(|| operations.try_recv().ok()));
+            memory.take_waiting()
+        };
         let mut durable = false;
         let mut changes = Vec::with_capacity(batch.len());
         for operation in &mut batch {
@@ -451,7 +455,6 @@ async fn write<W: World>(inner: Arc<Inner<W>>, mut operations: mpsc::UnboundedRe
                 Operation::Flush(_) => durable = true,
             }
         }
-        let waiting = lock(&inner.memory).take_waiting();
         let (committed, _) = waiting;
         let result =
             inner.database.write(durable, move |transaction| commit(transaction, &changes, waiting)).await;
