@@ -199,9 +199,19 @@ impl World {
 
     /// The stream of a reader whose one operator has replaced the retired server, and has declared these ends.
     fn read(&mut self, after: &[Position], live: &[&Delivered], ends: &[&Delivered]) -> String {
+        self.read_under(&operators(ends), &[statement(RETIRED, ends)], after, live)
+    }
+
+    fn read_under(
+        &mut self,
+        operators: &Operators,
+        former: &[Statement],
+        after: &[Position],
+        live: &[&Delivered],
+    ) -> String {
         let settings = settings(live[0].params, after, self.archives.len());
         let feed = Arc::new(Feed::new(&settings));
-        feed.statements(&operators(ends), &[statement(RETIRED, ends)]);
+        feed.statements(operators, former);
         for Delivered { record, digest, confirmed, note, .. } in live.iter().copied().cloned() {
             feed.report(&Report::RecordSeen { record, digest, confirmed, note });
         }
@@ -581,4 +591,14 @@ fn a_log_has_not_ended_until_all_operators_name_its_end() {
     };
     assert_eq!(ended_logs(&one), [one.record.log]);
     assert_eq!(ended_logs(&other).len(), 0);
+}
+
+#[test]
+fn one_operator_cannot_reopen_an_ended_log() {
+    let [old, live] = [1, 2].map(|log| pinned(log, [1]).remove(0));
+    let statements = vec![statement(PINNED, &[&old]), statement(PINNED, &[]).declares.sign(&key(101))];
+    let operators = Operators::new(Instance::new(INSTANCE).unwrap(), statements, None, &Strict).unwrap();
+    let mut world = World::new([]);
+    assert_eq!(world.read_under(&operators, &[], &[live.position()], &[&old]), "");
+    assert!(world.warnings.contains("which has ended; its records are ignored"), "{}", world.warnings);
 }

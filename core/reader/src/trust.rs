@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use zipnet_core::archive::Link;
 use zipnet_core::signatures::descriptor::{Operators, Statement};
 use zipnet_core::signatures::signed::SignedRecord;
-use zipnet_core::types::id::{LogId, PeerId};
+use zipnet_core::types::id::{LogId, PeerId, Round};
 
 /// The servers that a reader pins, and those that it pinned earlier.
 #[derive(Clone, Debug, Default)]
@@ -47,6 +47,12 @@ impl Trust {
         let statements = self.operators.iter().flat_map(Operators::held);
         let named = BTreeSet::from_iter(statements.flat_map(|it| it.declares.ended_logs.keys()));
         named.into_iter().copied().filter(|log| self.end_of(*log).is_some()).collect()
+    }
+
+    /// The latest round that any operator names as the last one of a log.
+    pub(crate) fn claimed_end_of(&self, log: LogId) -> Option<Round> {
+        let statements = self.operators.iter().flat_map(Operators::held);
+        statements.filter_map(|it| Some(it.declares.ended_logs.get(&log)?.0)).max()
     }
 
     /// The last record of a log, if all operators name it.

@@ -56,9 +56,11 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
 
     /// Whether a live record belongs to an ended log that this reader is not in. A new reader accepts a round after the
     /// declared end, which shows that the statements are wrong.
+    ///
+    /// One operator's word suffices here, or any one could reopen a log by withdrawing its own.
     pub(super) fn is_replayed(&mut self, log: LogId, round: Round) -> bool {
-        let end = self.feed.trust(|trust| trust.end_of(log)).filter(|_| self.log != Some(log));
-        let is_replayed = end.is_some_and(|end| self.log.is_some() || round <= end.round)
+        let end = self.feed.trust(|trust| trust.claimed_end_of(log)).filter(|_| self.log != Some(log));
+        let is_replayed = end.is_some_and(|end| self.log.is_some() || round <= end)
             && self.checks.enforce(Check::EndedLogsRefused);
         if is_replayed {
             let text = format!("a node serves log {}, which has ended; its records are ignored", log.short());
