@@ -84,7 +84,14 @@ impl StateFolder {
     /// # Errors
     /// If the folder is locked, or the lock cannot be tested.
     pub fn check_free(path: &Path) -> Result<(), FolderError> {
-        File::open(path.join(LOCK)).map_or(Ok(()), |lock| locked(path, FileLock::shared(lock)).map(drop))
+        match File::open(path.join(LOCK)) {
+            Err(reason)
+                if matches!(reason.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) =>
+            {
+                Ok(())
+            }
+            lock => locked(path, lock.map_err(TryLockError::Error).and_then(FileLock::shared)).map(drop),
+        }
     }
 
     /// Whether the folder still exists at its path. Once it is deleted, writes to its open files are lost.

@@ -1,7 +1,7 @@
 //! The files of `--resume`. A position is saved only once its round has left the pipe of standard output.
 
 use std::collections::VecDeque;
-use std::fs::{self, OpenOptions, TryLockError};
+use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -118,14 +118,23 @@ fn lock(path: &Path) -> Result<Option<FileLock>, CliError> {
         return Ok(None);
     }
     let name = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned()).with_added_extension("lock");
-    let Ok(file) = OpenOptions::new().append(true).create(true).open(name) else { return Ok(None) };
-    match FileLock::exclusive(file) {
+    // Another user may own the file, and locking it needs no right to write.
+    let file = OpenOptions::new().append(true).create(true).open(&name);
+    let file = file.or_else(|reason| File::open(&name).map_err(|_| TryLockError::Error(reason)));
+    match file.and_then(FileLock::exclusive) {
+        Ok(lock) => Ok(Some(lock)),
         Err(TryLockError::WouldBlock) => Err(format!(
             "another reader is using the position in {}; give each one its own file",
             path.display()
         )
         .into()),
-        lock => Ok(lock.ok()),
+        Err(TryLockError::Error(reason)) => {
+            terminal::to_stderr(&format!(
+                "warning: failed to lock {}: {reason}; nothing keeps another reader from using this position",
+                name.display()
+            ));
+            Ok(None)
+        }
     }
 }
 
