@@ -13,7 +13,10 @@ use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
 
-use redb::{BackendError, Database, ReadOnlyTable, ReadTransaction, StorageBackend, TableDefinition};
+use redb::{
+    BackendError, Database, ReadOnlyTable, ReadTransaction, StorageBackend, TableDefinition,
+    TransactionError, WriteTransaction,
+};
 use zipnet_link::committee::consensus::Fault;
 use zipnet_link::host::lock;
 
@@ -46,6 +49,14 @@ pub fn open(file: impl StorageBackend, cache_bytes: usize) -> Result<Database, r
     }));
     VERIFYING.set(false);
     opened.unwrap_or_else(|_| Err(redb::Error::Corrupted("its first pages are invalid".to_owned())))
+}
+
+/// Begins a transaction that commits in two phases. After a commit in one, damage would look like a torn write, and redb
+/// would go back to the commit before it.
+pub(crate) fn begin_write(database: &Database) -> Result<WriteTransaction, TransactionError> {
+    let mut transaction = database.begin_write()?;
+    transaction.set_two_phase_commit(true);
+    Ok(transaction)
 }
 
 /// Opens a table for reading; `None` if it was never created.

@@ -84,7 +84,7 @@ fn read(disk: &impl Disk, instance: UniqueId) -> Result<TrustedServers, StoreErr
 
 fn write(disk: &impl Disk, instance: UniqueId, trusted: &TrustedServers) -> Result<(), StoreError> {
     let database = open(disk)?;
-    let writing = database.begin_write().map_err(failed)?;
+    let writing = integrity::begin_write(&database).map_err(failed)?;
     {
         let mut lists = writing.open_table(LISTS).map_err(failed)?;
         let bytes = |peers: &[PeerId]| peers.iter().flat_map(|peer| peer.0).collect::<Vec<u8>>();

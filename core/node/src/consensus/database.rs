@@ -80,13 +80,8 @@ impl<W: World> Database<W> {
         work: impl FnOnce(&WriteTransaction) -> Result<T, redb::Error> + Send + 'static,
     ) -> io::Result<T> {
         self.run(move |file| {
-            let mut transaction = file.begin_write()?;
-            if durable {
-                transaction.set_durability(Durability::Immediate)?;
-                transaction.set_two_phase_commit(true);
-            } else {
-                transaction.set_durability(Durability::None)?;
-            }
+            let mut transaction = integrity::begin_write(file)?;
+            transaction.set_durability(if durable { Durability::Immediate } else { Durability::None })?;
             let value = work(&transaction)?;
             transaction.commit()?;
             Ok(value)
@@ -180,8 +175,7 @@ pub(super) fn check(file: &redb::Database, name: &'static str, owner: RaftId) ->
     let failed = |error| OpenError::from_redb(name, error);
     if !is_kind(file, name)? {
         let mark = || {
-            let mut transaction = file.begin_write()?;
-            transaction.set_two_phase_commit(true);
+            let transaction = integrity::begin_write(file)?;
             {
                 let mut meta = transaction.open_table(META)?;
                 meta.insert(KIND, kind(name).as_slice())?;

@@ -12,7 +12,7 @@ use super::recording::{Recorded, Voters, voters};
 use super::storage::{LOG, VOTE};
 use super::types::{Command, LogId, Membership, NodeId, Payload, SnapshotMeta, StoredMembership};
 use super::{LOG_FILE, MACHINE_FILE, OpenError};
-use crate::integrity::existing_table;
+use crate::integrity::{begin_write, existing_table};
 use crate::world::Disk;
 
 /// The contents of the snapshot file.
@@ -108,8 +108,7 @@ fn write_seed(file: &Database, founders: &BTreeSet<RaftId>, snapshot: &[u8]) -> 
     let id = Some(LogId::new_term_index(0, 1));
     let membership = Membership::new_with_defaults(vec![founders.iter().copied().map(NodeId).collect()], []);
     let covers = SnapshotMeta { last_log_id: id, last_membership: StoredMembership::new(id, membership) };
-    let mut transaction = file.begin_write()?;
-    transaction.set_two_phase_commit(true);
+    let transaction = begin_write(file)?;
     write_snapshot(&transaction, &covers, snapshot)?;
     Ok(transaction.commit()?)
 }

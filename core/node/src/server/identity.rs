@@ -324,7 +324,7 @@ fn read_owner(disk: &impl Disk, me: PeerId) -> Result<Option<(GroupId, StoreId)>
 }
 
 fn create(database: &Database, me: PeerId, group: GroupId, store: StoreId) -> Result<StoreId, redb::Error> {
-    let writing = database.begin_write()?;
+    let writing = integrity::begin_write(database)?;
     {
         let mut numbers = writing.open_table(NUMBERS)?;
         numbers.insert("format", FORMAT)?;
