@@ -349,9 +349,7 @@ impl<W: World, M: Machine, T: Transport> Consensus<W, M, T> {
         let is_alone = voters.len() == 1;
         self.0.raft.initialize(voters).await.map_err(|error| match error {
             RaftError::APIError(InitializeError::NotAllowed(_)) => ChangeError::AlreadyStarted,
-            RaftError::APIError(InitializeError::NotInMembers(error)) => {
-                ChangeError::Refused(error.to_string())
-            }
+            RaftError::APIError(error) => ChangeError::Refused(error.to_string()),
             RaftError::Fatal(_) => ChangeError::Stopped,
         })?;
         if is_alone {
@@ -620,10 +618,7 @@ where
                     }
                     ChangeMembershipError::EmptyMembership(_) => Self::NoVoters,
                     ChangeMembershipError::LearnerNotFound(error) => Self::UnknownLearner(error.node_id.0),
-                    ChangeMembershipError::UnsupportedMembershipTransition(error) => {
-                        Self::Refused(error.to_string())
-                    }
-                    ChangeMembershipError::NodeMetadataChanged(error) => Self::Refused(error.to_string()),
+                    other => Self::Refused(other.to_string()),
                 },
             },
         }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use base64::Engine as _;
@@ -11,13 +10,15 @@ use percent_encoding::percent_decode_str;
 use ureq::config::Config;
 use ureq::http::{HeaderMap, Response, Uri};
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
-use ureq::{Agent, Body, ProxyProtocol};
+use ureq::{Agent, Body, Proxy, ProxyProtocol};
 
-mod forwarding;
 mod proxy;
+mod redirect;
 
 /// How long a server may take to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a proxy may take to reach the server. An anonymizing network first has to build a path.
+const PROXY_CONNECT_TIMEOUT: Duration = Duration::from_secs(120);
 const REDIRECTS_MAX: usize = 10;
 
 /// A blocking client that trusts these DER certificates, or else the system's. `timeout` covers a whole request, and no
@@ -32,7 +33,6 @@ pub fn agent(program: &str, roots: Option<Vec<Vec<u8>>>, is_insecure: bool, time
 #[derive(Clone)]
 pub struct Client {
     agent: Agent,
-    forwarding: Agent,
     variables: BTreeMap<String, String>,
     has_roots: bool,
     timeout: Duration,
@@ -55,7 +55,7 @@ impl Client {
         let roots = roots.unwrap_or_else(system);
         let roots: Vec<_> = roots.iter().map(|der| Certificate::from_der(der).to_owned()).collect();
         let tls = TlsConfig::builder()
-            .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
+            .unversioned_rustls_crypto_provider(crate::network::tls::provider())
             .root_certs(RootCerts::new_with_certs(&roots))
             .disable_verification(is_insecure);
         let config = Config::builder()
@@ -66,7 +66,6 @@ impl Client {
             .build();
         Self {
             agent: config.new_agent(),
-            forwarding: forwarding::agent(config),
             variables: proxy::variables(),
             has_roots: is_insecure || !roots.is_empty(),
             timeout,
@@ -92,20 +91,29 @@ impl Client {
     /// Like [`Self::get`], with another timeout.
     pub(crate) fn get_within(&self, url: &str, timeout: Duration) -> io::Result<Response<Body>> {
         let started = Instant::now();
-        let mut url = url.to_owned();
+        let (mut url, mut proxy) = (url.to_owned(), None);
         for _ in 0..=REDIRECTS_MAX {
             let uri: Uri = url.parse().map_err(|_| invalid_url())?;
-            let response = self.request(&uri, timeout.saturating_sub(started.elapsed()))?;
-            match response.headers().get("Location").and_then(|location| location.to_str().ok()) {
-                Some(location) if response.status().is_redirection() => url = resolve(&uri, location),
-                _ => return Ok(response),
+            let (Some(scheme @ ("http" | "https")), Some(host)) = (uri.scheme_str(), uri.host()) else {
+                return Err(invalid_url());
+            };
+            // The server chooses where a redirect leads, so it must not be able to end the use of a proxy.
+            proxy = proxy::choose(&self.variables, scheme, host)?.or(proxy);
+            let response = self.request(&uri, proxy.as_ref(), timeout.saturating_sub(started.elapsed()))?;
+            match response.headers().get("Location").filter(|_| response.status().is_redirection()) {
+                Some(location) => {
+                    url = redirect::target(&uri, location.as_bytes()).ok_or_else(invalid_redirect)?
+                }
+                None => return Ok(response),
             }
         }
         Err(io::Error::other("too many redirects"))
     }
 
-    fn request(&self, uri: &Uri, timeout: Duration) -> io::Result<Response<Body>> {
-        let (Some(scheme @ ("http" | "https")), Some(authority)) = (uri.scheme_str(), uri.authority()) else {
+    fn request(&self, uri: &Uri, proxy: Option<&Proxy>, timeout: Duration) -> io::Result<Response<Body>> {
+        let (Some(scheme), Some(authority), false) =
+            (uri.scheme_str(), uri.authority(), has_invalid_port(uri))
+        else {
             return Err(invalid_url());
         };
         if scheme == "https" && !self.has_roots {
@@ -114,35 +122,41 @@ impl Client {
             ));
         }
         let (user, host) = split_user(authority.as_str());
-        if has_invalid_port(uri) {
-            return Err(invalid_url());
-        }
         let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
-        let url = format!("{scheme}://{host}{}{query}", uri.path());
-        let mut proxy = proxy::choose(&self.variables, scheme, authority.host())?;
-        let route = proxy
-            .as_ref()
-            .map(|it| format!(" (through the proxy {}:{})", it.host(), it.port()))
-            .unwrap_or_default();
-        let forwards = |it: &mut ureq::Proxy| {
-            scheme == "http" && matches!(it.protocol(), ProxyProtocol::Http | ProxyProtocol::Https)
-        };
-        let mut request = match proxy.take_if(forwards) {
-            Some(proxy) => forwarding::get(&self.forwarding, &proxy, &url).header("Host", host),
-            None => self.agent.get(url),
-        };
+        let mut request = self.agent.get(format!("{scheme}://{host}{}{query}", uri.path()));
         if let Some(user) = user {
             request = request.header("Authorization", basic(user));
         }
+        let connect = if proxy.is_some() { PROXY_CONNECT_TIMEOUT } else { CONNECT_TIMEOUT };
         // Each redirect needs its own choice of a proxy.
-        let request = request.config().proxy(proxy).max_redirects(0);
+        let request = request.config().proxy(proxy.cloned()).max_redirects(0);
         let request = request.timeout_global(Some(timeout)).timeout_per_read(self.silence);
-        request.timeout_connect(self.silence.and(Some(CONNECT_TIMEOUT))).build().call().map_err(|error| {
-            match error {
-                ureq::Error::BadUri(_) => invalid_url(),
-                error => io::Error::other(format!("{error}{route}")),
-            }
-        })
+        let name = proxy.map(|it| format!("the proxy {}:{}", it.host(), it.port()));
+        let mut response = request.timeout_connect(self.silence.and(Some(connect))).build().call().map_err(
+            |error| match (error, &name) {
+                (ureq::Error::BadUri(_), _) => invalid_url(),
+                (error, Some(name)) => io::Error::other(format!("{error} (through {name})")),
+                (error, None) => io::Error::other(error.to_string()),
+            },
+        )?;
+        let forwards = |it: &Proxy| matches!(it.protocol(), ProxyProtocol::Http | ProxyProtocol::Https);
+        if let Some(name) = name.filter(|_| scheme == "http" && proxy.is_some_and(forwards)) {
+            response.extensions_mut().insert(Forwarder(name));
+        }
+        Ok(response)
+    }
+}
+
+/// The proxy that has forwarded a request, and so may have answered in place of the server.
+#[derive(Clone)]
+struct Forwarder(String);
+
+/// Says who has answered with which status.
+pub(crate) fn answer(response: &Response<Body>) -> String {
+    match (response.status().as_u16(), response.extensions().get()) {
+        (407, Some(Forwarder(proxy))) => format!("{proxy} answered 407: it needs a user and password"),
+        (status, Some(Forwarder(proxy))) => format!("the server or {proxy} answered {status}"),
+        (status, None) => format!("the server answered {status}"),
     }
 }
 
@@ -195,6 +209,10 @@ fn invalid_url() -> io::Error {
     io::Error::other("the URL is invalid; check its port, and percent-encode special characters")
 }
 
+fn invalid_redirect() -> io::Error {
+    io::Error::other("the server redirects to an invalid URL")
+}
+
 fn split_user(authority: &str) -> (Option<&str>, &str) {
     authority.rsplit_once('@').map_or((None, authority), |(user, host)| (Some(user), host))
 }
@@ -203,24 +221,6 @@ fn split_user(authority: &str) -> (Option<&str>, &str) {
 fn basic(user: &str) -> String {
     let colon = (!user.contains(':')).then_some(b':');
     format!("Basic {}", BASE64_STANDARD.encode(Vec::from_iter(percent_decode_str(user).chain(colon))))
-}
-
-/// The target of a redirect. Credentials go only to the same origin.
-fn resolve(base: &Uri, location: &str) -> String {
-    let (scheme, authority) =
-        (base.scheme_str().unwrap_or_default(), base.authority().map_or("", |it| it.as_str()));
-    let on_origin = location.strip_prefix(&format!("{scheme}://{}/", split_user(authority).1));
-    if let Some(path) = on_origin {
-        format!("{scheme}://{authority}/{path}")
-    } else if location.parse::<Uri>().is_ok_and(|uri| uri.scheme().is_some()) {
-        location.to_owned()
-    } else if location.starts_with("//") {
-        format!("{scheme}:{location}")
-    } else if location.starts_with('/') {
-        format!("{scheme}://{authority}{location}")
-    } else {
-        format!("{scheme}://{authority}{}/{location}", base.path().rsplit_once('/').unwrap_or_default().0)
-    }
 }
 
 #[cfg(test)]
@@ -238,20 +238,6 @@ mod tests {
             ("/srv/what?", "/srv/what?"),
         ] {
             assert_eq!(redacted(url), shown);
-        }
-    }
-
-    #[test]
-    fn a_redirect_keeps_credentials_only_on_its_origin() {
-        let base = Uri::from_static("https://u:p@a.example/x/index?sig=1");
-        for (location, target) in [
-            ("other", "https://u:p@a.example/x/other"),
-            ("/y?z", "https://u:p@a.example/y?z"),
-            ("https://a.example/y", "https://u:p@a.example/y"),
-            ("http://a.example/y", "http://a.example/y"),
-            ("//b.example/y", "https://b.example/y"),
-        ] {
-            assert_eq!(resolve(&base, location), target);
         }
     }
 }

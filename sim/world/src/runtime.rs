@@ -310,6 +310,14 @@ impl openraft_rt::Instant for SimInstant {
         let now = now();
         Self(with_local(|local| local.processor.clock(now)).unwrap_or(now).0.saturating_add(YEAR))
     }
+
+    fn checked_add(&self, duration: Duration) -> Option<Self> {
+        self.0.checked_add(duration.as_nanos().try_into().ok()?).map(Self)
+    }
+
+    fn checked_sub(&self, duration: Duration) -> Option<Self> {
+        self.0.checked_sub(duration.as_nanos().try_into().ok()?).map(Self)
+    }
 }
 
 impl Add<Duration> for SimInstant {

@@ -90,7 +90,7 @@ impl<Id: openraft::NodeId + Into<RaftId>> From<&openraft::Membership<Id, ()>> fo
     fn from(membership: &openraft::Membership<Id, ()>) -> Self {
         Self {
             voters: membership.voter_ids().map(Into::into).collect(),
-            learners: membership.learner_ids().map(Into::into).collect(),
+            learners: membership.non_write_voter_ids().map(Into::into).collect(),
             joint: membership.get_joint_config().len() > 1,
         }
     }

@@ -22,6 +22,8 @@ impl<R: AsyncRuntime> openraft::RaftTypeConfig for Types<R> {
     type Term = u64;
     type LeaderId = LeaderId;
     type Vote = Vote;
+    type Membership = Membership;
+    type MembershipEdit = openraft::ChangeMembers<NodeId, ()>;
     type Payload = Payload;
     type Entry = Entry;
     type AsyncRuntime = R;
@@ -76,7 +78,7 @@ pub type CommittedLeaderId = <LeaderId as RaftLeaderId>::Committed;
 /// A vote for a candidate. It is marked as committed once a quorum has granted it.
 pub type Vote = openraft::impls::Vote<LeaderId>;
 /// The content of an entry: a command, a membership, or nothing.
-pub type Payload = openraft::EntryPayload<Command, NodeId, ()>;
+pub type Payload = openraft::EntryPayload<Command, Membership>;
 /// One entry of the log.
 pub type Entry = openraft::Entry<CommittedLeaderId, Payload>;
 /// Term and index of an entry.
@@ -84,11 +86,11 @@ pub type LogId = openraft::LogId<CommittedLeaderId>;
 /// Voters, learners and joint configurations.
 pub type Membership = openraft::Membership<NodeId, ()>;
 /// A membership and the entry that set it.
-pub type StoredMembership = openraft::StoredMembership<CommittedLeaderId, NodeId, ()>;
+pub type StoredMembership = openraft::StoredMembership<CommittedLeaderId, Membership>;
 /// The last log id and the membership that a snapshot covers.
-pub type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, NodeId, ()>;
+pub type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, Membership>;
 /// A snapshot with its bytes.
-pub type Snapshot = openraft::Snapshot<CommittedLeaderId, NodeId, (), Bytes>;
+pub type Snapshot = openraft::Snapshot<CommittedLeaderId, Membership, Bytes>;
 
 impl From<NodeId> for RaftId {
     fn from(id: NodeId) -> Self {

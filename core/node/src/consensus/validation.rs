@@ -9,7 +9,7 @@
 //! - The request is consistent with the local log (`validate_append`, `validate_snapshot`). This result holds only
 //!   while the log is unchanged, so `network` handles such requests one at a time.
 //!
-//! The list below names each assumption of openraft 0.10.0-alpha.37 that a peer could violate, and the check that
+//! The list below names each assumption of openraft 0.10.2 that a peer could violate, and the check that
 //! protects it. "Debug" marks a debug assertion; in each of these cases, a build without it would do something worse
 //! than stop.
 //!
@@ -38,7 +38,7 @@
 //!   never requested. Checked by `check_reply`.
 //! - `Updater::update_conflicting` (debug): a follower keeps the entries that it has acknowledged. `network` tracks
 //!   each follower's acknowledgements.
-//! - `AppendEntriesResponse` (unwrap), `Inflight::ack` (debug): a reply matches its request. Checked by `network`.
+//! - `Inflight::ack` (debug): a reply matches its request. Checked by `network`.
 //! - `Engine::do_elect`, `become_following` (debug): the target of a leadership transfer is a voter. Checked by
 //!   `check_transfer`.
 //! - `RaftTerm::next` and index arithmetic (overflow): counters stay far below their maximum. Checked by

@@ -204,6 +204,7 @@ pub(super) fn ca() -> String {
 fn tls() -> Arc<ServerConfig> {
     let (key, issuer) = (Key::new(2), Issuer::new(ca_template(), Key::new(1)));
     let certificate = template("PCCS", IsCa::NoCa).signed_by(&key, &issuer).unwrap();
+    #[expect(deprecated, reason = "nodes use this provider")]
     let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
         .unwrap()

@@ -64,6 +64,11 @@ fn ordinary_web_hosting_works_and_no_token_is_printed() {
         ("limit_req zone=all; if ($arg_sig != token) { return 403; }", "HOST/?sig=token", "/index?sig=token"),
         ("if ($http_authorization != 'Basic dTp0b2tlbkA=') { return 401; }", "u:token%40@HOST", " 200 "),
         ("rewrite ^/moved(.*) $1 redirect;", "HOST/moved/", " 302 "),
+        (
+            "absolute_redirect off; location ~ ^/old/(index)$ { return 302 ../$1; } rewrite ^/old(/.*/.*) $1;",
+            "HOST/old",
+            " 302 ",
+        ),
         ("limit_rate 500;", "HOST", " 200 "),
         (
             "try_files $uri @page; location @page { return 200 '<html>'; }",
@@ -100,7 +105,8 @@ fn a_download_that_trickles_ends_at_its_time_limit() {
 #[test]
 fn a_proxy_is_used_and_never_bypassed() {
     let ((scratch, all), pins) = (small_archive(), pins());
-    let Some((_nginx, address)) = nginx(scratch.path(), "") else { return };
+    let directives = "rewrite ^/moved(.*) http://exempt.invalid$1 redirect; location /closed { return 407; }";
+    let Some((_nginx, address)) = nginx(scratch.path(), directives) else { return };
     let read = |url: &str, variable, proxy: String| {
         run("zipnet", &offline(&pins, url, &["--archive-wait=1s"]), &variables([(variable, &proxy)]))
     };
@@ -115,6 +121,14 @@ fn a_proxy_is_used_and_never_bypassed() {
     // nginx serves a request in absolute form itself, and no resolver knows this host.
     assert_eq!(positions(&read("http://archive.invalid", "http_proxy", address.to_string())), all);
     assert!(log().starts_with("GET http://archive.invalid/index "), "{}", log());
+    // No variable names a proxy for the target of this redirect, and only the proxy can reach it.
+    let exempt = variables([("http_proxy", &address.to_string()), ("no_proxy", "exempt.invalid")]);
+    let moved =
+        run("zipnet", &offline(&pins, "http://archive.invalid/moved", &["--archive-wait=1s"]), &exempt);
+    assert_eq!(positions(&moved), all);
+    read("http://archive.invalid/closed", "http_proxy", address.to_string())
+        .assert_code(1)
+        .assert_stderr(&format!("the proxy {address} answered 407"));
     thread::spawn(move || {
         for mut client in socks.incoming().flatten() {
             for reply in [&[5, 0][..], &[5, 0, 0, 1, 0, 0, 0, 0, 0, 0]] {

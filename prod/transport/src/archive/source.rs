@@ -10,7 +10,7 @@ use zipnet_core::types::id::LogId;
 use zipnet_reader::layout::{FileSize, INDEX, PARTIAL, SEALED, file_name};
 use zipnet_reader::{FetchError, Limits};
 
-use crate::http::{Client, read_limited, redacted, retry_after};
+use crate::http::{Client, answer, read_limited, redacted, retry_after};
 
 /// How long a server may send nothing.
 const SILENCE: Duration = Duration::from_secs(30);
@@ -90,7 +90,7 @@ impl Source {
             self.location.split_at(self.location.find(['?', '#']).unwrap_or(self.location.len()));
         let url = format!("{}/{name}{query}", base.trim_end_matches('/'));
         let response = client.get_within(&url, limits.time).map_err(failed)?;
-        let cause = format!("the server answered {}", response.status().as_u16());
+        let cause = answer(&response);
         match response.status().as_u16() {
             200 => read_limited(response.into_body().into_reader(), bytes_max).map_err(failed),
             // Object stores answer 403 for a missing file unless they allow listing.

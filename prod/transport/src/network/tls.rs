@@ -81,7 +81,8 @@ fn protocols() -> Vec<Vec<u8>> {
 
 const SUPPORTED: &str = "the provider has what TLS 1.3 and QUIC need";
 
-fn provider() -> Arc<CryptoProvider> {
+#[expect(deprecated, reason = "ring has no post-quantum key exchange, and neither have the round keys")]
+pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 
@@ -101,7 +102,7 @@ fn raw_key(certificate: &CertificateDer<'_>) -> Option<[u8; 32]> {
 }
 
 fn algorithms() -> WebPkiSupportedAlgorithms {
-    ring::default_provider().signature_verification_algorithms
+    provider().signature_verification_algorithms
 }
 
 /// Accepts every ed25519 key whose owner signs the handshake.

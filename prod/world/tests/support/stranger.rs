@@ -48,6 +48,7 @@ pub(crate) struct Stranger {
 impl Stranger {
     /// Dials a node.
     pub(crate) async fn dial(name: &str, shows: Shows, to: SocketAddr) -> Result<Self, String> {
+        #[expect(deprecated, reason = "nodes use this provider")]
         let provider = Arc::new(ring::default_provider());
         let builder = rustls::ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&rustls::version::TLS13])
@@ -113,6 +114,7 @@ impl Stranger {
 
 /// Listens with these credentials.
 pub(crate) fn server(name: &str, shows: Shows) -> (quinn::Endpoint, SocketAddr) {
+    #[expect(deprecated, reason = "nodes use this provider")]
     let provider = Arc::new(ring::default_provider());
     let resolver: Arc<dyn ResolvesServerCert> = match shows {
         Shows::Key | Shows::KeyForAnotherProtocol | Shows::AnothersKey => {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderError,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft_rt::{AsyncRuntime, Instant as _, Select2};
@@ -89,9 +89,8 @@ impl<T: Transport> Client<T> {
         prev: Option<LogId>,
         mut entries: Vec<Entry>,
         commit: Option<LogId>,
-    ) -> Result<AppendEntriesResponse<Types<R>>, RPCError<Types<R>>> {
+    ) -> Result<AppendResult<Types<R>>, RPCError<Types<R>>> {
         let commit = commit.max(self.rpc.0.committed_before);
-        let asked = entries.len();
         entries.truncate(self.pace.fits(entries.iter().map(command_len)));
         let ids: Vec<LogId> = entries.iter().map(|entry| entry.log_id).collect();
         let (bytes, is_heartbeat) = (entries.iter().map(command_len).sum(), entries.is_empty());
@@ -116,31 +115,24 @@ impl<T: Transport> Client<T> {
             }
         }
         let reply = self.to_rpc_result(answer, RPCTypes::AppendEntries)?;
-        match reply {
-            Reply::Appended => self.rpc.acknowledged(self.to.0, vote, ids.last().copied().or(prev)),
-            Reply::AppendedUpTo(last) if last.is_some_and(|last| ids.contains(&last)) => {
-                self.rpc.acknowledged(self.to.0, vote, last);
-            }
-            _ => {}
-        }
-        match reply {
+        match (reply, prev) {
             // openraft will resend the entries that did not fit.
-            Reply::Appended if ids.len() < asked => {
-                Ok(AppendEntriesResponse::PartialSuccess(ids.last().copied()))
+            (Reply::Appended, _) => {
+                let last = ids.last().copied().or(prev);
+                self.rpc.acknowledged(self.to.0, vote, last);
+                Ok(Ok(last))
             }
-            Reply::Appended => Ok(AppendEntriesResponse::Success),
-            Reply::AppendedUpTo(None) if is_heartbeat => Ok(AppendEntriesResponse::Success),
-            Reply::AppendedUpTo(last) if last == prev || last.is_some_and(|last| ids.contains(&last)) => {
-                Ok(AppendEntriesResponse::PartialSuccess(last))
+            (Reply::AppendedUpTo(Some(last)), _) if ids.contains(&last) => {
+                self.rpc.acknowledged(self.to.0, vote, Some(last));
+                Ok(Ok(Some(last)))
             }
+            (Reply::AppendedUpTo(last), _) if last == prev || last.is_none() && is_heartbeat => Ok(Ok(prev)),
             // openraft assumes that no conflict occurs at the start of the log or at an acknowledged entry.
-            Reply::Conflict
-                if prev.is_some_and(|prev| !self.rpc.has_acknowledged(self.to.0, vote, &prev)) =>
-            {
-                Ok(AppendEntriesResponse::Conflict)
+            (Reply::Conflict, Some(prev)) if !self.rpc.has_acknowledged(self.to.0, vote, &prev) => {
+                Ok(Err(AppendError::Conflict { log_id: prev, hint: None }))
             }
-            Reply::HigherVote(vote) => Ok(AppendEntriesResponse::HigherVote(vote)),
-            other => Err(unexpected(&other)),
+            (Reply::HigherVote(vote), _) => Ok(Err(AppendError::HigherVote(vote))),
+            (other, _) => Err(unexpected(&other)),
         }
     }
 }
@@ -152,15 +144,14 @@ impl<T: Transport, R: AsyncRuntime> RaftNetworkV2<Types<R>> for Client<T> {
         &mut self,
         request: AppendEntriesRequest<Types<R>>,
         _: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types<R>>, RPCError<Types<R>>> {
+    ) -> Result<AppendResult<Types<R>>, RPCError<Types<R>>> {
         let AppendEntriesRequest { vote, prev_log_id: prev, entries, leader_commit: commit } = request;
         let is_guess = prev.is_some_and(|prev| !self.rpc.has_acknowledged(self.to.0, vote, &prev));
         if is_guess && pace::is_heavy(entries.iter().map(command_len)) {
             // openraft searches for the end of the peer's log with requests that carry entries. Probe with an empty
             // request first, so that a wrong guess wastes no bandwidth.
-            match self.append(vote, prev, Vec::new(), commit).await? {
-                AppendEntriesResponse::Success => {}
-                other => return Ok(other),
+            if let Err(refusal) = self.append(vote, prev, Vec::new(), commit).await? {
+                return Ok(Err(refusal));
             }
         }
         self.append(vote, prev, entries, commit).await
@@ -240,12 +231,17 @@ fn unexpected<R: AsyncRuntime>(reply: &Reply) -> RPCError<Types<R>> {
 
 impl<R: AsyncRuntime> From<VoteRequest<Types<R>>> for Ballot {
     fn from(request: VoteRequest<Types<R>>) -> Self {
-        Self { vote: request.vote, last: request.last_log_id, transfer: request.leadership_transfer }
+        Self {
+            vote: request.vote,
+            last: request.last_log_id,
+            transfer: request.leadership_transfer_from.is_some(),
+        }
     }
 }
 
+/// A ballot does not say which leader has transferred its leadership, so the request claims no transfer.
 impl<R: AsyncRuntime> From<Ballot> for VoteRequest<Types<R>> {
     fn from(ballot: Ballot) -> Self {
-        Self { vote: ballot.vote, last_log_id: ballot.last, leadership_transfer: ballot.transfer }
+        Self::new(ballot.vote, ballot.last)
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use openraft::RaftState;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use openraft_rt::{AsyncRuntime, WatchReceiver};
 use zipnet_core::types::id::RaftId;
@@ -168,7 +168,16 @@ impl<T: Transport> Rpc<T> {
             Request::Snapshot(vote, meta, snapshot) => {
                 return self.install(handler, vote, meta, snapshot).await;
             }
-            Request::Vote(ballot) => raft.vote(ballot.into()).await.map_or(Reply::Failed, voted),
+            Request::Vote(ballot) => {
+                let is_transfer = ballot.transfer;
+                let mut request = VoteRequest::from(ballot);
+                if is_transfer {
+                    // The lease that it overrides is that of this node's leader.
+                    request.leadership_transfer_from =
+                        raft.with_raft_state(|state| *state.vote_ref()).await.ok();
+                }
+                raft.vote(request).await.map_or(Reply::Failed, voted)
+            }
             Request::PreVote(ballot) => {
                 // Break the tie between concurrent pre-votes by last log id, then by node id. Otherwise both would
                 // succeed and split the vote, repeatedly so on slow paths.
@@ -363,10 +372,9 @@ async fn append<W: World, M: Machine>(
 ) -> Reply {
     let request = AppendEntriesRequest { vote, prev_log_id: prev, entries, leader_commit: commit };
     raft.append_entries(request).await.map_or(Reply::Failed, |response| match response {
-        AppendEntriesResponse::Success => Reply::Appended,
-        AppendEntriesResponse::PartialSuccess(last) => Reply::AppendedUpTo(last),
-        AppendEntriesResponse::Conflict => Reply::Conflict,
-        AppendEntriesResponse::HigherVote(vote) => Reply::HigherVote(vote),
+        Ok(_) => Reply::Appended,
+        Err(AppendError::Conflict { .. }) => Reply::Conflict,
+        Err(AppendError::HigherVote(vote)) => Reply::HigherVote(vote),
     })
 }
 
