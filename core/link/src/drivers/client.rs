@@ -210,6 +210,7 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
             && client.is_enrolled()
             && client.wanted_aggregator().is_none()
             && endpoint.links.peers(Role::Aggregator).next().is_some()
+            && endpoint.links.peers(Role::Server).next().is_none()
             && !self.is_stalled(endpoint, later)
             && self.inquiry.rests_until(later, self.runner.rounds.patience(PAUSE))
     }
@@ -282,7 +283,9 @@ impl<H: Host> Handshake<H> for ClientDriver<H> {
         let has_inquired = endpoint.host.checks().enforce(Check::ServersAsked)
             && self.inquiry.update(now, self.runner.rounds.patience(PAUSE));
         let (Some(routing), client) = (&mut self.routing, &self.runner.machine) else {
-            return if has_inquired { self.spare_servers(endpoint) } else { Vec::new() };
+            // A server that has linked after the aggregator stays until a header proves that one right.
+            let is_done = has_inquired || self.runner.machine.is_enrolled();
+            return if is_done { self.spare_servers(endpoint) } else { Vec::new() };
         };
         let is_silent =
             now.since(client.header_at().max(endpoint.started)) > self.runner.rounds.patience(SILENCE);
