@@ -96,8 +96,10 @@ impl AdmittedImages {
     fn judge(&mut self, now: Time, subject: &Subject, fact: &Fact) -> Result<(), String> {
         let Some(judge) = self.judges.get_mut(&subject.peer) else { return Ok(()) };
         match fact {
+            // A client only asks a server for addresses, as a reader may.
             Fact::Linked { peer, role: Role::Client }
-                if judge.exempts_readers && self.readers.contains(peer) => {}
+                if judge.exempts_readers && (self.readers.contains(peer) || subject.role == Role::Server) => {
+            }
             Fact::Linked { peer, role: Role::Server } => drop(judge.links.insert(*peer, Duration::ZERO)),
             Fact::Linked { peer, role: Role::Client } if judge.clients => {
                 judge.links.insert(*peer, Duration::ZERO);

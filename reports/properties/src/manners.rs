@@ -22,11 +22,12 @@ use super::faults::Faults;
 use super::{Property, Seen, Subject};
 
 /// The rejections that can occur between honest nodes: the kind of message, the reason, and how it happens.
-const EXPLAINED: [(&str, &str, &str); 10] = [
+const EXPLAINED: [(&str, &str, &str); 11] = [
     ("quotes-wanted", "wrong-role", "an aggregator learns later than the servers that it was replaced"),
     ("consensus", "busy", "a server was away and is asked for more at once than it can do"),
     ("consensus", "not-member", "a server that joins or leaves learns of it later than others"),
     ("consensus", "retired", "a server that was retired learns of it later than others"),
+    ("consensus", "misdirected", "a delayed transfer of leadership reaches a server that has no vote"),
     ("consensus", "contradiction", "by mistake, two committees were founded"),
     ("peers-wanted", "too-often", "nodes ask on every new connection, and connections keep breaking"),
     ("hello", "overdue", "a connection is so slow that the other end gives up"),
@@ -99,6 +100,7 @@ impl Manners {
             ("hello", "overdue") | ("peers-wanted", "too-often") => {
                 self.is_disturbed(now) || !self.cramped.is_empty()
             }
+            ("consensus", "misdirected") => self.is_disturbed(now),
             ("consensus", "retired") => self.handshakes.is_any_retired(),
             ("voter", "not-listed") => self.handshakes.has_list(&subject.peer),
             _ => true,
@@ -389,6 +391,7 @@ mod tests {
             (refuses(Refusal::NotListed), Seen::AllowsServers(&listed)),
             (rejects("hello", "overdue"), Seen::Hindered { over: true }),
             (rejects("peers-wanted", "too-often"), Seen::Hindered { over: false }),
+            (rejects("consensus", "misdirected"), Seen::Hindered { over: true }),
             (rejects("consensus", "retired"), Seen::Fact(&retired)),
             (rejects("voter", "not-listed"), Seen::AllowsServers(&listed)),
         ] {
