@@ -154,7 +154,7 @@ async fn stop(State(state): State<AdminState>) -> Response {
 async fn retire(State(state): State<AdminState>, RawQuery(query): RawQuery) -> Response {
     if query.as_deref() != Some("force=true") && is_pinned(&state.observed.handle).await {
         return refused(
-            "leave: its operator's newest statement pins this server, so all rounds would stop. Publish a \
+            "retire: its operator's newest statement pins this server, so all rounds would stop. Publish a \
              statement without it first, or pass --force",
         );
     }

@@ -63,9 +63,14 @@ impl Notes {
 fn of_server(view: &ServerView, notes: &mut Notes) {
     notes.0.extend(view.damage.note());
     if let Some(listed) = view.listed_clients.filter(|listed| *listed < view.round.min_participants) {
+        let advice = if view.own_floor > listed {
+            "check that the list is complete"
+        } else {
+            "that floor is another server's, so compare the lists and the floors of all servers"
+        };
         let text = format!(
             "the participant floor is {}, but {ALLOWED_CLIENTS} lists only {listed} clients, so this server can \
-             finish no round: check that the list is complete",
+             finish no round: {advice}",
             view.round.min_participants
         );
         notes.add("floor-exceeds-list", &[], text);
@@ -213,8 +218,8 @@ fn of_aggregator(view: &AggregatorView, notes: &mut Notes) {
             format!("Correct the reason for which {declined} decline rounds. Ask any other members")
         };
         let text = format!(
-            "clients absent from the last round: {}{more}. {first} over another channel to start or \
-             reconnect their clients. An aggregator or the network can make any client look absent, so remove a \
+            "clients absent from the last attempt at a round: {}{more}. {first} over another channel to start \
+             or reconnect their clients, unless a server refuses them. An aggregator or the network can make any client look absent, so remove a \
              member or raise {MAX_ABSENT} only after its answer",
             Vec::from_iter(named.iter().map(PeerId::short)).join(", ")
         );

@@ -108,9 +108,10 @@ async fn publish(
     lines::lost_zeros(params, &message).into_iter().for_each(terminal::to_stderr);
     // The client may have been absent since the previous line of the input.
     let status: Status = page(folder, "/status").await?;
-    if let Some(warning) = just_joined(&status) {
-        terminal::to_stderr(&format!("warning: {warning}"));
-    }
+    let warn = |status: &Status| {
+        just_joined(status).map(|warning| terminal::to_stderr(&format!("warning: {warning}"))).is_some()
+    };
+    let mut has_warned = warn(&status);
     let rounds = status.send_delay.unwrap_or(0).saturating_add(1);
     let within = matches.get_one("within").copied().unwrap_or(WITHIN.saturating_mul(rounds));
     let queued = order_with(folder, &format!("/publish?within_ms={}", within.as_millis()), message).await?;
@@ -123,6 +124,10 @@ async fn publish(
             ));
             Published::named(Fate::Unknown.name())
         });
+        // The client may also have been absent while the message waited.
+        if !has_warned && published.outcome != Fate::Dropped.name() {
+            has_warned = page(folder, "/status").await.is_ok_and(|status| warn(&status));
+        }
     }
     let line = if flags::is_json(matches) {
         serde_json::to_string(&published).expect("it is plain data")

@@ -69,12 +69,20 @@ pub(super) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(
             deployment.steps_to_remove(&member)?;
         }
         (kind, peer) => {
+            let (_, before) = deployment.participant_floor()?;
             forget(deployment, &member.name);
             peer.map_or(Ok(()), |peer| deployment.delist(kind, peer))?;
             check_floors(deployment, kind)?;
             if kind == Kind::Client {
-                deployment
-                    .note_absences("the client counts as absent until the servers have the new list")?;
+                let mut note = "the client counts as absent until the servers have the new list".to_owned();
+                let (_, floor) = deployment.participant_floor()?;
+                if floor < before {
+                    note += &format!(
+                        ". A message then hides among {floor} clients instead of {before}, so ask a member who only looks \
+                         absent first"
+                    );
+                }
+                deployment.note_absences(&note)?;
             }
             deployment.steps_to_remove(&member)?;
             if let Some(peer) = peer.filter(|_| kind == Kind::Aggregator)

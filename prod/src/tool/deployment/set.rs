@@ -52,6 +52,7 @@ pub(super) fn run(
     params: RoundParams,
     matches: &ArgMatches,
 ) -> Result<(), CliError> {
+    let (_, floor_before) = deployment.participant_floor()?;
     let is_new_log = params != deployment.descriptor.params || has_other_parameters(deployment, params);
     let mut descriptor = Descriptor { params, ..deployment.descriptor.clone() };
     set_floors(&mut descriptor, matches)?;
@@ -81,7 +82,8 @@ pub(super) fn run(
     if matches.contains_id("max-absent") {
         deployment.note_absences("a listed client counts as absent unless it runs")?;
     }
-    deployment.steps_to_set(is_new_log, is_announced, &flags)
+    let lowers_floor = deployment.participant_floor()?.1 < floor_before;
+    deployment.steps_to_set(is_new_log, is_announced, lowers_floor, &flags)
 }
 
 /// The given flags that the descriptor does not carry to other operators.
@@ -150,7 +152,10 @@ fn set_max_absent(
     let risk = if node.settings.get(ALLOWED_CLIENTS).is_none() {
         Some(format!("{} cannot start: {MAX_ABSENT} needs {ALLOWED_CLIENTS}", node.name))
     } else {
-        let weakens = node.max_absent().is_some_and(|old| new.of(listed) > old.of(listed));
+        // A larger share may make no difference until the list grows.
+        let allows_more =
+            |old: MaxAbsent| [listed, listed.max(100)].into_iter().any(|it| new.of(it) > old.of(it));
+        let weakens = node.max_absent().is_some_and(allows_more);
         weakens.then(|| format!("this weakens {}: {MAX_ABSENT}: {change}", node.name))
     };
     note_if_new(deployment, index, MAX_ABSENT);

@@ -11,6 +11,8 @@ use crate::error::CliError;
 
 const RELOADED: &str = "The list is reloaded without a restart.";
 const ROLLING: &str = "In either case, restart one server at a time, each after `zipnet wait rounds` has succeeded on the one before.";
+/// The highest floor applies, so rounds that it has stalled cannot resume before the last restart.
+const ROLLING_FLOOR: &str = "If the old floor has stalled the rounds, use `zipnet wait leader` instead.";
 const AGGREGATORS: &str = "In either case, restart the standbys, then the aggregator.";
 const RESTART: &str = "In either case, a restart is needed.";
 
@@ -175,6 +177,7 @@ impl Deployment {
         &mut self,
         is_new_log: bool,
         is_announced: bool,
+        lowers_floor: bool,
         flags: &str,
     ) -> Result<(), CliError> {
         let elsewhere = |this: &mut Self| {
@@ -192,7 +195,8 @@ impl Deployment {
                 &[],
             );
         } else {
-            self.report.update_step(&[Kind::Server], ROLLING);
+            let order = if lowers_floor { &format!("{ROLLING} {ROLLING_FLOOR}") } else { ROLLING };
+            self.report.update_step(&[Kind::Server], order);
             elsewhere(self)?;
             self.report.update_step(&[Kind::Client], RESTART);
             self.report.update_step(&[Kind::Aggregator, Kind::Relay, Kind::Archive], "No restart is needed.");

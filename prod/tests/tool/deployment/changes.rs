@@ -167,6 +167,12 @@ fn the_floor_follows_the_list_unless_only_a_fixed_one_is_given() {
     );
     assert!(printed("deployment remove ./ client-1").contains("unless all 4 listed clients take part"));
     folder.refuses("deployment set ./ --max-absent 1", "weakens server-1: ZIPNET_MAX_ABSENT: 20% -> 1");
+    folder.refuses("deployment set ./ --max-absent 21%", "ZIPNET_MAX_ABSENT: 20% -> 21%");
+    let unwrapped = |text: String| Vec::from_iter(text.split_whitespace()).join(" ");
+    let lowered = unwrapped(printed("deployment set ./ --max-absent 1 --force --dry-run"));
+    assert!(lowered.contains("use `zipnet wait leader` instead"), "{lowered}");
+    let shortened = unwrapped(printed("deployment remove ./ client-2 --dry-run"));
+    assert!(shortened.contains("hides among 3 clients instead of 4"), "{shortened}");
     folder.refuses("deployment set ./ --send-delay 2", "ZIPNET_SEND_DELAY: 3 -> 2");
     folder.ok("deployment set ./ --max-absent 0 --send-delay 5");
     assert_eq!(folder.settings("server-3")["MAX_ABSENT"], "0");
