@@ -435,6 +435,7 @@ fn a_change_that_was_left_half_done_ends_as_it_was_meant() {
                 let before: BTreeSet<_> = (1..=3).map(|number| NodeId(id(number))).collect();
                 let after = meant.iter().copied().map(NodeId).collect();
                 let entries = [entry(0, vec![before.clone()]), entry(1, vec![before, after])];
+                log.save_vote(&Vote::new(1, NodeId(id(1)))).await.unwrap();
                 log.blocking_append(entries).await.unwrap();
                 log.close().await;
                 group.place(*number, world);

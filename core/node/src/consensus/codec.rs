@@ -591,7 +591,7 @@ impl TryFrom<WireMembership> for Membership {
             return Err(Malformed::Bound);
         }
         let BoundedVec(configs) = wire.configs;
-        if configs.is_empty() {
+        if configs.is_empty() || configs.iter().any(|config| config.is_empty()) {
             return Err(Malformed::Membership);
         }
         let configs = configs.into_iter().map(|config| config.into_iter().map(NodeId).collect()).collect();

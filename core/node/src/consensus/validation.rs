@@ -25,6 +25,7 @@
 //!   by `validate_append`.
 //! - `FollowingHandler::append_entries`, `do_append_entries`, `LogIdList::append` (debug): entries continue from the
 //!   previous log id, with consecutive indexes and non-decreasing terms. Checked by `codec`.
+//! - `Membership` (no assertion): each set of voters has a member. Checked by `codec`.
 //! - `MembershipState::truncate` (debug): every membership in the log but the last is committed. Checked by
 //!   `validate_append`.
 //! - `RaftCore::apply_to_state_machine`, `sm::Worker::apply` (unwrap, assert): the leader's commit id is in the log.
