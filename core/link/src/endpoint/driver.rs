@@ -136,6 +136,11 @@ pub trait Handshake<H: Host> {
     /// Called when a link has closed, before the machine is told.
     fn unlinked(&mut self, _: &Endpoint<H>, _: &Gone) {}
 
+    /// Whether this is a server that is not registered, and that its operator has not told to retire.
+    fn waits_to_register(&self) -> bool {
+        false
+    }
+
     /// What a refusal by the committee means for this node, if the role knows more than the general text says.
     fn explain_refusal(&self, _: Refusal) -> Option<String> {
         None

@@ -202,6 +202,10 @@ impl<H: Host> Endpoint<H> {
         let deciding = self.deciding_peers(driver);
         let is_named = self.is_bootstrap_peer(&peer) || deciding.servers.contains(&peer);
         if (dialled && is_named) || !self.host.checks().enforce(Check::NamedJudges) {
+            let is_alone = self.links.peers(Role::Server).next().is_none();
+            if reason == Refusal::Retired && is_alone && driver.waits_to_register() {
+                self.admission.reopen();
+            }
             self.admission.refused(peer, reason);
             self.admission.count(&deciding);
             if let Some((reason, code)) = self.admission.verdict() {

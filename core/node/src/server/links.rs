@@ -10,7 +10,7 @@ use zipnet_core::crypto::pad::PadParty;
 use zipnet_core::server::Input;
 use zipnet_core::types::id::{PeerId, RaftId, Role};
 use zipnet_core::types::time::Time;
-use zipnet_core::wire::message::Bundle;
+use zipnet_core::wire::message::{AnnouncedState, Bundle};
 use zipnet_link::endpoint::driver::{Counterparts, DialTargets, Handshake, Peers};
 use zipnet_link::endpoint::{Entry, Gone, Linked};
 use zipnet_link::host::{Conn, Host, lock};
@@ -38,6 +38,8 @@ pub(super) struct LinkedServer {
     pub(super) voters: Option<(u64, BTreeSet<RaftId>)>,
     /// The servers that it is linked with.
     pub(super) reach: BTreeSet<PeerId>,
+    /// Whether the link began after the server's farewell. It may be a new process that does not know of that.
+    after_farewell: bool,
 }
 
 /// The connections of linked servers, shared with the tasks of consensus.
@@ -189,7 +191,9 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for ServerDriver<W, C> {
         let Some(store) = node.links.hello(&peer).and_then(|hello| hello.store) else { return };
         let id = RaftId { peer, store };
         lock(&self.routes.0).insert(id, entry.connection.clone());
-        self.servers.insert(peer, LinkedServer { id, voters: None, reach: BTreeSet::new() });
+        let standing = lock(&self.member).server.committee().servers().get(&peer).map(|it| it.standing);
+        let after_farewell = standing == Some(AnnouncedState::Leaving);
+        self.servers.insert(peer, LinkedServer { id, voters: None, reach: BTreeSet::new(), after_farewell });
         self.reach.searched = None;
         self.name_voters(node, connection);
         node.links.send(connection, &Frame::Reach { servers: self.reach.told.clone() });
@@ -198,17 +202,29 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for ServerDriver<W, C> {
 
     /// Two servers may link before they have logs, and then join different ones. A new handshake makes one of them
     /// yield. For a server that the leader reaches, the leader's link is enough.
+    ///
+    /// A retired server gets no more entries, so only a new handshake tells it of a retirement that it has missed.
     fn stale_links(&self, node: &Node<W, C>) -> Vec<ConnectionId> {
         let Some(own) = self.log() else { return Vec::new() };
         let members = self.raft.state().members;
         let is_stale = |Linked { entry, hello, .. }: &Linked<'_, _>| {
-            let Some(LinkedServer { id, reach, .. }) = self.servers.get(&entry.peer) else { return false };
+            let Some(LinkedServer { id, reach, after_farewell, .. }) = self.servers.get(&entry.peer) else {
+                return false;
+            };
+            if *after_farewell && self.is_retired(&entry.peer) {
+                return true;
+            }
             let reaches_leader =
                 self.leader.is_some_and(|leader| leader != self.me.peer && reach.contains(&leader));
             let is_member = members.voters.contains(id) || members.learners.contains(id);
             hello.log.map_or(entry.said != Some(own) && !is_member && !reaches_leader, |log| log != own)
         };
         node.links.linked_entries().filter(is_stale).map(|link| link.id).collect()
+    }
+
+    fn waits_to_register(&self) -> bool {
+        let server = &lock(&self.member).server;
+        !server.is_registered() && !server.is_retiring()
     }
 
     fn unlinked(&mut self, node: &Node<W, C>, gone: &Gone) {

@@ -30,7 +30,7 @@ impl Admission {
         Self { accepted: false, refused: BTreeMap::new(), is_minority: false }
     }
 
-    /// A server accepted this node's hello. Holds for the life of the process.
+    /// A server accepted this node's hello. Holds for the life of the process, unless it is retired.
     pub fn accepted(&mut self, server: PeerId) {
         self.accepted = true;
         self.refused.remove(&server);
@@ -39,6 +39,11 @@ impl Admission {
     /// The node has verified a header or record, so its settings fit the committee's. Holds for the life of the process.
     pub(crate) const fn takes_part(&mut self) {
         self.accepted = true;
+    }
+
+    /// Lets refusals stop the node again, because it may have been retired since it was accepted.
+    pub(crate) const fn reopen(&mut self) {
+        self.accepted = false;
     }
 
     /// Counts the refusals for a committee-wide reason. They stop the node only if they are a majority of `deciding`.
