@@ -178,6 +178,8 @@ impl Process {
             Seen::Step(Step::Allows(list)) => {
                 (self.listed_clients, self.reported_at) = (Some(list.len()), now)
             }
+            // The state changes at once, but the server logs the snapshot only when it is on disk.
+            Seen::Step(Step::Installed(..)) => self.applied = Applied::default(),
             Seen::OpensRepeat(_) => self.applied.opens_repeat = true,
             Seen::Approves(aggregator) => (self.approved, self.reported_at) = (Some(aggregator), now),
             _ => {}
