@@ -393,7 +393,7 @@ impl<'a> Seen<'a> {
     /// Whether a property receives this observation. Most observations are steps, which few properties need.
     fn is_for(self, follows_steps: bool) -> bool {
         follows_steps
-            || matches!(self, Self::Step(Step::Allows(_)))
+            || matches!(self, Self::Step(Step::Allows(_) | Step::Installed(..)))
             || !matches!(self, Self::Step(_) | Self::Traffic(_) | Self::Acknowledges { .. })
     }
 
