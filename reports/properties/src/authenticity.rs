@@ -20,7 +20,7 @@ use zipnet_core::signatures::checkpoint::Note;
 use zipnet_core::step::{Input, Step};
 use zipnet_core::types::id::{Digest, PeerId, Role};
 use zipnet_core::types::time::Time;
-use zipnet_core::wire::message::Message;
+use zipnet_core::wire::message::{Command, Message};
 use zipnet_core::{committee, server, wire};
 use zipnet_facts::Fact;
 
@@ -153,14 +153,15 @@ impl Authenticity {
                 Some(format!("has registered a client by a forged {what}"))
             }
             Seen::Step(Step::Took { input, effects, .. }) => {
-                effects.iter().find_map(|effect| self.misuse_by(subject.node, effect, input))
+                effects.iter().find_map(|effect| self.misuse_by(subject, effect, input))
             }
             _ => None,
         }
     }
 
     /// The same for one effect of a machine.
-    fn misuse_by(&self, node: usize, effect: &Effect, input: &Input) -> Option<String> {
+    fn misuse_by(&self, subject: &Subject, effect: &Effect, input: &Input) -> Option<String> {
+        let node = subject.node;
         let forger = match input {
             Input::Server(server::Input::Common(machine::Input::Received { from, bytes })) => {
                 forgery_in(bytes).map(|_| from)
@@ -173,7 +174,9 @@ impl Authenticity {
                 let is_left_to_clients = self.relays.contains(&node) && RELAYED_UNVERIFIED.contains(&what);
                 (!is_left_to_clients).then(|| format!("passes on a forged {what}"))
             }
-            // A server may enter a peer's proposal into the log, where every server verifies it.
+            // A server may enter a peer's proposal into the log, where every server verifies it. It may hold a
+            // registration back until the round ends.
+            Effect::Propose(Command::RegisterServer { bundle, .. }) if bundle.peer != subject.peer => None,
             Effect::Propose(command) if forger.is_none() => Some(format!(
                 "proposes a forged {}",
                 forgery_in(&wire::encode(&Message::Propose(command.clone())))?
