@@ -412,9 +412,9 @@ impl<H: Host> Endpoint<H> {
         self.remembered.check_state(before.as_deref(), &addresses, is_linked);
         let knows_a_server =
             self.book.iter().any(|entry| entry.role == Role::Server && addresses.contains_key(&entry.peer));
-        if !knows_a_server {
-            addresses.extend(self.remembered.last_addresses().map(|(peer, address)| (peer, address.clone())));
-        }
+        // The book may list only a bootstrap server that is gone, and none of the peers that answer.
+        let kept = self.remembered.last_addresses().filter(|(peer, _)| !knows_a_server || is_linked(peer));
+        addresses.extend(kept.map(|(peer, address)| (peer, address.clone())));
         if addresses.is_empty() || !self.remembered.file.begin(&addresses) {
             return;
         }

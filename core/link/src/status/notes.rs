@@ -219,8 +219,8 @@ fn of_aggregator(view: &AggregatorView, notes: &mut Notes) {
         };
         let text = format!(
             "clients absent from the last attempt at a round: {}{more}. {first} over another channel to start \
-             or reconnect their clients, unless a server refuses them. An aggregator or the network can make any client look absent, so remove a \
-             member or raise {MAX_ABSENT} only after its answer",
+             or reconnect their clients, unless a server refuses them. An aggregator or the network can make \
+             any client look absent, so remove a member or raise {MAX_ABSENT} only after its answer",
             Vec::from_iter(named.iter().map(PeerId::short)).join(", ")
         );
         notes.add("clients-absent", named, text);
