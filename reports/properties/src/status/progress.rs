@@ -1,9 +1,11 @@
 //! The progress rule of the `status` property: a node logs a stall once rounds are overdue, and only then.
 
 use core::time::Duration;
+use std::collections::VecDeque;
 
 use zipnet_core::types::id::Round;
 use zipnet_core::types::time::Time;
+use zipnet_core::wire::series::REPEATS_MAX;
 use zipnet_facts::Fact;
 use zipnet_link::config::{Config, Part};
 
@@ -31,6 +33,8 @@ pub(super) struct Progress {
     patience: [Duration; 2],
     /// The last two gaps between rounds. `None` if some rounds may be repeats, which do not count.
     gaps: Option<[Duration; 2]>,
+    /// If some rounds may be repeats: the times of as many rounds as a series can have, oldest first.
+    series: VecDeque<Time>,
     /// The last such round, and its number of participants.
     pub(super) last: Option<(Round, u32)>,
     pub(super) count: u64,
@@ -68,6 +72,7 @@ impl Progress {
             source,
             patience: [patience; 2],
             gaps: config.build.params.code().is_none().then(Default::default),
+            series: VecDeque::new(),
             last: None,
             count: 0,
             since: Time::NEVER,
@@ -98,10 +103,17 @@ impl Progress {
             ) if self.last.is_none_or(|(last, _)| last != *round) => {
                 // The node follows the gaps between rounds, so this is the longest that it may wait.
                 let gap = if self.last.is_some() { now.since(self.since) } else { Duration::ZERO };
-                self.patience[1] = self.patience[1].max(2 * gap).min(PATIENCE_MAX);
                 if let Some(gaps) = &mut self.gaps {
                     *gaps = [gaps[1], gap];
                     self.patience = [(2 * gap.min(gaps[0])).clamp(PATIENCE_MIN, PATIENCE_MAX); 2];
+                } else {
+                    // The gap between two first rounds spans a whole series.
+                    let span = self.series.front().map_or(gap, |oldest| now.since(*oldest));
+                    self.patience[1] = self.patience[1].max(2 * span).min(PATIENCE_MAX);
+                    self.series.push_back(now);
+                    if self.series.len() > REPEATS_MAX as usize + 1 {
+                        self.series.pop_front();
+                    }
                 }
                 self.advance(now, *round, *participants);
             }
