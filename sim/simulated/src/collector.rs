@@ -339,7 +339,10 @@ impl State {
             );
             if is_read && self.recorder.view() == View::Outside {
                 let page = metrics.render(now);
-                let values: Vec<_> = page.lines().filter(|line| !line.starts_with('#')).collect();
+                // Any reader can compute these two counts from the records.
+                let skipped = ["#", "zipnet_rounds_spoiled_total", "zipnet_rounds_saturated_total"];
+                let values: Vec<_> =
+                    page.lines().filter(|line| !skipped.iter().any(|it| line.starts_with(it))).collect();
                 let effect = Effect::Unlogged(Unlogged::Metrics { text: values.join(" ") });
                 self.recorder.note(
                     now,
