@@ -172,8 +172,6 @@ struct ServerDriver<W: Observer, C: Checks> {
     /// The leader, as the machine was last told.
     leader: Option<PeerId>,
     led_since: Time,
-    /// The id that this server has drawn for a log that it starts.
-    own_log: Option<LogId>,
     leader_contact: LeaderContact,
     batch: Batch,
     /// Whether a membership change is in progress.

@@ -145,7 +145,7 @@ pub enum Input {
     CaughtUp(bool),
     /// Bootstraps a committee: this server starts a log as soon as it leads.
     StartLog {
-        /// The log's id, which must never have been used.
+        /// The log's id, which must never have been used. Only the first one counts, since it may be in the log already.
         log: LogId,
     },
     /// The operator retires this server permanently, so it announces its farewell.
@@ -422,7 +422,7 @@ impl<C: Checks> Server<C> {
             Input::Voters { voters } => self.committee.set_voters(voters),
             Input::Led { leader } => self.led(leader),
             Input::CaughtUp(caught_up) => self.caught_up = caught_up,
-            Input::StartLog { log } => self.new_log = Some(log),
+            Input::StartLog { log } => self.new_log = self.new_log.or(Some(log)),
             Input::Retire => self.retiring = true,
             Input::RetireDead { server } => self.detector.declare_dead(server),
             Input::Approve { aggregator } => self.approve(aggregator),

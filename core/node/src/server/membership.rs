@@ -111,9 +111,7 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         self.leader_contact = LeaderContact::new(node.host.now());
         let mut member = lock(&self.member);
         if leader == Some(node.own.peer) && member.server.committee().log().is_none() {
-            // The first id may be in the log already, and the machine recognizes only the last one as its own.
-            let log = *self.own_log.get_or_insert(LogId(node.random.bytes()));
-            member.handle(server::Input::StartLog { log });
+            member.handle(server::Input::StartLog { log: LogId(node.random.bytes()) });
         }
         member.handle(server::Input::Led { leader });
     }

@@ -139,7 +139,6 @@ pub(super) async fn start<W: Observer, C: Checks>(
         servers: BTreeMap::new(),
         leader: None,
         led_since: now,
-        own_log: None,
         leader_contact: LeaderContact::new(now),
         batch: super::Batch::default(),
         changing: false,

@@ -247,7 +247,7 @@ impl Server {
         let told = &mut self.told;
         match input {
             Input::Common(machine::Input::Tick) | Input::Answered { .. } => {}
-            Input::StartLog { log } => told.new_log = Some(*log),
+            Input::StartLog { log } => told.new_log = told.new_log.or(Some(*log)),
             Input::Common(machine::Input::Received { .. }) => return self.receive(turn),
             Input::Common(machine::Input::Exchanged { from, exchange }) => {
                 return self.exchange(*from, exchange, turn);
