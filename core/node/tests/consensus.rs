@@ -841,16 +841,18 @@ async fn eventually(what: &str, holds: impl Fn() -> bool) {
     panic!("waited in vain: {what}");
 }
 
-/// Retries a membership change until the earlier ones are committed.
+/// Retries a membership change until the earlier ones are committed, and an election is over.
 async fn change(attempt: impl AsyncFn() -> Result<u64, ChangeError>) {
     for _ in 0..1500 {
         match attempt().await {
             Ok(_) => return,
-            Err(ChangeError::InProgress) => tokio::time::sleep(Duration::from_millis(20)).await,
+            Err(ChangeError::InProgress | ChangeError::NotLeader(_)) => {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
             Err(error) => panic!("failed to {error}"),
         }
     }
-    panic!("earlier changes never ended");
+    panic!("earlier changes never ended, or the node does not lead");
 }
 
 fn block_on(test: impl Future<Output = ()>) {

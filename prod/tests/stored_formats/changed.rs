@@ -82,9 +82,9 @@ fn nodes_and_their_archive_continue_a_log_that_a_variable_started() {
     let newest = read.last().unwrap();
     assert!(newest["log"] == last["log"] && newest["round"].as_u64() > last["round"].as_u64(), "{newest}");
 
-    // The first log was set aside, and returns with its layout.
+    // The first log was set aside, and returns with its layout. The other servers would refuse that, which ends a node.
+    instance.servers.iter_mut().for_each(Node::stop);
     let first = &mut instance.servers[0];
-    first.stop();
     first.variables.retain(|name, _| !["ZIPNET_DESCRIPTOR", "ZIPNET_NEW_LOG"].contains(&name.as_str()));
     first.set("ZIPNET_NUM_SLOTS", "8");
     first.set("ZIPNET_SLOT_BYTES", "64");
