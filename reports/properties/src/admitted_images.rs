@@ -8,8 +8,13 @@ use std::collections::BTreeSet;
 
 use litemap::LiteMap;
 use zipnet_core::checks::{Mixed, Mixture};
+use zipnet_core::committee::Transition;
+use zipnet_core::machine::{Effect, Outbox, Report};
+use zipnet_core::step::{Input, Step};
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::time::Time;
+use zipnet_core::wire::message::Command;
+use zipnet_core::{server, wire};
 use zipnet_facts::Fact;
 
 use super::{Property, Seen, Subject};
@@ -46,11 +51,35 @@ struct Judge {
     clients: bool,
     /// Whether readers are exempt from attestation.
     exempts_readers: bool,
+    /// The linked clients that a server cannot tell from readers, unless they are registered.
+    like_readers: BTreeSet<PeerId>,
+    /// The clients that a server's log has registered since its last snapshot.
+    registered: BTreeSet<PeerId>,
     /// How long each linked peer has run an image that is not admitted.
     links: LiteMap<PeerId, Duration>,
     /// In how many consecutive rounds the node has included each peer that is not admitted.
     rounds: LiteMap<PeerId, u32>,
     told: Time,
+}
+
+impl Judge {
+    /// Follows the registry through a committed command.
+    fn applied(&mut self, command: &[u8], effects: &Outbox) {
+        for effect in effects.iter() {
+            let (Effect::Report(Report::Applied(change)) | Effect::Past(Report::Applied(change))) = effect
+            else {
+                continue;
+            };
+            if let Transition::ClientRefused { client, .. } = change {
+                self.registered.remove(client);
+            } else if let Transition::ClientsChanged { .. } = change
+                && let Ok(Command::ChangeClients(batch)) = wire::decode_command(command)
+            {
+                batch.expire.iter().for_each(|(client, _)| _ = self.registered.remove(client));
+                self.registered.extend(batch.register.iter().map(|bundle| bundle.peer));
+            }
+        }
+    }
 }
 
 impl AdmittedImages {
@@ -61,6 +90,7 @@ impl AdmittedImages {
         self.judges.remove(&peer);
         for (_, judge) in &mut self.judges {
             judge.links.remove(&peer);
+            judge.like_readers.remove(&peer);
             judge.rounds.remove(&peer);
         }
     }
@@ -96,12 +126,13 @@ impl AdmittedImages {
     fn judge(&mut self, now: Time, subject: &Subject, fact: &Fact) -> Result<(), String> {
         let Some(judge) = self.judges.get_mut(&subject.peer) else { return Ok(()) };
         match fact {
-            // A client only asks a server for addresses, as a reader may.
             Fact::Linked { peer, role: Role::Client }
-                if judge.exempts_readers && (self.readers.contains(peer) || subject.role == Role::Server) => {
-            }
+                if judge.exempts_readers && self.readers.contains(peer) => {}
             Fact::Linked { peer, role: Role::Server } => drop(judge.links.insert(*peer, Duration::ZERO)),
             Fact::Linked { peer, role: Role::Client } if judge.clients => {
+                // A client only asks a server for addresses, as a reader may.
+                let is_like_reader = judge.exempts_readers && subject.role == Role::Server;
+                judge.like_readers.extend(is_like_reader.then_some(*peer));
                 judge.links.insert(*peer, Duration::ZERO);
             }
             Fact::Unlinked { peer, .. } => drop(judge.links.remove(peer)),
@@ -113,7 +144,8 @@ impl AdmittedImages {
         for (peer, unfit) in &mut judge.links {
             let Some(image) = self.runs.get(peer) else { continue };
             self.cases += 1;
-            if image.as_ref().is_some_and(|image| judge.images.contains(image)) {
+            let is_exempt = judge.like_readers.contains(peer) && !judge.registered.contains(peer);
+            if is_exempt || image.as_ref().is_some_and(|image| judge.images.contains(image)) {
                 *unfit = Duration::ZERO;
                 continue;
             }
@@ -169,11 +201,25 @@ impl Property for AdmittedImages {
                 let judge = self.judges.entry(subject.peer).or_default();
                 (judge.images, judge.clients) = (images.clone(), clients);
             }
+            Seen::Step(Step::Took {
+                input: Input::Server(server::Input::Committed { command, .. }),
+                effects,
+                ..
+            }) => {
+                self.judges.get_mut(&subject.peer).into_iter().for_each(|it| it.applied(command, effects));
+            }
+            Seen::Step(Step::Server(_) | Step::Installed(..)) => {
+                self.judges.get_mut(&subject.peer).into_iter().for_each(|it| it.registered.clear());
+            }
             Seen::Fact(fact) if !subject.liar => return self.judge(now, subject, fact),
             Seen::Mixed(mixed) if !subject.liar => return self.made(subject, mixed),
             _ => {}
         }
         Ok(())
+    }
+
+    fn follows_steps(&self) -> bool {
+        true
     }
 
     fn cases(&self) -> u64 {
@@ -193,7 +239,10 @@ impl Property for AdmittedImages {
 
 #[cfg(test)]
 mod tests {
-    use super::super::sample::{Judge as Court, lines_lost, peer, started};
+    use zipnet_core::types::id::RegistryVersion;
+    use zipnet_core::wire::message::ClientBatch;
+
+    use super::super::sample::{Judge as Court, bundle, lines_lost, peer, started};
     use super::*;
 
     fn images(names: &[&str]) -> BTreeSet<String> {
@@ -327,5 +376,23 @@ mod tests {
             takes_part(&mut court, 2).expect("two in a row");
             court.partial("server-1", round, &[]).expect("without it");
         }
+    }
+
+    #[test]
+    fn a_server_may_take_an_unattested_client_for_a_reader_only_until_it_is_registered() {
+        let mut court = court(None);
+        court.see("client-1", Seen::Runs { image: None }).unwrap();
+        court.see("server-1", Seen::Admits { images: &images(&["v2"]), clients: true }).unwrap();
+        court.see("server-1", Seen::ExemptsReaders).unwrap();
+        court.fact("server-1", linked("client-1", Role::Client)).unwrap();
+        lives(&mut court, 60).expect("it may be a reader");
+
+        let (log, counter, expire, signature) = Default::default();
+        let batch = ClientBatch { log, counter, register: vec![bundle("client-1")], expire, signature };
+        let command = wire::encode_command(&Command::ChangeClients(batch)).to_vec();
+        let mut effects = Outbox::new();
+        effects.report(Report::Applied(Transition::ClientsChanged { version: RegistryVersion(1), count: 1 }));
+        court.server_step("server-1", server::Input::Committed { index: 1, command }, &effects).unwrap();
+        lives(&mut court, 60).expect_err("it is a client");
     }
 }

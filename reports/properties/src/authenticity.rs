@@ -14,6 +14,7 @@ mod snapshots;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
+use memchr::memmem;
 use zipnet_core::crypto::key::{PublicKey, Signature};
 use zipnet_core::machine::{self, Effect, Job, Report};
 use zipnet_core::signatures::checkpoint::Note;
@@ -95,6 +96,8 @@ pub struct Authenticity {
     committees: BTreeMap<usize, committee::Config>,
     /// By server.
     senders: BTreeMap<usize, Senders>,
+    /// The forged registrations that each server has received from the servers that they name.
+    registrations: BTreeMap<usize, Vec<Command>>,
     samples: Samples,
     cases: u64,
 }
@@ -153,15 +156,14 @@ impl Authenticity {
                 Some(format!("has registered a client by a forged {what}"))
             }
             Seen::Step(Step::Took { input, effects, .. }) => {
-                effects.iter().find_map(|effect| self.misuse_by(subject, effect, input))
+                effects.iter().find_map(|effect| self.misuse_by(subject.node, effect, input))
             }
             _ => None,
         }
     }
 
     /// The same for one effect of a machine.
-    fn misuse_by(&self, subject: &Subject, effect: &Effect, input: &Input) -> Option<String> {
-        let node = subject.node;
+    fn misuse_by(&self, node: usize, effect: &Effect, input: &Input) -> Option<String> {
         let forger = match input {
             Input::Server(server::Input::Common(machine::Input::Received { from, bytes })) => {
                 forgery_in(bytes).map(|_| from)
@@ -176,7 +178,11 @@ impl Authenticity {
             }
             // A server may enter a peer's proposal into the log, where every server verifies it. It may hold a
             // registration back until the round ends.
-            Effect::Propose(Command::RegisterServer { bundle, .. }) if bundle.peer != subject.peer => None,
+            Effect::Propose(command)
+                if self.registrations.get(&node).is_some_and(|it| it.contains(command)) =>
+            {
+                None
+            }
             Effect::Propose(command) if forger.is_none() => Some(format!(
                 "proposes a forged {}",
                 forgery_in(&wire::encode(&Message::Propose(command.clone())))?
@@ -199,9 +205,17 @@ impl Authenticity {
     }
 }
 
+/// The forged registration of its own that a peer proposes in this input, if any.
+fn forged_registration(input: &server::Input) -> Option<Command> {
+    let server::Input::Common(machine::Input::Received { from, bytes }) = input else { return None };
+    forgery_in(bytes)?;
+    let Ok(Message::Propose(command)) = wire::decode(bytes) else { return None };
+    matches!(&command, Command::RegisterServer { bundle, .. } if bundle.peer == *from).then_some(command)
+}
+
 /// The kind of the first forgery in these bytes that a node must not pass on.
 fn forgery_in(bytes: &[u8]) -> Option<&str> {
-    let signatures = bytes.windows(64).filter_map(|window| window.strip_prefix(&MARK));
+    let signatures = memmem::find_iter(bytes, &MARK).filter_map(|at| bytes.get(at + MARK.len()..at + 64));
     let mut kinds = signatures.filter_map(|rest| str::from_utf8(rest.split(|byte| *byte == 0).next()?).ok());
     kinds.find(|kind| !VERIFIED_LATER.contains(kind))
 }
@@ -225,6 +239,10 @@ impl Property for Authenticity {
                 self.attesting.remove(&subject.node);
                 self.relays.remove(&subject.node);
                 self.senders.remove(&subject.node);
+                self.registrations.remove(&subject.node);
+            }
+            Seen::Step(Step::Took { input: Input::Server(input), .. }) if self.cases > 0 => {
+                self.registrations.entry(subject.node).or_default().extend(forged_registration(input));
             }
             Seen::Step(Step::Relay(_)) => _ = self.relays.insert(subject.node),
             Seen::Step(Step::Server(config)) => {
@@ -262,7 +280,10 @@ impl Property for Authenticity {
 
 #[cfg(test)]
 mod tests {
-    use super::super::sample::{Judge, peer};
+    use zipnet_core::machine::Outbox;
+    use zipnet_core::wire::message::{AnnouncedState, Announcement};
+
+    use super::super::sample::{Judge, bundle, peer};
     use super::*;
 
     #[test]
@@ -287,5 +308,24 @@ mod tests {
         judge.fact("server-1", linked()).expect("the genuine one may still be examined");
         judge.pass(2 * HANDSHAKE);
         judge.fact("server-1", linked()).expect_err("only the forged one is left");
+    }
+
+    #[test]
+    fn a_leader_may_propose_a_forged_registration_later_only_if_its_server_has_sent_it() {
+        let (bundle, (log, epoch, counter)) = (bundle("server-2"), Default::default());
+        let (standing, signature) = (AnnouncedState::Registered, forged("announcement"));
+        let announcement = Announcement { log, server: bundle.peer, epoch, counter, standing, signature };
+        let command = Command::RegisterServer { bundle, announcement };
+        let mut proposal = Outbox::new();
+        proposal.push(Effect::Propose(command.clone()));
+        for (sender, holds) in [("server-2", true), ("server-3", false)] {
+            let mut judge = Judge::new(Authenticity::default());
+            judge.see(sender, Seen::Traffic(Traffic::Announces(1))).unwrap();
+            let bytes = wire::encode(&Message::Propose(command.clone())).to_vec().into();
+            let received = machine::Input::Received { from: peer(sender), bytes };
+            judge.server_step("server-1", received.into(), &Outbox::new()).unwrap();
+            let result = judge.server_step("server-1", machine::Input::Tick.into(), &proposal);
+            assert_eq!(result.is_ok(), holds, "{sender}: {result:?}");
+        }
     }
 }

@@ -62,6 +62,8 @@ pub struct Manners {
     cramped: BTreeSet<PeerId>,
     /// Nodes whose clock has run at another speed, and when that ended. They and their peers disagree about rates.
     drifted: LiteMap<PeerId, Option<Time>>,
+    /// The servers whose current process has logged that it has a vote, outside a change of membership.
+    voters: BTreeSet<PeerId>,
     /// The last round that each server has declined with `WrongPrevious`.
     declined: LiteMap<PeerId, Round>,
     /// How often one server has found that another contradicts it.
@@ -100,7 +102,7 @@ impl Manners {
             ("hello", "overdue") | ("peers-wanted", "too-often") => {
                 self.is_disturbed(now) || !self.cramped.is_empty()
             }
-            ("consensus", "misdirected") => self.is_disturbed(now),
+            ("consensus", "misdirected") => self.is_disturbed(now) && !self.voters.contains(&subject.peer),
             ("consensus", "retired") => self.handshakes.is_any_retired(),
             ("voter", "not-listed") => self.handshakes.has_list(&subject.peer),
             _ => true,
@@ -140,6 +142,16 @@ impl Property for Manners {
         match seen {
             Seen::Fact(Fact::Linked { peer, .. }) => return self.linked(subject, peer),
             Seen::Drifts { over } => _ = self.drifted.insert(subject.peer, over.then_some(now)),
+            // After the loss of a disk, the old store may be a voter and the new one a learner.
+            Seen::Fact(Fact::MembersChanged { voters, learners, joint: false, .. })
+                if voters.contains(&subject.peer) && !learners.contains(&subject.peer) =>
+            {
+                self.voters.insert(subject.peer);
+            }
+            Seen::Started(_)
+            | Seen::Fact(Fact::MembersChanged { .. } | Fact::LogYielded { .. } | Fact::LinesLost { .. }) => {
+                self.voters.remove(&subject.peer);
+            }
             Seen::Cramped => _ = self.cramped.insert(subject.peer),
             Seen::Exited { .. } | Seen::Killed => _ = self.cramped.remove(&subject.peer),
             _ => {}
@@ -418,5 +430,17 @@ mod tests {
         let refused = Fact::Refused { kind: "record".into(), reason, from: Some(from) };
         let error = judge.fact("client-1", refused).expect_err("the server is honest");
         assert!(expected.iter().all(|text| error.contains(text)), "{error}");
+    }
+
+    #[test]
+    fn no_fault_explains_a_misdirected_transfer_to_a_voter() {
+        let mut judge = settled();
+        judge.see("server-1", Seen::Hindered { over: false }).unwrap();
+        for (voter, is_explained) in [("server-1", false), ("server-2", true)] {
+            let (index, stores, learners, joint) = Default::default();
+            let members = Fact::MembersChanged { index, voters: vec![peer(voter)], stores, learners, joint };
+            judge.fact("server-1", members).unwrap();
+            assert_eq!(judge.fact("server-1", refused("misdirected", "server-2")).is_ok(), is_explained);
+        }
     }
 }

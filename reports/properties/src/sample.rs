@@ -15,9 +15,9 @@ use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::types::id::{Digest, Epoch, GroupId, LogId, PeerId, RegistryVersion, Role, Round};
 use zipnet_core::types::instance::Instance;
 use zipnet_core::types::time::Time;
-use zipnet_core::wire::message::{ClientSet, Envelope, Header, Previous, Record, RosterServer};
+use zipnet_core::wire::message::{Bundle, ClientSet, Envelope, Header, Previous, Record, RosterServer};
 use zipnet_core::wire::series::Repeat;
-use zipnet_core::{client, wire::broadcast};
+use zipnet_core::{client, server, wire::broadcast};
 use zipnet_facts::variable::{COMMITTEE_SECRET, INSTANCE, SECRET};
 use zipnet_facts::{Fact, RoundEnd};
 use zipnet_link::config::{Build, Config};
@@ -100,6 +100,17 @@ impl<P: Property> Judge<P> {
     /// A client's machine takes a step.
     pub(super) fn step(&mut self, name: &str, input: client::Input, effects: &Outbox) -> Result<(), String> {
         let input = &step::Input::Client(input);
+        self.see(name, Seen::Step(Step::Took { now: self.now, input, effects, wakes: Time::NEVER }))
+    }
+
+    /// A server's machine takes a step.
+    pub(super) fn server_step(
+        &mut self,
+        name: &str,
+        input: server::Input,
+        effects: &Outbox,
+    ) -> Result<(), String> {
+        let input = &step::Input::Server(input);
         self.see(name, Seen::Step(Step::Took { now: self.now, input, effects, wakes: Time::NEVER }))
     }
 
@@ -199,6 +210,13 @@ pub(super) fn statement(sequence: u64, server: u8) -> Statement {
 pub(super) fn descriptor(statement: Statement) -> Operators {
     let instance = Instance::new("acme.mainnet").expect("the name is valid");
     Operators::new(instance, vec![statement], None, &Strict).expect("the statement is valid")
+}
+
+/// A node's bundle, without a valid signature.
+pub(super) fn bundle(name: &str) -> Bundle {
+    let Subject { peer, role, .. } = subject(name);
+    let (instance, round_key, signature) = Default::default();
+    Bundle { peer, role, instance, epoch: Epoch(1), round_key, floors: None, boot: None, signature }
 }
 
 fn roster_server(name: &str) -> RosterServer {

@@ -1,13 +1,13 @@
 //! The progress rule of the `status` property: a node logs a stall once rounds are overdue, and only then.
 
 use core::time::Duration;
-use std::collections::VecDeque;
 
+use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::Round;
 use zipnet_core::types::time::Time;
-use zipnet_core::wire::series::REPEATS_MAX;
 use zipnet_facts::Fact;
 use zipnet_link::config::{Config, Part};
+use zipnet_link::status::own_rounds::series_status;
 
 use crate::Seen;
 
@@ -29,13 +29,14 @@ pub(super) const DESPITE_ROUNDS: [&str; 3] = ["cover-only", "diverged", "unliste
 #[derive(Debug)]
 pub(super) struct Progress {
     source: Source,
-    /// Between these times after its last round, a node begins to report a stall.
-    patience: [Duration; 2],
-    /// The last two gaps between rounds. `None` if some rounds may be repeats, which do not count.
-    gaps: Option<[Duration; 2]>,
-    /// If some rounds may be repeats: the times of as many rounds as a series can have, oldest first.
-    series: VecDeque<Time>,
-    /// The last such round, and its number of participants.
+    params: RoundParams,
+    /// How long after its last round a node begins to report a stall.
+    patience: Duration,
+    /// The last round that was not a repeat, and its time.
+    last_first: Option<(Round, Time)>,
+    /// The last two gaps between such rounds.
+    gaps: [Duration; 2],
+    /// The last round, and its number of participants.
     pub(super) last: Option<(Round, u32)>,
     pub(super) count: u64,
     /// The time of that round, or of the start.
@@ -70,9 +71,10 @@ impl Progress {
         };
         Self {
             source,
-            patience: [patience; 2],
-            gaps: config.build.params.code().is_none().then(Default::default),
-            series: VecDeque::new(),
+            params: config.build.params,
+            patience,
+            last_first: None,
+            gaps: Default::default(),
             last: None,
             count: 0,
             since: Time::NEVER,
@@ -101,21 +103,19 @@ impl Progress {
                 Seen::Fact(Fact::RecordSeen { round, participants, .. }),
                 Source::OwnRecords(_) | Source::Records,
             ) if self.last.is_none_or(|(last, _)| last != *round) => {
-                // The node follows the gaps between rounds, so this is the longest that it may wait.
-                let gap = if self.last.is_some() { now.since(self.since) } else { Duration::ZERO };
-                if let Some(gaps) = &mut self.gaps {
-                    *gaps = [gaps[1], gap];
-                    self.patience = [(2 * gap.min(gaps[0])).clamp(PATIENCE_MIN, PATIENCE_MAX); 2];
-                } else {
-                    // The gap between two first rounds spans a whole series.
-                    let span = self.series.front().map_or(gap, |oldest| now.since(*oldest));
-                    self.patience[1] = self.patience[1].max(2 * span).min(PATIENCE_MAX);
-                    self.series.push_back(now);
-                    if self.series.len() > REPEATS_MAX as usize + 1 {
-                        self.series.pop_front();
-                    }
-                }
                 self.advance(now, *round, *participants);
+            }
+            // The whole record follows its fact. Repeats come at once, and say nothing about the round period.
+            (Seen::Record(record), Source::OwnRecords(_) | Source::Records)
+                if self.since == now
+                    && self.last.is_some_and(|(last, _)| last == record.round)
+                    && self.last_first != Some((record.round, now))
+                    && series_status(&self.params, record).is_none_or(|status| !status.is_repeat) =>
+            {
+                if let Some((_, before)) = self.last_first.replace((record.round, now)) {
+                    self.gaps = [self.gaps[1], now.since(before)];
+                    self.patience = (2 * self.gaps[0].min(self.gaps[1])).clamp(PATIENCE_MIN, PATIENCE_MAX);
+                }
             }
             (Seen::Fact(Fact::GoesOn), _) => {
                 self.stall = None;
@@ -152,13 +152,13 @@ impl Progress {
 
     /// Whether its rounds are overdue at this time. `None` if it may think either.
     pub(super) fn is_stalled(&self, now: Time) -> Option<bool> {
-        let (age, [least, most]) = (now.since(self.since), self.patience);
+        let age = now.since(self.since);
         if self.has_drifted || self.since == Time::NEVER || self.timely_since > self.since {
             None
-        } else if age + SLACK < least {
+        } else if age + SLACK < self.patience {
             Some(false)
         } else {
-            (age > most + if self.last.is_some() { SLACK } else { STARTING } && self.is_known())
+            (age > self.patience + if self.last.is_some() { SLACK } else { STARTING } && self.is_known())
                 .then_some(true)
         }
     }
@@ -179,5 +179,29 @@ impl Progress {
     pub(super) fn age(&self, now: Time) -> String {
         let what = if self.last.is_some() { "its last round was finalized" } else { "it started" };
         format!("{what} {} s ago", now.since(self.since).as_secs())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zipnet_core::types::id::Role;
+
+    use super::*;
+    use crate::sample::{coded_record, configured, delivered, first_header, repeat_header, sealed};
+
+    #[test]
+    fn a_coded_client_waits_for_twice_the_gap_between_first_rounds() {
+        let at = |seconds| Time::default().after(Duration::from_secs(seconds));
+        let mut config = configured(Role::Client);
+        config.build.params = first_header(1).params;
+        let mut progress = Progress::new(&config);
+        for (round, time) in (1..).zip([0, 1, 30, 31, 60, 61]) {
+            let header = if time % 30 == 0 { first_header(round) } else { repeat_header(round, 1, 2) };
+            let record = coded_record(&header, &delivered(&[]));
+            for seen in [Seen::Fact(&sealed(round)), Seen::Fact(&record.seen()), record.whole()] {
+                progress.see(at(time), seen).unwrap();
+            }
+        }
+        assert_eq!([120, 122].map(|time| progress.is_stalled(at(time))), [Some(false), Some(true)]);
     }
 }
