@@ -95,7 +95,9 @@ impl Attendance {
                 self.clients.get_mut(peer).into_iter().for_each(Client::excuse);
             }
             Seen::Fact(Fact::RepeatMissed { client, .. }) => {
-                if let Some(client) = self.clients.get_mut(client).filter(|client| client.due.is_none()) {
+                // A process that has not sealed yet inherits the absence of the one before it.
+                let is_excused = |it: &&mut Client| it.due.is_none() || it.stage != Stage::Joined;
+                if let Some(client) = self.clients.get_mut(client).filter(is_excused) {
                     client.left_out = ROUNDS_LEFT_OUT + 1;
                 }
             }
@@ -216,9 +218,12 @@ impl Attendance {
 
 #[cfg(test)]
 mod tests {
+    use zipnet_core::types::id::Counter;
+    use zipnet_core::wire::registry::ClientRegistry;
+
     use super::super::Participation;
     use super::*;
-    use crate::sample::{Judge, configured, started};
+    use crate::sample::{Judge, bundle, configured, header, peer, started};
 
     /// The property after two clients have taken part in round 1.
     fn judge() -> Judge<Participation> {
@@ -265,5 +270,26 @@ mod tests {
         }
         let second = Duration::from_secs(1);
         assert!(!is_noticed("server-1", Seen::Network { latency: second, delay_max: second }));
+    }
+
+    #[test]
+    fn a_missed_repeat_is_penalized_only_after_a_fault_such_as_a_restart() {
+        let missed = Fact::RepeatMissed { client: peer("client-1"), round: Round(1) };
+        assert!(is_noticed("aggregator-1", Seen::Fact(&missed)));
+        for is_penalized in [false, true] {
+            let (mut judge, bundle, mut registry) = (judge(), bundle("client-1"), ClientRegistry::new());
+            judge.see("client-1", started()).unwrap();
+            judge.see("client-1", Seen::Drawn(&bundle.round_key)).unwrap();
+            registry.apply(&[bundle], &[], Counter(1));
+            judge
+                .see("aggregator-1", Seen::Step(Step::Serves(Some(header(1, 1).log), Some(&registry))))
+                .unwrap();
+            if is_penalized {
+                judge.see("aggregator-1", Seen::Fact(&missed)).unwrap();
+            }
+            judge.partial("server-1", 2, &["client-2"]).unwrap();
+            judge.pass(Duration::from_secs(3));
+            assert_eq!(judge.partial("server-1", 3, &["client-2"]).is_ok(), is_penalized);
+        }
     }
 }
