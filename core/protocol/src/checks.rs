@@ -179,6 +179,8 @@ pub enum Check {
     ServersAsked,
     /// A server counts the rounds that noise has spoiled.
     NoiseCounted,
+    /// A confirmed record replaces the provisional ones that contradict it.
+    ConfirmedPrevails,
 }
 
 /// A vector that a keyring has made, with its inputs. The simulator uses it to check what a run reveals.

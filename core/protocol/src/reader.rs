@@ -14,13 +14,17 @@
 //! and with an equivocation proof for each server that signed both.
 //!
 //! A majority can sign any record. One that is neither confirmed nor followed by a confirmed one therefore crosses no
-//! gap, begins no further log, and is at most [`UNCONFIRMED_MAX`] rounds ahead.
+//! gap, begins no further log, and is at most [`UNCONFIRMED_MAX`] rounds ahead. A confirmed record that contradicts it
+//! replaces it.
+
+mod chain;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use self::chain::{Chain, Growth, Kept, Seen, Stage};
 use crate::aggregator::RECORD_BYTES_KEPT;
 use crate::checks::{Check, Checks};
 use crate::committee::RECORDS_KEPT;
@@ -125,69 +129,6 @@ struct Newest {
     roster: Vec<PeerId>,
 }
 
-/// The records of one log.
-#[derive(Debug, Default)]
-struct Chain {
-    /// The first round wanted; `None`: any.
-    from: Option<Round>,
-    /// The digests of the newest accepted records.
-    seen: BTreeMap<Round, Seen>,
-    /// The first valid signature of each trusted server, for the newest rounds; `None` once its equivocation is
-    /// reported.
-    signed: BTreeMap<Round, BTreeMap<PeerId, Option<Verified<RecordSignature>>>>,
-    /// The accepted records that are unconfirmed or undelivered.
-    kept: BTreeMap<Round, Kept>,
-    /// The last record that is chained.
-    tip: Option<(Round, Digest)>,
-    /// The tip is a saved position that no record has matched yet.
-    is_resumed: bool,
-    /// The last chained round whose record is confirmed, or precedes a confirmed one.
-    authentic: Round,
-    /// Since when a record has been waiting for its predecessor.
-    waiting: Option<Time>,
-}
-
-/// The rules for chaining a record that does not directly follow the tip.
-#[derive(Clone, Copy, Debug)]
-struct Growth {
-    /// How long the first record waits for earlier ones.
-    start: Duration,
-    /// How long a later record waits for its predecessor.
-    gap: Duration,
-    is_only_log: bool,
-    /// See [`Check::GapsConfirmed`].
-    is_strict: bool,
-}
-
-/// The chain links of an accepted record, which outlast the record itself.
-#[derive(Clone, Copy, Debug)]
-struct Seen {
-    digest: Digest,
-    previous: Digest,
-    /// A conflicting record was reported.
-    contradicted: bool,
-}
-
-/// An accepted record with its signatures.
-#[derive(Clone, Debug)]
-struct Kept {
-    signed: SignedRecord,
-    /// The peer that sent it.
-    from: PeerId,
-    stage: Stage,
-}
-
-/// A record's progress toward delivery.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stage {
-    /// Its predecessor is not known.
-    Held,
-    /// It is chained, and has been waiting for its last signatures since this time.
-    Chained(Time),
-    /// It was delivered as provisional.
-    Shown,
-}
-
 impl<C: Checks> Reader<C> {
     /// Creates a reader that has no links and no position.
     ///
@@ -221,9 +162,12 @@ impl<C: Checks> Reader<C> {
             (self.config.from, self.later_from) = (from, Some(Round(1)));
         }
         let chain = self.chains.entry(log).or_default();
+        if Some(round) > chain.settled() && chain.seen.get(&round).is_none_or(|seen| seen.digest != digest) {
+            chain.rewind(chain.settled());
+        }
         if chain.tip.is_none_or(|(tip, _)| tip < round) {
-            (chain.from, chain.tip, chain.authentic, chain.is_resumed) =
-                (from, Some((round, digest)), round, is_resumed);
+            (chain.from, chain.tip, chain.authentic) = (from, Some((round, digest)), Some(round));
+            (chain.is_resumed, chain.is_disputed) = (is_resumed, false);
             chain.kept.retain(|kept, _| *kept > round);
             chain.remember(round, Seen { digest, previous: Digest::default(), contradicted: false });
         }
@@ -383,18 +327,21 @@ impl<C: Checks> Reader<C> {
         signed.add(signatures, &self.checks).map_err(|reason| ("record", reason))?;
         let trusted = self.trusted(&record);
         let theirs = signed.signatures_of(&trusted);
-        if seen.is_some() {
-            return self.contradicted(log, round, digest, theirs, out);
-        }
         let is_trusted = is_majority(theirs.len(), trusted.len())
             && self.described.are_convinced(|pin| signed.is_signed_by(pin));
-        if !signed.provisional() || !is_trusted {
-            return refused(Refused::BadSignature);
+        let flaw = if signed.provisional() && is_trusted {
+            // Otherwise its inclusion proofs would cover other messages than its broadcast contains.
+            (!broadcast::matches_tree(&self.config.params, &record)).then_some(Refused::Malformed)
+        } else {
+            Some(Refused::BadSignature)
+        };
+        let prevails = flaw.is_none()
+            && self.checks.enforce(Check::ConfirmedPrevails)
+            && self.chains.get_mut(&log).is_some_and(|chain| chain.make_way_for(&signed));
+        if seen.is_some() && !prevails {
+            return self.contradicted(log, round, digest, theirs, out);
         }
-        // Otherwise its inclusion proofs would cover other messages than its broadcast contains.
-        if !broadcast::matches_tree(&self.config.params, &record) {
-            return refused(Refused::Malformed);
-        }
+        flaw.map_or(Ok(()), refused)?;
         self.answered = true;
         if !self.chains.contains_key(&log) {
             if self.chains.len() >= LOGS_MAX {
@@ -407,7 +354,7 @@ impl<C: Checks> Reader<C> {
                 return refused(Refused::TooMany);
             }
             let from = if self.chains.is_empty() { self.config.from } else { self.later_from };
-            self.chains.insert(log, Chain { from, authentic: from.unwrap_or_default(), ..Chain::default() });
+            self.chains.insert(log, Chain { from, ..Chain::default() });
         }
         let kept_max = self.kept_max();
         let Some(chain) = self.chains.get_mut(&log) else { return Ok(()) };
@@ -581,19 +528,21 @@ impl<C: Checks> Reader<C> {
         }
     }
 
-    /// The round to request next. It is periodically earlier than the first missing one, to find late signatures or
-    /// another log.
+    /// The round to request next. It is periodically earlier than the first missing one, to find late signatures, the
+    /// genuine records of rounds whose provisional ones are forged, or another log.
     fn next_request(&self) -> Round {
         let chain = self.newest.as_ref().and_then(|newest| self.chains.get(&newest.log));
         let shown = chain.and_then(|chain| {
-            if self.asks.is_multiple_of(LATE_PACE) {
-                return chain.kept.keys().next().copied();
-            }
-            // A peer ignores a request that arrives less than an interval after the last one, but never two in a row.
-            // So the reader asks twice for the signatures that servers can still have.
-            let is_second = self.asks.wrapping_add(1).is_multiple_of(LATE_PACE);
-            let recent = chain.seen.keys().rev().take(RECORDS_KEPT).min().filter(|_| is_second)?;
-            chain.kept.keys().find(|round| *round >= recent).copied()
+            let kept = if self.asks.is_multiple_of(LATE_PACE) {
+                chain.kept.keys().next()
+            } else {
+                // A peer ignores a request that arrives less than an interval after the last one, but never two in a
+                // row. So the reader asks twice for the signatures that servers can still have.
+                let is_second = self.asks.wrapping_add(1).is_multiple_of(LATE_PACE);
+                let recent = chain.seen.keys().rev().take(RECORDS_KEPT).min().filter(|_| is_second)?;
+                chain.kept.keys().find(|round| *round >= recent)
+            };
+            kept.copied().into_iter().chain(chain.first_unsettled()).min()
         });
         // The configured first round may belong to an earlier log, and be ahead of the current one.
         let probes = !self.answered && self.in_vain < START_PATIENCE;
@@ -680,172 +629,6 @@ impl<C: Checks> Reader<C> {
             );
             let held = chain.kept.values().any(|kept| kept.stage == Stage::Held);
             assert_eq!(chain.waiting.is_some(), held, "only a record without its predecessor waits for it");
-        }
-    }
-}
-
-impl Chain {
-    /// Stores a record. Returns false if there is no room for it.
-    fn keep(&mut self, kept: Kept, previous: Digest, kept_max: usize) -> bool {
-        let (round, digest) = (kept.signed.record.round, kept.signed.digest);
-        if self.kept.len() >= kept_max {
-            // Earlier records take priority. An evicted one is requested again.
-            match self.kept.last_key_value() {
-                Some((last, held)) if round < *last && held.stage == Stage::Held => {
-                    let last = *last;
-                    self.kept.remove(&last);
-                    self.seen.remove(&last);
-                }
-                Some(_) | None => return false,
-            }
-        }
-        self.remember(round, Seen { digest, previous, contradicted: false });
-        self.kept.insert(round, kept);
-        true
-    }
-
-    /// Remembers a trusted server's signature. Returns an equivocation proof if it has signed another record of the
-    /// round.
-    fn note(&mut self, signature: Verified<RecordSignature>) -> Option<Contradiction> {
-        let known = self.signed.entry(signature.round).or_default();
-        let first = known.entry(signature.server).or_insert(Some(signature));
-        let pair = first.take_if(|first| first.record != signature.record);
-        if self.signed.len() > SIGNED_MAX {
-            self.signed.pop_first();
-        }
-        pair.map(|one| Contradiction { one: one.into_inner(), other: signature.into_inner() })
-    }
-
-    fn remember(&mut self, round: Round, seen: Seen) {
-        if self.seen.len() == SEEN_MAX {
-            self.seen.pop_first();
-        }
-        self.seen.insert(round, seen);
-    }
-
-    /// Whether a record of this round could exist, which it cannot between a record and its predecessor.
-    fn has_room_at(&self, round: Round) -> bool {
-        let before = self.seen.range(..round).next_back();
-        let after = self.seen.range(round..).next();
-        match (before, after) {
-            (Some((_, before)), Some((_, after))) => after.previous != before.digest,
-            (Some(_) | None, None) | (None, Some(_)) => true,
-        }
-    }
-
-    fn resumes_at(&self, round: Round) -> bool {
-        self.is_resumed && self.tip.is_some_and(|(tip, _)| tip == round)
-    }
-
-    /// What is known of the round of a record. A saved position is not signed, so a record cannot contradict it.
-    fn compare(&mut self, round: Round, digest: Digest) -> Option<Seen> {
-        self.is_resumed &= self.tip != Some((round, digest));
-        self.seen.get(&round).copied().filter(|_| !self.resumes_at(round))
-    }
-
-    /// Whether a kept record or one of its descendants is confirmed.
-    fn is_authentic(&self, round: Round, mut digest: Digest) -> bool {
-        self.kept.range(round..).any(|(_, Kept { signed, .. })| {
-            if signed.record.previous == digest {
-                digest = signed.digest;
-            }
-            signed.digest == digest && signed.confirmed()
-        })
-    }
-
-    /// Drops a held record. It is requested again.
-    fn discard(&mut self, round: Round) {
-        self.kept.remove(&round);
-        self.seen.remove(&round);
-    }
-
-    /// Chains the held records that follow the tip, and crosses or discards at a gap whose wait is over.
-    fn grow(&mut self, log: LogId, now: Time, growth: Growth, out: &mut Outbox) {
-        loop {
-            let held = self.kept.iter().find(|(_, kept)| kept.stage == Stage::Held);
-            let Some((&round, kept)) = held else {
-                self.waiting = None;
-                return;
-            };
-            let (previous, digest, from) = (kept.signed.record.previous, kept.signed.digest, kept.from);
-            let since = *self.waiting.get_or_insert(now);
-            let has_no_gap = previous == Digest::default()
-                || self.seen.range(..round).any(|(_, earlier)| earlier.digest == previous);
-            let (follows, forks, wanted, patience) = match self.tip {
-                None => (has_no_gap || self.from == Some(round), false, self.from, growth.start),
-                Some((tip, last)) => {
-                    let next = tip.0.checked_add(1).map(Round);
-                    (
-                        previous == last,
-                        previous != last && (has_no_gap || next == Some(round)),
-                        next,
-                        growth.gap,
-                    )
-                }
-            };
-            if forks && !self.is_resumed {
-                self.discard(round);
-                out.refuse("record", Refused::WrongPrevious, from);
-                continue;
-            }
-            let has_waited = since.after(patience) <= now;
-            let is_near = round.0.saturating_sub(self.authentic.0) <= UNCONFIRMED_MAX;
-            if (follows || forks || has_waited) && (!growth.is_strict || self.is_authentic(round, digest)) {
-                self.authentic = round;
-            } else if !(follows && is_near && (self.tip.is_some() || growth.is_only_log)) {
-                if !has_waited {
-                    return;
-                }
-                self.discard(round);
-                continue;
-            }
-            if let Some(from) = wanted.filter(|_| !follows) {
-                out.report(Report::RecordsMissing { log, from, oldest: round });
-            }
-            self.is_resumed = false;
-            self.tip = Some((round, digest));
-            self.waiting = None;
-            if let Some(kept) = self.kept.get_mut(&round) {
-                kept.stage = Stage::Chained(now);
-            }
-        }
-    }
-
-    /// Delivers chained records in order: once confirmed, or as provisional after `patience`.
-    fn show(&mut self, now: Time, patience: Duration, shown_max: usize, out: &mut Outbox) {
-        let mut in_order = true;
-        let mut done = Vec::new();
-        for (round, kept) in &mut self.kept {
-            let confirmed = kept.signed.confirmed();
-            let show = match kept.stage {
-                Stage::Held => break,
-                Stage::Shown => confirmed,
-                Stage::Chained(since) => {
-                    in_order &= confirmed || since.after(patience) <= now;
-                    in_order
-                }
-            };
-            if show {
-                let (record, digest) = (Arc::clone(&kept.signed.record), kept.signed.digest);
-                out.report(Report::RecordSeen { record, digest, confirmed, note: kept.signed.note().into() });
-                kept.stage = Stage::Shown;
-            }
-            if confirmed && show {
-                done.push(*round);
-            }
-        }
-        for round in done {
-            self.authentic = self.authentic.max(round);
-            self.kept.remove(&round);
-        }
-        let shown: Vec<Round> = self
-            .kept
-            .iter()
-            .filter(|(_, kept)| kept.stage == Stage::Shown)
-            .map(|(round, _)| *round)
-            .collect();
-        for round in shown.iter().rev().skip(shown_max) {
-            self.kept.remove(round);
         }
     }
 }

@@ -80,6 +80,12 @@ impl Cursor {
         Self { start, provisional: VecDeque::new(), is_resumed: matches!(start, Start::After(..)) }
     }
 
+    /// The round of a provisional record that was delivered after the last authentic one.
+    fn round_of(&self, digest: Digest) -> Option<Round> {
+        let known = self.provisional.iter().find(|known| known.digest == digest);
+        known.map(|known| known.round).filter(|round| *round >= self.start.round())
+    }
+
     /// After the last delivered record.
     fn tip(&self) -> Start {
         let last = self.provisional.back().filter(|last| last.round >= self.start.round());
@@ -237,8 +243,8 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
         let known = cursor.provisional.iter().position(|known| *known == link);
         if is_authentic && link.round >= cursor.start.round() {
             if known.is_none() && !follows(cursor.tip(), link.round, delivered.record.previous) {
-                // The provisional records since the last authentic one are not in this chain.
-                let first = cursor.start.round();
+                // The provisional records after its predecessor are not in this chain.
+                let first = cursor.round_of(delivered.record.previous).map_or(cursor.start.round(), after);
                 cursor.provisional.retain(|known| known.round < first);
             }
             (cursor.start, cursor.is_resumed) = (Start::After(link.round, link.digest), false);

@@ -306,6 +306,9 @@ fn confirmed_records_replace_forged_provisional_ones() {
         World::new([archive(&log)]).read(&[], &[&log[0], &near, &other_log, &log[3]], &[]),
         "r1 r3? r2 r3 r4"
     );
+    let (late, forged) = (provisional(pinned(1, [1, 2])), provisional(pinned(1, [1, 2, 4])));
+    let live = [&log[0], &late, &forged, &log[2], &log[1]];
+    assert_eq!(World::default().read(&[], &live, &[]), "r1 r2? r4? r3 r2");
 }
 
 #[test]

@@ -344,6 +344,8 @@ words! {
         ForgeOutcomes = "forge-outcomes",
         /// An aggregator uses leaked identity keys to add a provisional record of a round far ahead.
         ForgeFutureRecords = "forge-future-records",
+        /// An aggregator uses leaked identity keys to add provisional records of the rounds that come next.
+        ForgeNextRecords = "forge-next-records",
         /// An aggregator folds repeats without one of their participants, and a server accepts such aggregates.
         DropFromRepeats = "drop-from-repeats",
         /// An aggregator withholds the headers of some repeats from one client each.
@@ -606,6 +608,7 @@ impl Deviation {
             | Self::LeakIdentityKey
             | Self::ForgeOutcomes
             | Self::ForgeFutureRecords
+            | Self::ForgeNextRecords
             | Self::DropFromRepeats
             | Self::WithholdRepeats
             | Self::WithholdRecords
@@ -961,6 +964,8 @@ words! {
         ServersAsked = "servers-asked",
         /// A server counts the rounds that noise has spoiled.
         NoiseCounted = "noise-counted",
+        /// A confirmed record replaces the provisional ones that contradict it.
+        ConfirmedPrevails = "confirmed-prevails",
         /// Every loop of a node ends.
         LoopsEnd = "loops-end",
         /// A task that has nothing to do waits, instead of waking itself.

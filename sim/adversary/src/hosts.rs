@@ -45,12 +45,28 @@ pub(super) fn future_record(message: &[u8], ring: &Ring) -> Option<(Channel, Byt
     let Ok(Message::Record { mut record, .. }) = wire::decode(message) else { return None };
     record.previous = if record.round.0 % 2 == 0 { record.digest() } else { record.header };
     record.round.0 = record.round.0.checked_add(1_000_000_000_000)?;
+    Some(signed_with_leaked_keys(record, ring))
+}
+
+/// A chain of provisional records that continues this one for more rounds than a server keeps. Some rounds are skipped.
+pub(super) fn next_records(message: &[u8], ring: &Ring) -> Vec<(Channel, Bytes)> {
+    let Ok(Message::Record { mut record, .. }) = wire::decode(message) else { return Vec::new() };
+    let distances = [1 + record.round.0 % 2, 1, 12];
+    let next = |distance| {
+        (record.previous, record.round.0) = (record.digest(), record.round.0.saturating_add(distance));
+        record.participants = Bitmap::new(record.participants.len());
+        signed_with_leaked_keys(record.clone(), ring)
+    };
+    distances.map(next).into()
+}
+
+fn signed_with_leaked_keys(record: Record, ring: &Ring) -> (Channel, Bytes) {
     let (mut forged, _) = without_participants(record);
     if let Message::Record { signatures, .. } = &mut forged {
         signatures.retain(|signature| ring.peers().contains(&signature.server));
     }
     ring.sign(&mut forged, &PeerId::default());
-    Some(protocol(&forged))
+    protocol(&forged)
 }
 
 /// An unsigned message, and the digest that each server would have to countersign.

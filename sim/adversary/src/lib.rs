@@ -432,6 +432,10 @@ impl Liar {
             {
                 return vec![(channel, message), forged];
             }
+            if (shared.deviation, channel) == (Deviation::ForgeNextRecords, Channel::Protocol) {
+                let forged = hosts::next_records(&message, &self.ring);
+                return [vec![(channel, message)], forged].concat();
+            }
             if (shared.deviation, channel) == (Deviation::ReplayApprovals, Channel::Protocol)
                 && let Some(identity) = &shared.identity
             {

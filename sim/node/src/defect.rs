@@ -120,6 +120,7 @@ const RULES: &[(Check, &str)] = &[
     (Check::StatementsCompared, "zipnet-canary:statements-compared"),
     (Check::ServersAsked, "zipnet-canary:servers-asked"),
     (Check::NoiseCounted, "zipnet-canary:noise-counted"),
+    (Check::ConfirmedPrevails, "zipnet-canary:confirmed-prevails"),
 ];
 
 /// The engine reads the host's wall clock.

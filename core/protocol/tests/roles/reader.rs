@@ -445,3 +445,33 @@ fn a_record_whose_tree_is_not_that_of_its_slots_is_refused_whoever_signs_it() {
     record.messages.size += 1;
     assert_eq!(refusals(&hear_signed(&mut play, &record)), [Refused::Malformed]);
 }
+
+#[test]
+fn a_confirmed_record_replaces_the_provisional_ones_that_contradict_it() {
+    // The genuine rounds are 1, 3 and 4.
+    for forged_rounds in [vec![3], vec![2], vec![4], vec![40], Vec::from_iter(2..=65)] {
+        for is_reversed in [false, true] {
+            let (mut play, first) = with_chain(1);
+            hear_signed(&mut play, &first[0]);
+            let mut extend = |rounds: &[u64], index: u64| {
+                let mut previous = first[0].digest();
+                Vec::from_iter(rounds.iter().map(|round| {
+                    let next = Record { index, ..record(&mut play.cast, *round, previous, &[0, 1, 2]) };
+                    previous = next.digest();
+                    next
+                }))
+            };
+            let (forged, mut genuine) = (extend(&forged_rounds, 7), extend(&[3, 4], 8));
+            if is_reversed {
+                genuine.reverse();
+            }
+            let mut effects = Vec::new();
+            for record in &genuine {
+                forged.iter().for_each(|forged| _ = hear_signed_by(&mut play, forged, &[0, 1]));
+                effects.extend(hear_signed(&mut play, record));
+            }
+            let expected = (vec![(3, true), (4, true)], vec![]);
+            assert_eq!((seen(&effects), missing(&effects)), expected, "{forged_rounds:?} {is_reversed}");
+        }
+    }
+}

@@ -58,9 +58,8 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
 
     fn has_reached(&mut self, log: LogId, goal: Link) -> bool {
         let cursor = self.cursor(log);
-        [cursor.start, cursor.tip()]
-            .into_iter()
-            .any(|start| Walk::new(start, goal).progress() == Progress::Complete)
+        Walk::new(cursor.start, goal).progress() == Progress::Complete
+            || cursor.round_of(goal.digest).is_some()
     }
 
     /// Delivers the anchors that follow without a gap, from any archive.

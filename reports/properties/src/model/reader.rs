@@ -28,14 +28,16 @@ pub(super) struct Reader {
     credible: BTreeSet<Digest>,
     rosters: BTreeSet<Vec<PeerId>>,
     shown: LiteMap<LogId, BTreeMap<Round, Digest>>,
+    /// The last round of each log that it has shown as confirmed, or has resumed after.
+    confirmed: LiteMap<LogId, Round>,
     /// The rounds before which it has reported a gap.
     gaps: BTreeSet<(LogId, Round)>,
 }
 
 impl Reader {
     pub(super) fn new(config: &Config) -> Self {
-        let (pins, duties, signatures, credible, rosters, shown, gaps) = Default::default();
-        Self { config: config.clone(), pins, duties, signatures, credible, rosters, shown, gaps }
+        let (pins, duties, signatures, credible, rosters, shown, confirmed, gaps) = Default::default();
+        Self { config: config.clone(), pins, duties, signatures, credible, rosters, shown, confirmed, gaps }
     }
 
     pub(super) fn pin(&mut self, pins: &Pins) {
@@ -43,7 +45,8 @@ impl Reader {
     }
 
     pub(super) fn resume(&mut self, log: LogId, round: Round, digest: Digest) {
-        self.shown.entry(log).or_default().entry(round).or_insert(digest);
+        self.shown.entry(log).or_default().insert(round, digest);
+        self.confirm(log, round);
         self.start_after(log, round, digest);
     }
 
@@ -101,14 +104,29 @@ impl Reader {
         need(self.credible.contains(&digest), "shows a record that it has no reason to trust")?;
         need(self.signatures.suffice(record, digest, confirmed), "shows a record without enough signatures")?;
         let shown = self.shown.entry(record.log).or_default();
+        // The duties check that only an authentic record replaces provisional ones.
+        if !confirmed || shown.get(&record.round) != Some(&digest) {
+            let last = self.confirmed.get(&record.log).copied();
+            let parent = shown.iter().rfind(|(_, shown)| **shown == record.previous).map(|(round, _)| *round);
+            shown.retain(|round, _| Some(*round) <= last.max(parent));
+        }
         let follows = shown.last_key_value().is_none_or(|(round, last)| {
             *round < record.round
                 && (*last == record.previous || self.gaps.contains(&(record.log, record.round)))
         });
-        match shown.insert(record.round, digest) {
+        let before = shown.insert(record.round, digest);
+        if confirmed {
+            self.confirm(record.log, record.round);
+        }
+        match before {
             Some(before) => need(before == digest && confirmed, "shows a round twice"),
             None => need(follows, "shows a record that does not follow the last one, and reports no gap"),
         }
+    }
+
+    fn confirm(&mut self, log: LogId, round: Round) {
+        let last = self.confirmed.entry(log).or_default();
+        *last = round.max(*last);
     }
 
     /// An auditor accepts the receipt for a record's last message exactly if the record is confirmed.

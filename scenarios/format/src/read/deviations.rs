@@ -7,10 +7,11 @@ use crate::verbs::Do;
 use crate::words::{Deviation, Layout};
 
 /// The deviations with which an aggregator signs with the keys of servers.
-const USE_KEYS: [Deviation; 5] = [
+const USE_KEYS: [Deviation; 6] = [
     Deviation::StageRounds,
     Deviation::ForgeOutcomes,
     Deviation::ForgeFutureRecords,
+    Deviation::ForgeNextRecords,
     Deviation::AlterRepeats,
     Deviation::ForgeBootSignature,
 ];
@@ -72,7 +73,9 @@ pub(super) fn lacks(
         D::SingleParticipant | D::ForgeParticipants | D::DropFromRepeats => {
             (is_aggregator || is_server && has(Role::Aggregator, &[deviation]), "an aggregator")
         }
-        D::ForgeOutcomes | D::ForgeFutureRecords => (is_aggregator || is_server, "an aggregator or a server"),
+        D::ForgeOutcomes | D::ForgeFutureRecords | D::ForgeNextRecords => {
+            (is_aggregator || is_server, "an aggregator or a server")
+        }
         D::StageRounds => (is_aggregator || key_is_used, "an aggregator"),
         D::LeakIdentityKey => (key_is_used, "a server, and an aggregator that uses its key"),
         D::SignTwoRecords => (is_server || is_aggregator && has(Role::Server, &[deviation]), "a server"),

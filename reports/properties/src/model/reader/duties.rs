@@ -58,7 +58,9 @@ struct Log {
     last: Option<(Round, Digest)>,
     /// Whether `last` is a saved position that no record has matched.
     is_unmatched: bool,
-    last_confirmed: Round,
+    last_confirmed: Option<Round>,
+    /// Whether a confirmed record has refuted the chain, and has not been chained yet.
+    is_refuted: bool,
     waits_since: Option<Time>,
     contested: BTreeSet<Round>,
     /// What each trusted server has signed; `None` after a proof of its equivocation.
@@ -114,6 +116,59 @@ impl Log {
         proofs
     }
 
+    /// Whether this record, or an open one that descends from it, is confirmed.
+    fn is_backed(&self, round: Round, mut heir: Digest) -> bool {
+        self.open.range(round..).any(|(_, later)| {
+            heir = if later.record.previous == heir { later.digest } else { heir };
+            later.digest == heir && later.is_confirmed()
+        })
+    }
+
+    /// The first round whose record no chained confirmed one determines.
+    fn first_undecided(&self) -> Round {
+        let confirmed = self.open.iter().filter(|(_, open)| open.chained_at.is_some() && open.is_confirmed());
+        let decided = confirmed.map(|(round, _)| *round).chain(self.last_confirmed).max();
+        decided.map(|round| Round(round.0.saturating_add(1))).or(self.first).unwrap_or(Round(1))
+    }
+
+    /// Removes the last chained record, unless it is decided. Returns whether it was removed.
+    fn unchain(&mut self) -> bool {
+        let Some((round, _)) = self.last.filter(|(last, _)| *last >= self.first_undecided()) else {
+            return false;
+        };
+        self.forget(round);
+        let before = self.accepted.range(..round).next_back().map(|(round, (digest, _))| (*round, *digest));
+        self.last =
+            before.filter(|(round, _)| Some(*round) >= self.first || Some(*round) == self.last_confirmed);
+        true
+    }
+
+    /// Forgets what an authentic record refutes. Returns false if its round is already decided.
+    fn refute(&mut self, round: Round, previous: Digest) -> bool {
+        let has_rival = self.accepted.get(&round).is_some_and(|(rival, _)| self.is_backed(round, *rival));
+        if has_rival || round < self.first_undecided() {
+            return false;
+        }
+        let leaves_no_gap = self.last.is_some_and(|(last, _)| {
+            round.0 - 1 <= last.0
+                || previous == Digest::default()
+                || self.accepted.range(..last).any(|(_, (earlier, _))| *earlier == previous)
+        });
+        let is_refuted = |(last, digest)| leaves_no_gap && (last >= round || digest != previous);
+        while self.last.is_some_and(is_refuted) && self.unchain() {
+            self.is_refuted = true;
+        }
+        let mut earlier = self.accepted.range(..round).rev().map(|(round, (digest, _))| (*round, *digest));
+        if let Some((parent, _)) = earlier.find(|(_, digest)| *digest == previous) {
+            let waits = |_: &Round, open: &mut Open| open.chained_at.is_none() && !open.is_confirmed();
+            for (skipped, _) in self.open.extract_if(parent.next()..round, waits) {
+                self.accepted.remove(&skipped);
+            }
+        }
+        self.forget(round);
+        true
+    }
+
     /// Chains or drops the waiting records in order. Returns when the wait of the next one ends.
     fn chain(&mut self, now: Time, resend: Duration, is_only: bool, due: &mut Vec<Event>) -> Time {
         while let Some((&round, open)) = self.open.iter().find(|(_, open)| open.chained_at.is_none()) {
@@ -130,15 +185,11 @@ impl Log {
                 self.forget(round);
                 continue;
             }
-            let mut heir = digest;
-            let is_backed = self.open.range(round..).any(|(_, later)| {
-                heir = if later.record.previous == heir { later.digest } else { heir };
-                later.digest == heir && later.is_confirmed()
-            });
-            let is_near = round.0.saturating_sub(self.last_confirmed.0) <= 64;
-            if is_backed && (follows || leaves_no_gap || until <= now) {
-                self.last_confirmed = round;
-            } else if !(follows && is_near && (is_only || self.last.is_some())) {
+            let is_near =
+                round.0.saturating_sub(self.last_confirmed.or(self.first).unwrap_or_default().0) <= 64;
+            if self.is_backed(round, digest) && (follows || leaves_no_gap || until <= now) {
+                (self.last_confirmed, self.is_refuted) = (Some(round), false);
+            } else if self.is_refuted || !(follows && is_near && (is_only || self.last.is_some())) {
                 if now < until {
                     return until;
                 }
@@ -166,7 +217,7 @@ impl Log {
             if is_due {
                 due.push(Event::Delivery { round, confirmed });
                 open.is_delivered = true;
-                self.last_confirmed = self.last_confirmed.max(if confirmed { round } else { Round(0) });
+                self.last_confirmed = self.last_confirmed.max(confirmed.then_some(round));
             }
             !(is_due && confirmed)
         });
@@ -184,9 +235,14 @@ impl Reader {
             (self.config.from, self.duties.has_position) = (first, true);
         }
         let log = self.duties.logs.entry(id).or_default();
+        if round >= log.first_undecided()
+            && log.accepted.get(&round).is_none_or(|(known, _)| *known != digest)
+        {
+            while log.unchain() {}
+        }
         if log.last.is_none_or(|(last, _)| last < round) {
-            (log.first, log.last, log.last_confirmed) = (first, Some((round, digest)), round);
-            log.is_unmatched = is_new;
+            (log.first, log.last, log.last_confirmed) = (first, Some((round, digest)), Some(round));
+            (log.is_unmatched, log.is_refuted) = (is_new, false);
             log.open.retain(|open, _| *open > round);
             log.accept(round, digest, Digest::default());
         }
@@ -261,17 +317,22 @@ impl Reader {
         let signers = signers(signatures, record, digest);
         rule(signers.len() == signatures.len(), Refused::BadSignature)?;
         let theirs = Vec::from_iter(trusted.iter().copied().filter(|server| signers.contains(server)));
-        if known.is_some() {
-            return Err(self.conflict(id, round, digest, &theirs));
-        }
         let agrees = |group: &&BTreeSet<PeerId>| are_most(group.intersection(&signers).count(), group.len());
         let (operators, local) = (&self.pins.by_operator, &self.pins.local);
         let is_believed = are_most(signers.len(), servers.len())
             && are_most(theirs.len(), trusted.len())
             && (operators.is_empty() || are_most(operators.iter().filter(agrees).count(), operators.len()))
             && (local.is_empty() || agrees(&local));
+        let is_sound = is_believed && broadcast::matches_tree(&config.params, record);
+        let prevails = self.duties.logs.get_mut(&id).is_some_and(|log| {
+            let is_authentic = signers.len() == servers.len() || log.is_backed(round, digest);
+            is_sound && is_authentic && log.refute(round, previous)
+        });
+        if known.is_some() && !prevails {
+            return Err(self.conflict(id, round, digest, &theirs));
+        }
         rule(is_believed, Refused::BadSignature)?;
-        rule(broadcast::matches_tree(&config.params, record), Refused::Malformed)?;
+        rule(is_sound, Refused::Malformed)?;
         let (room, duties) = (self.room(), &mut self.duties);
         duties.is_answered = true;
         if duties.logs.len() >= 64 && !duties.logs.contains_key(&id) {
@@ -281,8 +342,7 @@ impl Reader {
         }
         let first =
             if duties.logs.is_empty() { config.from } else { duties.has_position.then_some(Round(1)) };
-        let last_confirmed = first.unwrap_or_default();
-        let log = duties.logs.entry(id).or_insert_with(|| Log { first, last_confirmed, ..Log::default() });
+        let log = duties.logs.entry(id).or_insert_with(|| Log { first, ..Log::default() });
         if Some(round) < log.first {
             log.accept(round, digest, previous);
             return Ok(());
@@ -379,8 +439,9 @@ impl Reader {
 
     fn judge_requests(&mut self, sent: &[(PeerId, Option<Round>)], turn: &Turn<'_>) -> Verdict {
         let wanted = self.wanted();
-        let oldest =
-            self.current_log().and_then(|log| log.open.keys().next()).map_or(wanted, |it| wanted.min(*it));
+        let undecided = self.current_log().filter(|log| log.last.is_some()).map(Log::first_undecided);
+        let open = self.current_log().and_then(|log| log.open.keys().next().copied());
+        let oldest = open.into_iter().chain(undecided).fold(wanted, Round::min);
         let recent = self.current_log().and_then(|log| {
             log.open.range(log.accepted.keys().rev().take(8).min()?..).next().map(|(round, _)| *round)
         });
