@@ -174,7 +174,7 @@ impl<W: World, M: Machine, T: Transport> Consensus<W, M, T> {
         let log =
             LogStore::open_with(&world, &checks, me, tuning, Arc::clone(&failure), Arc::clone(&on_event))
                 .await?;
-        let store = MachineStore::open_with(
+        let mut store = MachineStore::open_with(
             &world,
             me,
             Arc::clone(&machine),
@@ -182,6 +182,7 @@ impl<W: World, M: Machine, T: Transport> Consensus<W, M, T> {
             Arc::clone(&on_event),
         )
         .await?;
+        store.recover(&log).await?;
         let snapshots = store.database().clone();
         let fresh = log.is_pristine();
         let entropy = world.entropy();

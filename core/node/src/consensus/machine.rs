@@ -17,6 +17,7 @@ use zipnet_core::types::id::{Digest, RaftId};
 
 use super::codec::{self, Malformed};
 use super::database::{Database, META, meta};
+use super::storage::{LogStore, Lost};
 use super::types::{Command, LogId, Members, Payload, Snapshot, SnapshotMeta, StoredMembership, Types, term};
 use super::{Event, Fault, OnEvent, OpenError};
 use crate::integrity::existing_table;
@@ -86,6 +87,10 @@ pub trait Machine: Send + 'static {
 
     /// Restores the stored value of [`Machine::followed`]. Called once, before any other method.
     fn follow(&mut self, followed: Option<u64>);
+
+    /// An earlier process may have applied this many entries after the current state, which are lost. A leader could
+    /// supply others in their place, so [`Machine::followed`] must cover them.
+    fn lose_entries(&mut self, _count: u64) {}
 }
 
 /// The reason why a state machine rejects a snapshot.
@@ -101,6 +106,8 @@ pub struct MachineStore<W, M> {
     membership: StoredMembership,
     /// The stored value of [`Machine::followed`].
     followed: Option<u64>,
+    /// The machine is told of these once it has applied the entries before them.
+    lost: Option<Lost>,
     on_event: OnEvent,
 }
 
@@ -146,7 +153,7 @@ impl<W: World, M: Machine> MachineStore<W, M> {
             }
         };
         let (applied, membership) = (meta.last_log_id, meta.last_membership);
-        let store = Self { database, machine, applied, membership, followed, on_event };
+        let store = Self { database, machine, applied, membership, followed, lost: None, on_event };
         store.tell_members();
         Ok(store)
     }
@@ -161,6 +168,19 @@ impl<W: World, M: Machine> MachineStore<W, M> {
     /// The underlying file, so that the caller can close it.
     pub(super) fn database(&self) -> &Database<W> {
         &self.database
+    }
+
+    /// Handles a log that lacks committed entries. Call it before openraft starts: that replays the log before it writes
+    /// to it, so [`Machine::followed`] is durable before the log's evidence of the loss is overwritten.
+    pub(super) async fn recover(&mut self, log: &LogStore<W>) -> Result<(), OpenError> {
+        self.lost = log.recover(self.applied);
+        self.tell_lost().await.map_err(|error| OpenError::Disk { file: FILE, error })
+    }
+
+    async fn tell_lost(&mut self) -> io::Result<()> {
+        let Some(lost) = self.lost.take_if(|lost| Some(lost.after) <= self.applied) else { return Ok(()) };
+        lock(&self.machine).lose_entries(lost.count);
+        self.keep_followed().await
     }
 
     /// Stores [`Machine::followed`] durably if it has increased.
@@ -206,6 +226,7 @@ impl<W: World, M: Machine> RaftStateMachine<Types<W::Runtime>> for MachineStore<
                 }
             };
             self.applied = Some(entry.log_id);
+            self.tell_lost().await?;
             (self.on_event)(Event::Applied { index, term, digest: Digest(digest.into()) });
             if let Some(responder) = responder {
                 responder.send(());

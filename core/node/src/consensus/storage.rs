@@ -78,6 +78,13 @@ struct Memory {
     purge_waits: bool,
 }
 
+/// Committed entries that an earlier process may have applied, but did not store.
+#[derive(Clone, Copy)]
+pub(super) struct Lost {
+    pub(super) after: LogId,
+    pub(super) count: u64,
+}
+
 /// A request to the writer task.
 enum Operation<W: World> {
     Vote(Vote, oneshot::Sender<io::Result<()>>),
@@ -147,6 +154,18 @@ impl<W: World> LogStore<W> {
     /// The last entry that is known to be committed.
     pub(super) fn committed(&self) -> Option<LogId> {
         lock(&self.inner.memory).committed
+    }
+
+    /// Lowers a committed position that lies beyond both the log and the `snapshot`, as a crash of release 0.1.1 or
+    /// earlier could leave it. The missing entries were never acknowledged, so Raft does not rely on this copy of them.
+    pub(super) fn recover(&self, snapshot: Option<LogId>) -> Option<Lost> {
+        let mut memory = lock(&self.inner.memory);
+        let after = memory.last.max(snapshot)?;
+        let count = memory.committed?.index.checked_sub(after.index).filter(|count| *count > 0)?;
+        let end = Some(after);
+        (memory.committed, memory.committed_written, memory.committed_synced) = (end, end, end);
+        memory.committed_waits = true;
+        Some(Lost { after, count })
     }
 
     /// The vote that is stored, or about to be.

@@ -295,6 +295,16 @@ impl<H: Host> Machine for Member<H> {
         self.server.follow(followed.map(Round));
         self.host.follow(Step::Follows(self.server.followed()));
     }
+
+    fn lose_entries(&mut self, count: u64) {
+        // The entries may have finished the open round. Each later one takes a header, an aggregate and a partial.
+        let last = Round(self.server.committee().opened().0.saturating_add(count / 3));
+        self.follow(self.followed().map(|followed| followed.max(last.0)));
+        self.host.observe(Event::Warned(format!(
+            "a crash has left the log without its last {count} committed entries, which the other servers will supply. \
+             This server may already have signed the records up to {last}, and will not sign them again"
+        )));
+    }
 }
 
 /// The error for a snapshot that this server refuses, with the flaw of an inconsistent one.

@@ -4,17 +4,23 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
 
+use bytes::Bytes;
 use futures_util::{FutureExt, stream};
 use openraft::entry::RaftEntry;
 use openraft::storage::{RaftLogReader, RaftLogStorage, RaftLogStorageExt, RaftStateMachine};
 use zipnet_core::checks::Strict;
-use zipnet_node::consensus::types::{Entry, LogId, Payload};
-use zipnet_node::consensus::{Command, CorruptSnapshot, LogStore, Machine, MachineStore, Members, Source};
+use zipnet_core::types::id::RaftId;
+use zipnet_link::host::lock;
+use zipnet_node::consensus::types::{Entry, LogId, Payload, Vote};
+use zipnet_node::consensus::{
+    Command, Consensus, CorruptSnapshot, LogStore, Machine, MachineStore, Members, NodeId, Source, Transport,
+};
 use zipnet_node::tuning::Tuning;
+use zipnet_node::world::{Channel, LinkError};
 
 use super::hostile::Random;
 use super::world::Memory;
-use super::{block_on, deaf, id};
+use super::{block_on, deaf, entries, id, log_id};
 
 /// The expected state of the log.
 #[derive(Default)]
@@ -152,8 +158,9 @@ fn whatever_it_is_asked_for_the_log_is_what_a_list_would_be() {
     });
 }
 
-/// Counts its commands, and calls them slow from the third on.
-struct Counter(u32);
+/// Counts its commands, and calls them slow from the third on. The second field is [`Machine::followed`].
+#[derive(Default)]
+struct Counter(u64, Option<u64>);
 
 impl Machine for Counter {
     fn apply(&mut self, _: u64, _: u64, _: &[u8]) {
@@ -179,16 +186,22 @@ impl Machine for Counter {
     }
 
     fn followed(&self) -> Option<u64> {
-        None
+        self.1
     }
 
-    fn follow(&mut self, _: Option<u64>) {}
+    fn follow(&mut self, followed: Option<u64>) {
+        self.1 = followed;
+    }
+
+    fn lose_entries(&mut self, count: u64) {
+        self.1 = Some(self.0 + count);
+    }
 }
 
 #[test]
 fn a_replay_yields_after_a_slow_command() {
     block_on(async {
-        let machine = Arc::new(Mutex::new(Counter(0)));
+        let machine = Arc::new(Mutex::new(Counter::default()));
         let store = MachineStore::open(&Memory::default(), id(1), Arc::clone(&machine), deaf()).await;
         let mut store = store.expect("the disk is sound");
         let entry = |index| -> Entry {
@@ -200,5 +213,45 @@ fn a_replay_yields_after_a_slow_command() {
         assert!((3..40).contains(&applied()));
         replay.await.expect("the disk is sound");
         assert_eq!(applied(), 40);
+    });
+}
+
+#[derive(Clone)]
+struct Unplugged;
+
+impl Transport for Unplugged {
+    fn send(&self, _: RaftId, _: Channel, _: Bytes) -> Result<(), LinkError> {
+        Err(LinkError::Unreachable)
+    }
+}
+
+#[test]
+fn a_log_that_lacks_committed_entries_opens_and_the_loss_is_never_forgotten() {
+    block_on(async {
+        let (world, tuning) = (Memory::default(), Tuning::default());
+        let mut log = open(&world, &tuning).await;
+        log.save_vote(&Vote::new_committed(1, NodeId(id(2)))).await.unwrap();
+        log.blocking_append(entries(0..29)).await.unwrap();
+        log.save_committed(Some(log_id(32))).await.unwrap();
+        log.close().await;
+        for crashes in [true, false, false] {
+            let machine = Arc::new(Mutex::new(Counter::default()));
+            let opening = Consensus::open(
+                world.clone(),
+                Strict,
+                id(1),
+                &tuning,
+                Arc::clone(&machine),
+                Unplugged,
+                deaf(),
+            );
+            let node = opening.await.expect("it opens");
+            assert_eq!((node.state().applied, lock(&machine).followed()), (Some(28), Some(33)));
+            if crashes {
+                world.disk.crash();
+            }
+            node.shutdown().await;
+        }
+        assert_eq!(open(&world, &tuning).await.read_committed().await.unwrap(), Some(log_id(28)));
     });
 }
