@@ -7,6 +7,7 @@ use std::sync::Arc;
 use zipnet_core::archive::{File, Flaw, Index};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::LogId;
+use zipnet_core::types::instance::Instance;
 use zipnet_core::types::time::Time;
 
 use crate::layout::{INDEX, PARTIAL, SEALED, file_name, parameters_name, parse_parameters};
@@ -91,6 +92,10 @@ impl<I: Io> Archives<I> {
         self.sources.is_empty()
     }
 
+    pub(crate) fn is_foreign(&self, log: LogId) -> bool {
+        Instance::new(&self.instance).is_ok_and(|instance| instance.is_foreign(log))
+    }
+
     /// The sources in the order in which they are tried.
     pub(crate) fn order(&self) -> impl Iterator<Item = usize> + use<I> {
         (self.preferred..self.sources.len()).chain(0..self.preferred)
@@ -142,6 +147,9 @@ impl<I: Io> Archives<I> {
                 Ok(Err(flaw)) => format!("its index is unusable: {flaw}"),
                 Ok(Ok(index)) if !index.is_of(&self.instance) => {
                     format!("it belongs to instance {}", index.instance)
+                }
+                Ok(Ok(index)) if index.logs.iter().any(|(log, _)| self.is_foreign(*log)) => {
+                    "it lists a log of another instance".to_owned()
                 }
                 Ok(Ok(index)) => return Some(Arc::clone(self.sources[source].index.insert(Arc::new(index)))),
             };

@@ -163,6 +163,11 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
 
     async fn take_record(&mut self, live: Delivered) {
         let (log, round) = (live.record.log, live.record.round);
+        if self.archives.is_foreign(log) {
+            let text =
+                format!("a node serves log {} of another instance; its records are ignored", log.short());
+            return self.archives.warn("unverified", text);
+        }
         if self.is_replayed(log, round) {
             return;
         }

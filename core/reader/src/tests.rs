@@ -41,11 +41,15 @@ fn params() -> RoundParams {
 
 /// A log with these rounds, each signed by one server.
 fn history(log: u8, rounds: impl IntoIterator<Item = (u64, u8)>) -> Vec<Delivered> {
+    records_of(LogId([log; 32]), rounds)
+}
+
+fn records_of(log: LogId, rounds: impl IntoIterator<Item = (u64, u8)>) -> Vec<Delivered> {
     let (params, header, mut previous) = (params(), Digest([2; 32]), Digest::default());
     let next = |(round, server)| {
         let (key, broadcast) = (key(server), vec![0; params.vector_bytes()]);
         let signed = SignedRecord::new(Arc::new(Record {
-            log: LogId([log; 32]),
+            log,
             round: Round(round),
             header,
             participants: Bitmap::from_ones(1, [0]).unwrap(),
@@ -75,6 +79,12 @@ type Files = BTreeMap<String, Vec<u8>>;
 /// A folder, and its contents after each change.
 #[derive(Clone, Debug, Default)]
 struct Memory(Arc<Mutex<Vec<Files>>>);
+
+impl From<Files> for Memory {
+    fn from(files: Files) -> Self {
+        Self(Arc::new(Mutex::new(vec![files])))
+    }
+}
 
 impl Memory {
     fn files(&self) -> Files {
@@ -334,7 +344,7 @@ fn a_writer_that_is_killed_at_any_change_loses_nothing() {
         ([pinned(1, [1, 2, 1024, 1025, 1026]), pinned(2, [1, 2])].concat(), Memory::default());
     memory.write(&all);
     for files in lock(&memory.0).iter() {
-        let restarted = Memory(Arc::new(Mutex::new(vec![files.clone()])));
+        let restarted = Memory::from(files.clone());
         let resumed = restarted.write([]).catalog().positions().unwrap().current();
         restarted
             .write(&all[all.iter().position(|it| Some(it.position()) == resumed).map_or(0, |at| at + 1)..]);
@@ -358,7 +368,7 @@ fn provisional_records_neither_move_an_archive_nor_delete_from_it() {
 
 /// What `zipnet archive --verify` finds.
 fn verify(files: &Files) -> Verdict {
-    let store = Box::new(Memory(Arc::new(Mutex::new(vec![files.clone()]))));
+    let store = Box::new(Memory::from(files.clone()));
     let mut verification = Verification::new(&Catalog::open(store, INSTANCE, params()).unwrap()).unwrap();
     let settings = Settings { pins: [key(PINNED).peer()].into(), ..settings(params(), &[], 1) };
     let mut world = World::new([files.clone()]);
@@ -384,7 +394,7 @@ fn no_bit_of_a_length_can_flip_unnoticed_or_cost_a_byte() {
             let length = u32::try_from(length).unwrap().to_le_bytes();
             files.get_mut(&name).unwrap()[start..start + 4].copy_from_slice(&length);
             assert!(verify(&files).flaws[0].starts_with(&name), "{length:?} at {start}");
-            let restarted = Memory(Arc::new(Mutex::new(vec![files.clone()])));
+            let restarted = Memory::from(files.clone());
             restarted.write(&log);
             assert_eq!(restarted.files()[&layout::damaged_name(id, 0, 0)], files[&name]);
             assert_eq!(verify(&restarted.files()).failure(), None);
@@ -492,7 +502,7 @@ fn an_index_cannot_keep_a_reader_looking_for_files_before_its_own() {
 fn logs_keep_their_order_when_a_folder_is_copied_or_the_index_is_lost() {
     let logs = [3, 1, 4, 2].map(|log| pinned(log, [1]).remove(0));
     let order = |files: Files| {
-        let index = Memory(Arc::new(Mutex::new(vec![files]))).write([]).catalog().index();
+        let index = Memory::from(files).write([]).catalog().index();
         Vec::from_iter(index.logs.iter().map(|(log, _)| log.0[0]))
     };
     let mut whole = archive(&logs);
@@ -604,4 +614,22 @@ fn one_operator_cannot_reopen_an_ended_log() {
     let mut world = World::new([]);
     assert_eq!(world.read_under(&operators, &[], &[live.position()], &[&old]), "");
     assert!(world.warnings.contains("which has ended; its records are ignored"), "{}", world.warnings);
+}
+
+#[test]
+fn a_log_of_another_instance_is_refused_although_the_pinned_server_has_signed_it() {
+    let [own, foreign] = [INSTANCE, "acme.other"]
+        .map(|name| records_of(Instance::new(name).unwrap().new_log([7; 32]), [(1, PINNED)]).remove(0));
+    let (old, mut world) = (pinned(1, [1]).remove(0), World::default());
+    assert_eq!(world.read(&[], &[&foreign, &own], &[]), "r1");
+    assert_eq!(world.records[0].position(), own.position());
+
+    let mut files = archive([&old, &foreign, &own]);
+    let mut world = World::new([files.clone()]);
+    assert_eq!(world.read(&[old.position()], &[&own], &[&old]), "log7 r1");
+    assert!(world.warnings.contains("it lists a log of another instance"), "{}", world.warnings);
+
+    files.remove(layout::INDEX);
+    let error = Catalog::open(Box::new(Memory::from(files)), INSTANCE, params()).unwrap_err();
+    assert!(error.to_string().contains("belongs to another instance"), "{error}");
 }

@@ -11,12 +11,12 @@ pub(super) mod show;
 pub(super) mod sign;
 mod verify;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgMatches, Command};
-use zipnet_core::signatures::descriptor::Statement;
+use zipnet_core::signatures::descriptor::{Operators, Statement};
 use zipnet_core::types::id::PeerId;
 use zipnet_node::descriptor::{Descriptor, Unreadable, parse_statement};
 
@@ -54,11 +54,10 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     }
 }
 
-/// The servers that a descriptor pins.
-pub(super) fn pinned_servers(path: &Path) -> Result<Vec<PeerId>, CliError> {
+/// The operators of a descriptor that pins enough servers.
+pub(super) fn operators(path: &Path) -> Result<Operators, CliError> {
     let descriptor = read(path, Descriptor::parse)?;
-    show::unusable(&descriptor)
-        .map_or_else(|| Ok(descriptor.operators.pins(&BTreeSet::new()).servers), |reason| Err(reason.into()))
+    show::unusable(&descriptor).map_or_else(|| Ok(descriptor.operators), |reason| Err(reason.into()))
 }
 
 fn file_argument(name: &'static str, value_name: &'static str) -> Arg {

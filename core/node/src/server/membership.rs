@@ -111,7 +111,7 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         self.leader_contact = LeaderContact::new(node.host.now());
         let mut member = lock(&self.member);
         if leader == Some(node.own.peer) && member.server.committee().log().is_none() {
-            member.handle(server::Input::StartLog { log: LogId(node.random.bytes()) });
+            member.handle(server::Input::StartLog { log: node.config.instance.new_log(node.random.bytes()) });
         }
         member.handle(server::Input::Led { leader });
     }

@@ -128,6 +128,8 @@ contexts! {
     Delegation = "zipnet v1 relay delegation",
     /// Ranks a client's relays. Used by `zipnet_link`.
     RelayOrder = "zipnet v1 relay order",
+    /// Binds a log's id to its instance: [`crate::types::instance::Instance::new_log`].
+    LogId = "zipnet v1 log id",
 }
 
 /// Stands in for the trailing zero bytes that a [`Bitmap`] does not store.

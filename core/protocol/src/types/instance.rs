@@ -3,7 +3,8 @@
 use alloc::string::String;
 use core::fmt;
 
-use crate::types::id::UniqueId;
+use crate::crypto::digest::{Context, Fields};
+use crate::types::id::{LogId, UniqueId};
 
 /// A validated instance name with its identifier. Nodes of different instances refuse to link.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -89,7 +90,30 @@ impl Instance {
     pub fn server_registry(&self) -> UniqueId {
         self.id.derive("server-registry")
     }
+
+    /// The id of a new log, which keeps the first half of `random`. Records do not name their instance, so their log's
+    /// id does.
+    #[must_use]
+    pub fn new_log(&self, mut random: [u8; 32]) -> LogId {
+        let (nonce, tags) = random.split_at_mut(LOG_NONCE_LEN);
+        for (tag, instance) in tags.chunks_mut(LOG_TAG_LEN).zip([UniqueId([0; 32]), self.id]) {
+            let digest = Fields::new(Context::LogId).vector(nonce).bytes(&instance.0).digest();
+            tag.iter_mut().zip(digest.0).for_each(|(byte, derived)| *byte = derived);
+        }
+        LogId(random)
+    }
+
+    /// Whether this is a log of another instance. The random ids of releases before 0.1.2 belong to any.
+    #[must_use]
+    pub fn is_foreign(&self, log: LogId) -> bool {
+        let own = self.new_log(log.0);
+        own != log && own.0.rchunks(LOG_TAG_LEN).nth(1) == log.0.rchunks(LOG_TAG_LEN).nth(1)
+    }
 }
+
+/// A log's id is a nonce, a tag that tells it from a random id, and a tag of its instance.
+const LOG_NONCE_LEN: usize = 16;
+const LOG_TAG_LEN: usize = 8;
 
 impl fmt::Display for Instance {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

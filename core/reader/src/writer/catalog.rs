@@ -8,6 +8,7 @@ use std::io;
 use zipnet_core::archive::{Entry, File, HEADER, Index};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::LogId;
+use zipnet_core::types::instance::Instance;
 
 use super::Store;
 use crate::layout::{
@@ -66,6 +67,12 @@ impl Catalog {
         }
         let folders = store.list("")?.into_iter().filter_map(|name| parse_log(&name));
         let mut unlisted: Vec<_> = folders.filter(|log| !listed.contains(log)).collect();
+        let is_foreign = |log: &&LogId| Instance::new(instance).is_ok_and(|it| it.is_foreign(**log));
+        if let Some(log) = unlisted.iter().find(is_foreign) {
+            return Err(io::Error::other(format!(
+                "its folder {log} belongs to another instance; move it away"
+            )));
+        }
         let mut catalog = Self {
             store,
             instance: instance.to_owned(),

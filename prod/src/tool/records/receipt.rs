@@ -5,6 +5,7 @@ use std::path::Path;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use zipnet::{Broadcast, InclusionProof, PeerId};
 use zipnet_core::signatures::checkpoint::verifier_key;
+use zipnet_core::types::instance::Instance;
 use zipnet_reports::input;
 
 use super::message;
@@ -40,8 +41,10 @@ pub(crate) fn command() -> Command {
 pub(crate) fn run(matches: &ArgMatches) -> Outcome {
     let Some((name, matches)) = matches.subcommand() else { unreachable!("clap requires a command") };
     let mut servers: Vec<PeerId> = flags::listed(matches, "servers").map(|server| server.peer).collect();
-    if let Some(path) = matches.get_one::<String>("descriptor") {
-        let pinned = descriptor::pinned_servers(Path::new(path))?;
+    let operators =
+        matches.get_one::<String>("descriptor").map(Path::new).map(descriptor::operators).transpose()?;
+    if let Some(operators) = &operators {
+        let pinned = operators.pins(&[].into()).servers;
         servers.retain(|server| !pinned.contains(server));
         servers.extend(pinned);
     }
@@ -51,7 +54,7 @@ pub(crate) fn run(matches: &ArgMatches) -> Outcome {
     }
     let mut code = 0;
     for path in matches.get_many::<String>("file").expect("it is required") {
-        match verify(path, &servers) {
+        match verify(path, &servers, operators.as_ref().map(|it| it.instance())) {
             Ok(said) => terminal::to_stdout(&said),
             Err(reason) => {
                 terminal::to_stderr(&format!("error: {reason}"));
@@ -62,9 +65,12 @@ pub(crate) fn run(matches: &ArgMatches) -> Outcome {
     Ok(code)
 }
 
-fn verify(path: &str, servers: &[PeerId]) -> Result<String, CliError> {
+fn verify(path: &str, servers: &[PeerId], instance: Option<&Instance>) -> Result<String, CliError> {
     let proof = read(Path::new(path)).with_context(|| format!("{path} is not a receipt"))?;
     let (log, round) = proof.verify(servers).prefix(format!("{path} fails to"))?;
+    if let Some(instance) = instance.filter(|instance| instance.is_foreign(log)) {
+        return Err(format!("{path} is a receipt of another instance than {instance}").into());
+    }
     let message = message::indented(&proof.message);
     Ok(format!(
         "every named server has signed that this message is in the record of {round} in log {log}:\n{message}"
