@@ -22,8 +22,6 @@ use zipnet_core::types::time::Time;
 use zipnet_link::connection::gossip::FailureDetector;
 pub use zipnet_link::connection::gossip::{DATAGRAM_BYTES_MAX, Effect, Input, book};
 
-use self::book::DIGEST_LEN_MAX;
-
 /// The first byte of every datagram.
 pub const GOSSIP_VERSION: u8 = 1;
 const _: () = assert!(zipnet_facts::formats::GOSSIP.version == GOSSIP_VERSION as u32);
@@ -42,7 +40,7 @@ pub const PEERS_MAX: usize = 256;
 /// The interval at which announcements are repeated until a contact answers. foca does not repeat them.
 const ANNOUNCE_AGAIN: Duration = Duration::from_secs(2);
 
-const _: () = assert!(DIGEST_LEN_MAX <= PEERS_MAX, "whoever has an address can be rumoured about");
+const _: () = assert!(zipnet_core::wire::SERVERS_MAX <= PEERS_MAX, "gossip can track the largest committee");
 
 /// One node's failure detector.
 pub struct Gossip {

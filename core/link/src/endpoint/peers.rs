@@ -14,7 +14,9 @@ use super::inbox::LoopEvent;
 use super::{Endpoint, HOUSEKEEPING};
 use crate::config::tuning::count;
 use crate::connection::frame::{FRAME_BYTES_MAX, Frame};
-use crate::connection::gossip::book::{DIGEST_LEN_MAX, ENTRIES_LEN_MAX, EntryRefused, PeerEntry, Source};
+use crate::connection::gossip::book::{
+    BOOK_LEN_MAX, DIGEST_LEN_MAX, ENTRIES_LEN_MAX, EntryRefused, PeerEntry, Source,
+};
 use crate::connection::rate_limit::{Rate, RequestKind};
 use crate::connection::transport::{ADDRESS_LEN_MAX, Address, Channel, Connection, Link, LinkError};
 use crate::endpoint::driver::{Driver, Peers};
@@ -29,7 +31,7 @@ pub(super) const SAVE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Entries accepted from a trusted peer per announce interval: a whole book. The sender's own entry and those of members
 /// have a separate budget, so that unknown peers cannot crowd them out.
-const TRUSTED_BURST: usize = DIGEST_LEN_MAX;
+const TRUSTED_BURST: usize = BOOK_LEN_MAX;
 /// The budget for entries of members when the sender is not trusted, unless there are more members than that.
 const MEMBERS_BURST: usize = 64;
 /// The budget for entries of unknown peers when the sender is not trusted.

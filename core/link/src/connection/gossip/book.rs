@@ -20,10 +20,14 @@ use zipnet_core::crypto::digest::{Context, Fields};
 use zipnet_core::crypto::key::{Identity, Signature};
 use zipnet_core::types::id::{Digest, PeerId, Role, UniqueId};
 use zipnet_core::types::time::Time;
+use zipnet_core::wire::SERVERS_MAX;
 
 use crate::connection::transport::{ADDRESS_LEN_MAX, Address};
 
-/// The capacity of a book and of a digest. A committee is small, and there is one aggregator.
+/// The capacity of a book: the largest committee, and as many aggregators and joining servers.
+pub(crate) const BOOK_LEN_MAX: usize = 2 * SERVERS_MAX;
+
+/// The most entries in a digest. Nodes of all releases refuse a longer one.
 pub const DIGEST_LEN_MAX: usize = 256;
 
 /// The most unvouched entries in a book.
@@ -35,8 +39,8 @@ pub const ENTRIES_LEN_MAX: usize = 64;
 /// The lifetime of an entry that is not renewed, in announce intervals.
 pub const INTERVALS_MAX: u32 = 4;
 
-const _: () = assert!(STRANGERS_MAX < DIGEST_LEN_MAX, "unvouched entries leave room for members");
-const _: () = assert!(ENTRIES_LEN_MAX <= DIGEST_LEN_MAX, "a frame holds a part of a book");
+const _: () = assert!(STRANGERS_MAX < BOOK_LEN_MAX, "unvouched entries leave room for members");
+const _: () = assert!(ENTRIES_LEN_MAX <= BOOK_LEN_MAX, "a frame holds a part of a book");
 const _: () = assert!(INTERVALS_MAX > 1, "an entry outlives the next announcement");
 
 /// A peer's signed statement of its address.
@@ -140,7 +144,7 @@ pub struct PeerBook {
     own: PeerId,
     instance: UniqueId,
     lifetime: Duration,
-    /// At most [`DIGEST_LEN_MAX`].
+    /// At most [`BOOK_LEN_MAX`].
     kept: BTreeMap<PeerId, Kept>,
     /// Peers whose entries are never evicted for other peers.
     precious: BTreeSet<PeerId>,
@@ -204,7 +208,7 @@ impl PeerBook {
     pub fn announce(&mut self, now: Time, entry: PeerEntry) {
         assert_eq!(entry.peer, self.own, "a node announces itself");
         self.own_sequence = self.own_sequence.max(entry.sequence);
-        if !self.kept.contains_key(&entry.peer) && self.kept.len() >= DIGEST_LEN_MAX {
+        if !self.kept.contains_key(&entry.peer) && self.kept.len() >= BOOK_LEN_MAX {
             let oldest =
                 self.kept.iter().min_by_key(|(peer, kept)| (self.rank(peer, kept.vouched), kept.since));
             if let Some(oldest) = oldest.map(|(peer, _)| *peer) {
@@ -218,7 +222,7 @@ impl PeerBook {
 
     /// Asserts the invariants that hold after every change.
     fn check(&self) {
-        assert!(self.kept.len() <= DIGEST_LEN_MAX, "the book has more entries than fit a digest");
+        assert!(self.kept.len() <= BOOK_LEN_MAX, "the book exceeds its capacity");
         let own = self.kept.get(&self.own).map_or(0, |kept| kept.entry.sequence);
         assert!(own <= self.own_sequence, "a node has signed more than it remembers");
     }
@@ -349,7 +353,7 @@ impl PeerBook {
     /// An unvouched entry evicts one from the sender with the most unvouched entries, so that a flooding sender cannot
     /// evict those of others.
     fn victim(&self, rank: Rank, from: PeerId) -> Result<Option<PeerId>, EntryRefused> {
-        let is_full = self.kept.len() >= DIGEST_LEN_MAX;
+        let is_full = self.kept.len() >= BOOK_LEN_MAX;
         if rank == Rank::Unvouched {
             let mut counts: BTreeMap<PeerId, usize> = BTreeMap::from([(from, 1)]);
             for (_, kept) in self.of_rank(Rank::Unvouched) {
@@ -388,10 +392,11 @@ impl PeerBook {
         others.map(|(_, kept)| kept.since.after(self.lifetime)).min().unwrap_or(Time::NEVER)
     }
 
-    /// The known peers and sequences, for the other side's [`PeerBook::newer_than`].
+    /// The known peers and sequences, for the other side's [`PeerBook::newer_than`]. That repeats the entries which do
+    /// not fit.
     #[must_use]
     pub fn digest(&self) -> Vec<(PeerId, u64)> {
-        self.kept.iter().map(|(peer, kept)| (*peer, kept.entry.sequence)).collect()
+        self.kept.iter().map(|(peer, kept)| (*peer, kept.entry.sequence)).take(DIGEST_LEN_MAX).collect()
     }
 
     /// The entries that are newer than in `have`: precious ones, then vouched ones, each in PeerId order.
@@ -565,7 +570,7 @@ mod tests {
     #[test]
     fn a_full_book_makes_room_for_the_own_entry() {
         let mut book = PeerBook::new(identity(1).peer(), INSTANCE, INTERVAL);
-        for number in 2..2 + DIGEST_LEN_MAX {
+        for number in 2..2 + BOOK_LEN_MAX {
             book.receive(at(number), entry(number, 1)).expect("there is room");
         }
         let friend = identity(2).peer();
@@ -583,13 +588,21 @@ mod tests {
         let friend = entry(2, 1);
         book.receive(Time(0), friend.clone()).expect("new");
         book.set_precious(BTreeSet::from([friend.peer]));
-        for number in 3..3 + DIGEST_LEN_MAX + 20 {
+        for number in 3..3 + BOOK_LEN_MAX + 20 {
             book.receive(at(number), entry(number, 1)).expect("it evicts an entry that is not precious");
         }
-        assert_eq!(book.iter().count(), DIGEST_LEN_MAX);
+        assert_eq!(book.iter().count(), BOOK_LEN_MAX);
         assert!(book.get(&friend.peer).is_some());
-        book.set_precious(book.digest().into_iter().map(|(peer, _)| peer).collect());
+        book.set_precious(book.iter().map(|entry| entry.peer).collect());
         assert_eq!(book.receive(Time(9), entry(9999, 1)), Err(EntryRefused::Full));
+    }
+
+    #[test]
+    fn the_largest_committee_fits_with_its_aggregators() {
+        let (mut book, members) = (book(1), Vec::from_iter((2..=SERVERS_MAX + 8).map(|it| entry(it, 1))));
+        book.set_precious(members.iter().map(|entry| entry.peer).collect());
+        members.iter().for_each(|entry| book.receive(Time(0), entry.clone()).expect("there is room"));
+        assert_eq!(book.newer_than(&[]).len(), SERVERS_MAX + 8);
     }
 
     fn untrusted(of: usize) -> Source {
@@ -609,7 +622,7 @@ mod tests {
         for other in 10..20 {
             book.receive_from(Time(0), entry(other, 1), untrusted(other)).expect("there is room");
         }
-        for number in 1000..1000 + 2 * DIGEST_LEN_MAX {
+        for number in 1000..1000 + 2 * BOOK_LEN_MAX {
             book.receive_from(at(number), entry(number, 1), untrusted(20)).expect("it pushes out its own");
         }
         assert_eq!(book.iter().count(), 6 + STRANGERS_MAX);
@@ -625,7 +638,7 @@ mod tests {
         assert_eq!(book.set_precious(BTreeSet::from([friend])), []);
         // A precious peer's entry counts even from an untrusted sender, because it is self-signed.
         book.receive_from(Time(0), entry(2, 1), untrusted(99)).expect("it is self-signed");
-        for number in 3..3 + DIGEST_LEN_MAX {
+        for number in 3..3 + BOOK_LEN_MAX {
             book.receive(at(number), entry(number, 1)).expect("the oldest one goes");
         }
         assert!(book.get(&friend).is_some());
@@ -634,7 +647,7 @@ mod tests {
             let refused = book.receive_from(at(number), entry(number, 1), untrusted(number));
             assert_eq!(refused, Err(EntryRefused::Full));
         }
-        assert_eq!(book.iter().count(), DIGEST_LEN_MAX);
+        assert_eq!(book.iter().count(), BOOK_LEN_MAX);
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::time::Time;
 
-use super::{DIGEST_LEN_MAX, INTERVALS_MAX, Kept, PeerBook, PeerEntry, STRANGERS_MAX, Source};
+use super::{BOOK_LEN_MAX, DIGEST_LEN_MAX, INTERVALS_MAX, Kept, PeerBook, PeerEntry, STRANGERS_MAX, Source};
 
 /// The entries that a received one may change, and the size of the book.
 pub(crate) struct Before {
@@ -49,7 +49,10 @@ impl PeerBook {
             self.kept.values().all(|kept| now.since(kept.since) < self.lifetime),
             "an expired entry is kept"
         );
-        assert!(self.newer_than(&self.digest()).is_empty(), "a peer with the same book would get entries");
+        assert!(
+            self.newer_than(&self.digest()).len() <= self.kept.len().saturating_sub(DIGEST_LEN_MAX),
+            "a peer with the same book would get entries"
+        );
         let vouched = self.kept.values().filter(|kept| kept.vouched).count();
         assert_eq!(
             self.newer_than(&[]).len(),
@@ -85,8 +88,7 @@ impl PeerBook {
             assert!(*peer != self.own && !self.precious.contains(peer), "a member's entry was evicted");
             assert!(is_vouched(new) || !evicted.vouched, "an unvouched entry has evicted a vouched one");
             let unvouched = before.kept.values().filter(|kept| !kept.vouched).count();
-            let is_full =
-                before.kept.len() == DIGEST_LEN_MAX || !is_vouched(new) && unvouched == STRANGERS_MAX;
+            let is_full = before.kept.len() == BOOK_LEN_MAX || !is_vouched(new) && unvouched == STRANGERS_MAX;
             assert!(is_full, "an entry was evicted although there was room");
         }
     }
