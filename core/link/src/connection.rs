@@ -1,9 +1,11 @@
 //! The sans-IO rules for connections between nodes.
 //!
 //! A [`transport`] carries [`frame`]s. [`admit`] decides whether a connection becomes a link, with the [`attestation`]
-//! that the owner supplies. [`limits`] and [`rate_limit`] bound what peers can use, and [`gossip`] finds their addresses.
+//! that the owner supplies. [`limits`], [`allowance`] and [`rate_limit`] bound what peers can use, and
+//! [`gossip`] finds their addresses.
 
 pub mod admit;
+pub mod allowance;
 pub mod attestation;
 pub mod frame;
 pub mod gossip;

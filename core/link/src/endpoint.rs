@@ -287,6 +287,14 @@ impl<H: Host> Endpoint<H> {
             LoopEvent::Closed(id, error) => {
                 if let (LinkError::Violation(violation), Some(entry)) = (error, self.links.get(id)) {
                     self.rejected("link", violation.name(), entry.peer);
+                    // Any peer can connect, so the others could fill the log.
+                    if self.members.contains(&entry.peer) {
+                        self.host.observe(Event::Warned(format!(
+                            "closed the link with peer={}, which violated the transport protocol: {}",
+                            entry.peer.short(),
+                            violation.name()
+                        )));
+                    }
                 }
                 self.closed(driver, id, None);
             }

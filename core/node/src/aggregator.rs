@@ -29,7 +29,6 @@ use crate::host::{Node, NodeHost};
 use crate::services::quotes::Forwarding;
 use crate::services::survey::{self, Survey};
 use crate::status::{AggregatorView, Awaits, NodeView, OpenRound, RecordView, RoundView, announced_repeat};
-use crate::world::Connection as _;
 use crate::{services::quotes, services::witness};
 
 pub(crate) async fn run<W: Observer, C: Checks>(
@@ -291,11 +290,8 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for AggregatorDriver<W, C
         entry.quote = quotes::of_hello(evidence, question);
     }
 
-    /// A relay sends the bundles of all its clients at once, which exceeds the transport's limits for a client.
-    fn linked(&mut self, node: &Node<W, C>, id: ConnectionId, peer: PeerId, _: Role) {
-        if let Some(link) = node.links.get(id).filter(|_| self.relays.contains(&peer)) {
-            link.connection.trust();
-        }
+    fn sends_batches(&self, peer: &PeerId) -> bool {
+        self.relays.contains(peer)
     }
 
     fn unlinked(&mut self, _: &Node<W, C>, gone: &Gone) {

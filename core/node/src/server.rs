@@ -263,6 +263,10 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
     }
 
     fn effects_done(&mut self, node: &mut Node<W, C>) {
+        // An aggregator sends its first batch as soon as it learns of its approval.
+        if let Some(link) = self.aggregator().and_then(|aggregator| node.links.link(&aggregator)) {
+            link.connection.trust();
+        }
         if lock(&self.member).barred && !node.stopping {
             node.exit(ExitCode::Refused, node.explain_refusal(self, Refusal::Retired));
         }
@@ -380,10 +384,6 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
     }
 
     fn housekeep(&mut self, node: &mut Node<W, C>, now: Time) {
-        // Lift the transport's limits for the log's aggregator, which may send the bundles of all clients at once.
-        if let Some(link) = self.aggregator().and_then(|aggregator| node.links.link(&aggregator)) {
-            link.connection.trust();
-        }
         self.send_heartbeats(node);
         self.report_unlocated(node, now);
         self.review_founding(node, now);

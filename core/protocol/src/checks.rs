@@ -181,6 +181,8 @@ pub enum Check {
     NoiseCounted,
     /// A confirmed record replaces the provisional ones that contradict it.
     ConfirmedPrevails,
+    /// A client's size and rate limits do not apply to a relay or an aggregator, which send batches.
+    BatchesAllowed,
 }
 
 /// A vector that a keyring has made, with its inputs. The simulator uses it to check what a run reveals.

@@ -24,9 +24,10 @@ use tokio::time::{Instant, timeout, timeout_at};
 use zipnet_core::crypto::key::Identity;
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
+use zipnet_link::connection::allowance::Allowance;
 use zipnet_link::connection::gossip::DATAGRAM_BYTES_MAX;
 use zipnet_link::connection::limits::{self, Origin, PendingHandshakes};
-use zipnet_link::connection::transport::{Address, Connection, IDLE_TIMEOUT, Link, LinkError};
+use zipnet_link::connection::transport::{Address, Channel, Connection, IDLE_TIMEOUT, Link, LinkError};
 
 mod connection;
 pub mod framing;
@@ -78,30 +79,14 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// The allowance for everything in a client's message other than the vector.
-    const OVERHEAD: usize = 16 << 10;
-
-    /// The maximum message size for an untrusted peer.
-    const fn untrusted_message(self) -> usize {
-        self.vector_bytes.saturating_add(Self::OVERHEAD)
-    }
-
-    /// The time that `bytes` take at an untrusted peer's rate limit of eight maximum-size messages per second.
-    fn untrusted_time(self, bytes: usize) -> Duration {
-        let rate = self.untrusted_message().saturating_mul(8);
-        Duration::from_nanos(
-            u64::try_from(bytes as u128 * 1_000_000_000 / rate.max(1) as u128).unwrap_or(u64::MAX),
-        )
-    }
-
-    /// The maximum number of bytes queued for sending to one peer.
-    const fn queue(self, trusted: bool) -> usize {
-        if trusted { 64 << 20 } else { self.untrusted_message().saturating_mul(32) }
+    const fn allowance(self) -> Allowance {
+        Allowance::new(self.vector_bytes)
     }
 
     /// The receive window: the maximum number of bytes received on a connection but not yet read.
     fn window(self, trusted: bool) -> VarInt {
-        let window = if trusted { 4 << 20 } else { self.untrusted_message().saturating_mul(4) };
+        let message = self.allowance().message_bytes(Channel::Protocol, false);
+        let window = if trusted { 4 << 20 } else { message.saturating_mul(4) };
         VarInt::try_from(u64::try_from(window).unwrap_or(u64::MAX)).unwrap_or(VarInt::MAX)
     }
 }

@@ -202,6 +202,14 @@ impl Property for Manners {
             Seen::Fact(Fact::Rejected { kind, reason, from }) => {
                 (kind, &**reason, from, self.is_explained(now, subject, kind, reason))
             }
+            Seen::Throttled(by) => {
+                let is_honest = |peer| self.peers.get(peer).is_some_and(|(_, is_byzantine)| !is_byzantine);
+                return if is_honest(&subject.peer) && is_honest(&by) && !self.is_disturbed(now) {
+                    Err(format!("{} sends more bytes per second than {} allows", subject.name, by.short()))
+                } else {
+                    Ok(())
+                };
+            }
             Seen::Fact(Fact::PeerRefused { peer, reason }) if self.faults.are_benign() => {
                 // The connection of a dead process may be read after that of its successor.
                 let is_stale = *reason == Refusal::DuplicateIdentity && self.is_disturbed(now);
@@ -442,5 +450,15 @@ mod tests {
             judge.fact("server-1", members).unwrap();
             assert_eq!(judge.fact("server-1", refused("misdirected", "server-2")).is_ok(), is_explained);
         }
+    }
+
+    #[test]
+    fn only_a_recent_fault_explains_an_exceeded_byte_rate() {
+        let mut judge = Judge::new(Manners::default());
+        judge.see("server-1", Seen::Paces { period: BACKLOG, deadline: BACKLOG }).expect("a simulation");
+        judge.see("server-1", Seen::Killed).expect("a fault");
+        judge.see("client-1", Seen::Throttled(peer("server-1"))).expect("it has a backlog");
+        judge.pass(RECOVERY * 2);
+        judge.see("client-1", Seen::Throttled(peer("server-1"))).expect_err("the limit is too low");
     }
 }

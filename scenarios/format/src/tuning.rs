@@ -26,13 +26,18 @@ pub const ROUNDS_PER_FILE: &str = "rounds_per_file";
 pub const KEEP_ROUNDS: &str = "keep_rounds";
 /// How many reports of a reader's node can wait for its application.
 pub const READER_QUEUE: &str = "reader_queue";
+/// How many bytes beside a vector the message of an untrusted peer may have.
+pub const MESSAGE_OVERHEAD: &str = "message_overhead";
+/// Its least value, which is enough for every message of a client.
+pub const MESSAGE_OVERHEAD_MIN: u64 = 512;
 
-/// [`TUNING`], followed by the constants of readers and archives.
+/// [`TUNING`], followed by the constants of readers, archives and links.
 pub fn all() -> impl Iterator<Item = (&'static str, u64, u64)> {
     TUNING.into_iter().chain([
         (ROUNDS_PER_FILE, 2, 1_024),
         (KEEP_ROUNDS, 1, 100_000),
         (READER_QUEUE, 2, 4_096),
+        (MESSAGE_OVERHEAD, MESSAGE_OVERHEAD_MIN, 16 << 10),
     ])
 }
 

@@ -966,6 +966,8 @@ words! {
         NoiseCounted = "noise-counted",
         /// A confirmed record replaces the provisional ones that contradict it.
         ConfirmedPrevails = "confirmed-prevails",
+        /// A client's size and rate limits do not apply to a relay or an aggregator, which send batches.
+        BatchesAllowed = "batches-allowed",
         /// Every loop of a node ends.
         LoopsEnd = "loops-end",
         /// A task that has nothing to do waits, instead of waking itself.

@@ -9,12 +9,14 @@
 use zipnet_scenarios_format::env::Setting;
 use zipnet_scenarios_format::node::{NodeRef, Role, Which};
 use zipnet_scenarios_format::scenario::{Deployment, Expectation, Fault, Latency, Placed, Step, StepId};
+use zipnet_scenarios_format::tuning::{MESSAGE_OVERHEAD, MESSAGE_OVERHEAD_MIN};
 use zipnet_scenarios_format::value::{Draw, Drawn, Int, Span};
 use zipnet_scenarios_format::verbs::{Check, Condition, Do, FaultDo, WorkloadDo};
 use zipnet_scenarios_format::words::{DiskFate, Layout, Leftover, Since, Word as _};
 use zipnet_scenarios_format::{Scenario, can_take_effect};
 use zipnet_sim_world::random::Random;
 
+use crate::site::tuning;
 use crate::strike::{anybody_may_end, longer, range, span, with_faults};
 
 /// Extra milliseconds added to timeouts after a storm.
@@ -117,6 +119,10 @@ pub(crate) fn stormy(whole: &Scenario, seed: u64) -> Scenario {
     let mut scenario = with_faults(whole, faults, PATIENCE);
     (scenario.limits.time_limit, scenario.limits.max_events) =
         (Span::MAX, whole.limits.max_events.max(50_000_000));
+    if random.fork("limits").permille(500) {
+        let values = scenario.tuning.get_or_insert_with(|| tuning::of_seed(seed, &whole.title));
+        values.0.entry(MESSAGE_OVERHEAD).or_insert(MESSAGE_OVERHEAD_MIN);
+    }
     for expect in &mut scenario.expects {
         // The deadline counts from the end of the last storm.
         if let Expectation::Eventually { after, .. } = &mut expect.what {

@@ -121,6 +121,7 @@ const RULES: &[(Check, &str)] = &[
     (Check::ServersAsked, "zipnet-canary:servers-asked"),
     (Check::NoiseCounted, "zipnet-canary:noise-counted"),
     (Check::ConfirmedPrevails, "zipnet-canary:confirmed-prevails"),
+    (Check::BatchesAllowed, "zipnet-canary:batches-allowed"),
 ];
 
 /// The engine reads the host's wall clock.

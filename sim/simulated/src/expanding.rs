@@ -40,6 +40,10 @@ impl Tap for Expanding {
         sent
     }
 
+    fn throttled(&self, by: PeerId) {
+        self.inner.throttled(by);
+    }
+
     fn receives(&self, from: PeerId, channel: Channel, message: &Bytes) -> bool {
         self.inner.receives(from, channel, self.expand(channel, message).as_ref().unwrap_or(message))
     }

@@ -78,6 +78,10 @@ impl Tap for Inspector {
         self.behind.sends(to, channel, message)
     }
 
+    fn throttled(&self, by: PeerId) {
+        self.behind.throttled(by);
+    }
+
     fn receives(&self, from: PeerId, channel: Channel, message: &Bytes) -> bool {
         if matches!(channel, Channel::Consensus | Channel::Bulk)
             && let Ok(Frame::Request(number, request)) = decode_frame(message)

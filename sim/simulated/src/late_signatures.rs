@@ -78,6 +78,10 @@ impl Tap for Withholding {
         self.inner.sends(to, channel, message)
     }
 
+    fn throttled(&self, by: PeerId) {
+        self.inner.throttled(by);
+    }
+
     fn receives(&self, from: PeerId, channel: Channel, message: &Bytes) -> bool {
         self.inner.receives(from, channel, message)
     }

@@ -21,7 +21,7 @@ use zipnet_sim_node::defect::Defect;
 use zipnet_sim_world::chain::{Log, Recorder, View};
 use zipnet_sim_world::chance::Chance;
 use zipnet_sim_world::network::NetworkConfig;
-use zipnet_sim_world::random::{Branch, Random, enter_branch};
+use zipnet_sim_world::random::{Branch, enter_branch};
 use zipnet_sim_world::{decodings, loops, panics, simulate};
 
 use crate::Machines;
@@ -177,9 +177,7 @@ fn run_once(
 
 /// Resolves every choice that the seed makes before the run, including the nodes' tuning.
 pub fn resolve(scenario: &Scenario, seed: u64) -> Resolved {
-    // Mix in the title, so that the same seed gives each scenario of a suite a different tuning.
-    engine::resolve(scenario, seed)
-        .tuned(|| tuning::draw(&mut Random::new(seed).fork("tuning").fork(&scenario.title)))
+    engine::resolve(scenario, seed).tuned(|| tuning::of_seed(seed, &scenario.title))
 }
 
 /// The defects of the simulator itself: text that depends on more than scenario and seed. Within a simulation, the clock

@@ -15,6 +15,7 @@ use zipnet_facts::ExitCode;
 use zipnet_facts::variable::{
     ALLOWED_SERVERS, COMMITTEE_SECRET, COMMITTEE_SECRET_FILE, KEY_LIFETIME, SECRET, SECRET_FILE,
 };
+use zipnet_link::connection::allowance::Allowance;
 use zipnet_node::config::{Config, Part, parse_duration, read_files};
 use zipnet_node::event::{Event, Observer};
 use zipnet_node::metrics::BuildInfo;
@@ -104,6 +105,10 @@ impl Machines {
         if let Some(config) = config {
             self.show_settings(node, config, deadline);
         }
+        let allowance = Allowance::new(config.map_or(build, |config| config.build).params.vector_bytes());
+        self.simulation
+            .network()
+            .limit(self.index(node), allowance.with_overhead(self.sizes.message_overhead));
         let tap = self.tap(node, leaking.clone());
         let checks = self.checks(node).watched_by(self.probe(node, config, leaking.clone()));
         let attestation = self.attestation(node, gates_clients);

@@ -48,6 +48,10 @@ impl Tap for Observed {
         self.inner.sends(to, channel, message)
     }
 
+    fn throttled(&self, by: PeerId) {
+        self.collector.look(self.node, now(), Seen::Throttled(by));
+    }
+
     fn receives(&self, peer: PeerId, channel: Channel, message: &Bytes) -> bool {
         if self.is_shown(channel)
             && let Ok(Frame::Hello(hello)) = Frame::decode(message)

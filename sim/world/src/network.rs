@@ -23,6 +23,7 @@ use bytes::Bytes;
 use openraft_rt::AsyncRuntime;
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
+use zipnet_link::connection::allowance::Allowance;
 use zipnet_node::world::{Address, Channel};
 
 use crate::chain::{NodeIndex, Recorder};
@@ -92,6 +93,11 @@ impl Network {
     pub fn bind(&self, node: NodeIndex, incarnation: u64, peer: PeerId, address: Address) -> SimLink {
         self.act(|state, _| state.bind(node, incarnation, peer, &address));
         SimLink::new(self.clone(), node, incarnation, peer, address)
+    }
+
+    /// Makes a node apply the size and rate limits of production to its peers.
+    pub fn limit(&self, node: NodeIndex, allowance: Allowance) {
+        self.lock().allowances.insert(node, allowance);
     }
 
     /// Leaves an address without a machine, so that dials to it time out.

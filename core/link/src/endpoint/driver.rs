@@ -115,6 +115,11 @@ pub trait Handshake<H: Host> {
         Verdict::Same
     }
 
+    /// Whether this peer sends the bundles of many clients at once, which exceeds the transport's limits for a client.
+    fn sends_batches(&self, _: &PeerId) -> bool {
+        false
+    }
+
     /// Called when a connection has become a link, before the machine is told.
     fn linked(&mut self, _: &Endpoint<H>, _: ConnectionId, _: PeerId, _: Role) {}
 

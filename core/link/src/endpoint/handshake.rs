@@ -138,7 +138,10 @@ impl<H: Host> Endpoint<H> {
         let hello = heard.hello();
         let arrival =
             Arrival { connection: id, incarnation: hello.incarnation, succession: hello.succession, dialled };
-        if self.is_proven(hello.role) {
+        // The peer's first message may overtake its welcome, so this cannot wait until the link is up.
+        if self.is_proven(hello.role)
+            || driver.sends_batches(&peer) && self.host.checks().enforce(Check::BatchesAllowed)
+        {
             entry.connection.trust();
         }
         let known = self.standing(driver, &peer, hello.role);

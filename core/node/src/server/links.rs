@@ -162,6 +162,10 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for ServerDriver<W, C> {
         }
     }
 
+    fn sends_batches(&self, peer: &PeerId) -> bool {
+        self.part.aggregators().chain(self.aggregator()).any(|aggregator| aggregator == *peer)
+    }
+
     fn compare_logs(&mut self, node: &mut Node<W, C>, peer: PeerId, hello: &Hello) -> Verdict {
         let checks = &node.host.checks;
         if hello.role != Role::Server && checks.enforce(Check::ServersHaveLogs) {

@@ -118,12 +118,17 @@ impl Connection for QuicConnection {
         if quic.close_reason().is_some() {
             return Err(LinkError::Closed(close_code(quic)));
         }
-        outbound.send(quic, channel, message, limits.queue(state.trusted.load(Ordering::Relaxed)))
+        outbound.send(
+            quic,
+            channel,
+            message,
+            limits.allowance().queue_bytes(state.trusted.load(Ordering::Relaxed)),
+        )
     }
 
     async fn receive(&self) -> Result<(Channel, Bytes), LinkError> {
         let Inner { quic, limits, state, inbound, .. } = &*self.0;
-        match inbound.lock().await.next(quic, state, *limits).await {
+        match inbound.lock().await.next(quic, state, limits.allowance()).await {
             Ok(message) => message.ok_or_else(|| LinkError::Closed(close_code(quic))),
             Err(violation) => {
                 quic.close(VarInt::from_u32(PROTOCOL_VIOLATION), b"");

@@ -10,12 +10,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
-use tokio::time::{Instant, Sleep, sleep_until};
-use zipnet_core::wire::MESSAGE_BYTES_MAX;
-use zipnet_link::connection::frame::FRAME_BYTES_MAX;
+use tokio::time::{Instant, Sleep, sleep};
+use zipnet_core::types::time::Time;
+use zipnet_link::connection::allowance::{Allowance, Throttle};
 use zipnet_link::connection::transport::{Channel, Violation};
 
-use super::Limits;
 use super::framing::Deframer;
 
 /// The most chunks in one read. A chunk is usually one packet, so this takes a default envelope at once.
@@ -48,7 +47,7 @@ impl Inbound {
         &mut self,
         quic: &quinn::Connection,
         peer: &PeerState,
-        limits: Limits,
+        limits: Allowance,
     ) -> Result<Option<(Channel, Bytes)>, Violation> {
         loop {
             if let Some(message) = self.ready.pop_front() {
@@ -65,7 +64,7 @@ impl Inbound {
 
     /// Waits for input, and reads once from every source that has some, so that none can starve another. Returns `false`
     /// if no more can arrive.
-    async fn read(&mut self, quic: &quinn::Connection, peer: &PeerState, limits: Limits) -> bool {
+    async fn read(&mut self, quic: &quinn::Connection, peer: &PeerState, limits: Allowance) -> bool {
         let (mut accepting, mut datagram) =
             (pin!(quic.accept_uni().fuse()), pin!(quic.read_datagram().fuse()));
         poll_fn(|context| {
@@ -93,7 +92,7 @@ impl Inbound {
     }
 
     /// Returns whether any stream had data or ended.
-    fn read_streams(&mut self, context: &mut Context<'_>, peer: &PeerState, limits: Limits) -> bool {
+    fn read_streams(&mut self, context: &mut Context<'_>, peer: &PeerState, limits: Allowance) -> bool {
         let trusted = peer.trusted.load(Ordering::Relaxed);
         let mut has_read = false;
         self.streams.retain_mut(|stream| {
@@ -134,6 +133,7 @@ struct Stream {
     /// The messages that the last read completed.
     messages: Vec<Bytes>,
     throttle: Throttle,
+    opened_at: Instant,
     /// Chunks that exceed the rate limit, and the timer that releases them.
     delayed: Option<(Vec<Bytes>, Pin<Box<Sleep>>)>,
 }
@@ -141,14 +141,14 @@ struct Stream {
 impl Stream {
     fn new(quic: quinn::RecvStream) -> Self {
         let (deframer, messages, throttle) = Default::default();
-        Self { quic, deframer, messages, throttle, delayed: None }
+        Self { quic, deframer, messages, throttle, opened_at: Instant::now(), delayed: None }
     }
 
     fn poll_read(
         &mut self,
         context: &mut Context<'_>,
         trusted: bool,
-        limits: Limits,
+        limits: Allowance,
     ) -> Poll<Result<State, Violation>> {
         let (chunks, timer) = match &mut self.delayed {
             Some(delayed) => delayed,
@@ -165,8 +165,8 @@ impl Stream {
                 };
                 let bytes = chunks.iter().map(Bytes::len).sum();
                 let chunks = chunks.into_iter().take(count);
-                match if trusted { None } else { self.throttle.charge(bytes, limits) } {
-                    Some(until) => self.delayed.insert((chunks.collect(), Box::pin(sleep_until(until)))),
+                match if trusted { None } else { self.charge(bytes, limits) } {
+                    Some(wait) => self.delayed.insert((chunks.collect(), Box::pin(sleep(wait)))),
                     None => return Poll::Ready(self.deframe(chunks, trusted, limits)),
                 }
             }
@@ -177,52 +177,24 @@ impl Stream {
         Poll::Ready(self.deframe(chunks, trusted, limits))
     }
 
+    fn charge(&mut self, bytes: usize, limits: Allowance) -> Option<Duration> {
+        let channel = self.deframer.channel().unwrap_or(Channel::Control);
+        self.throttle.charge(Time::default().after(self.opened_at.elapsed()), limits, channel, bytes)
+    }
+
     fn deframe(
         &mut self,
         chunks: impl IntoIterator<Item = Bytes>,
         trusted: bool,
-        limits: Limits,
+        limits: Allowance,
     ) -> Result<State, Violation> {
         for chunk in chunks {
             self.deframer.push(
                 chunk,
-                |channel| message_limit(channel, trusted, limits),
+                |channel| limits.message_bytes(channel, trusted),
                 &mut self.messages,
             )?;
         }
         Ok(State::Open)
-    }
-}
-
-/// The maximum message size on a channel.
-fn message_limit(channel: Channel, trusted: bool, limits: Limits) -> usize {
-    match channel {
-        Channel::Control => FRAME_BYTES_MAX,
-        Channel::Consensus | Channel::Bulk | Channel::Protocol | Channel::Datagram => {
-            if trusted {
-                MESSAGE_BYTES_MAX
-            } else {
-                limits.untrusted_message()
-            }
-        }
-    }
-}
-
-/// Limits the byte rate, with a burst of one second's worth (the generic cell rate algorithm).
-#[derive(Debug, Default)]
-struct Throttle {
-    /// The theoretical arrival time: when all bytes so far would have arrived at the steady rate.
-    due: Option<Instant>,
-}
-
-impl Throttle {
-    const BURST: Duration = Duration::from_secs(1);
-
-    /// Counts `bytes`. If they exceed the rate, returns when they may be used.
-    fn charge(&mut self, bytes: usize, limits: Limits) -> Option<Instant> {
-        let now = Instant::now();
-        let due = self.due.map_or(now, |due| due.max(now)) + limits.untrusted_time(bytes);
-        self.due = Some(due);
-        due.checked_sub(Self::BURST).filter(|early| *early > now)
     }
 }

@@ -4,6 +4,11 @@ use zipnet_node::tuning::{KNOBS, Tuning};
 use zipnet_scenarios_format::tuning::Tuning as Values;
 use zipnet_sim_world::random::Random;
 
+/// The values of a run whose scenario has none. The title gives each scenario of a suite other ones for the same seed.
+pub fn of_seed(seed: u64, title: &str) -> Values {
+    draw(&mut Random::new(seed).fork("tuning").fork(title))
+}
+
 /// Draws what differs from production: in a quarter of all runs nothing. Otherwise, each value is that of production, the
 /// least one or one in between, equally often.
 pub fn draw(random: &mut Random) -> Values {

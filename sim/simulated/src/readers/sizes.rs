@@ -1,10 +1,13 @@
-//! The sizes of readers' queues and of archives' files, which `[tuning]` makes small enough for a short run to exceed.
+//! The sizes of readers' queues, archives' files and clients' messages, which
+//! `[tuning]` makes small enough for a short run to exceed.
 
 use core::time::Duration;
 
+use zipnet_link::connection::allowance::OVERHEAD;
+use zipnet_node::tuning::count;
 use zipnet_reader::Retention;
 use zipnet_reader::layout::FileSize;
-use zipnet_scenarios_format::tuning::{KEEP_ROUNDS, READER_QUEUE, ROUNDS_PER_FILE, Tuning};
+use zipnet_scenarios_format::tuning::{KEEP_ROUNDS, MESSAGE_OVERHEAD, READER_QUEUE, ROUNDS_PER_FILE, Tuning};
 
 /// The archives' `--keep`. It is short, so that runs reach it.
 const KEEP: Duration = Duration::from_secs(600);
@@ -16,6 +19,7 @@ pub(crate) struct Sizes {
     pub(crate) retention: Retention,
     /// `None` means the size in production.
     pub(crate) queue: Option<usize>,
+    pub(crate) message_overhead: usize,
 }
 
 impl Sizes {
@@ -25,6 +29,7 @@ impl Sizes {
             file: value(ROUNDS_PER_FILE).map(FileSize::at_most).unwrap_or_default(),
             retention: Retention { age: Some(KEEP), rounds: value(KEEP_ROUNDS) },
             queue: value(READER_QUEUE).and_then(|reports| usize::try_from(reports).ok()),
+            message_overhead: value(MESSAGE_OVERHEAD).map_or(OVERHEAD, count),
         }
     }
 }

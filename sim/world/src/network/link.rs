@@ -19,6 +19,8 @@ pub trait Tap: Send + Sync {
     fn sends(&self, to: PeerId, channel: Channel, message: Bytes) -> Vec<(Channel, Bytes)>;
     /// Whether a message is let through to the process.
     fn receives(&self, from: PeerId, channel: Channel, message: &Bytes) -> bool;
+    /// A message of the process has exceeded this peer's rate limit, and is delayed.
+    fn throttled(&self, _: PeerId) {}
 }
 
 /// The network as one incarnation of a node reaches it.
@@ -153,10 +155,18 @@ impl Connection for SimConnection {
         self.0.network.lock().config.compact_records
     }
 
+    fn trust(&self) {
+        self.0.network.lock().trust(self.0.id, self.0.side);
+    }
+
     fn send(&self, channel: Channel, message: Bytes) -> Result<(), LinkError> {
         let Handle { network, id, side, peer, tap, .. } = &*self.0;
         let send = |(channel, message)| {
-            network.act(|state, effects| state.send(*id, *side, channel, message, effects))
+            let is_throttled = network.act(|state, effects| {
+                state.send(*id, *side, channel, message, effects).map(|()| effects.is_throttled)
+            })?;
+            tap.iter().filter(|_| is_throttled).for_each(|tap| tap.throttled(*peer));
+            Ok(())
         };
         match tap {
             Some(tap) => tap.sends(*peer, channel, message).into_iter().try_for_each(send),

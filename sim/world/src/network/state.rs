@@ -10,6 +10,8 @@ use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::Message;
 use zipnet_core::wire::{self, compact};
+use zipnet_link::connection::allowance::{Allowance, Throttle};
+use zipnet_link::connection::transport::Violation;
 use zipnet_node::kinds::{GOSSIP, Kinds, name};
 use zipnet_node::world::{Address, Channel, LinkError};
 use zipnet_scenarios_values::words::{Aspect, Concern};
@@ -65,6 +67,8 @@ const fn stream(channel: Channel) -> Option<usize> {
 pub(super) struct Effects {
     pub(super) deliveries: Vec<Delivery>,
     pub(super) wakers: Vec<Waker>,
+    /// A message that was sent has exceeded its receiver's rate limit.
+    pub(super) is_throttled: bool,
 }
 
 pub(super) struct State {
@@ -83,6 +87,8 @@ pub(super) struct State {
     /// When that task will look at the queue at the latest.
     pub(super) armed: Option<Time>,
     pub(super) names: BTreeMap<NodeIndex, String>,
+    /// The limits that each node applies to its peers.
+    pub(super) allowances: BTreeMap<NodeIndex, Allowance>,
     recorder: Recorder,
     chance: Chance,
     links: BTreeMap<(NodeIndex, NodeIndex), LinkState>,
@@ -146,6 +152,8 @@ struct End {
     life: Life,
     /// Whether the node holds a handle, or will by accepting.
     held: bool,
+    /// Whether it has lifted the limits on the other end.
+    trusts: bool,
     inbox: VecDeque<(Channel, Bytes)>,
     waker: Option<Waker>,
     /// Outgoing, by [`stream`].
@@ -171,6 +179,7 @@ struct Stream {
     due: usize,
     /// A cut stopped a message; later ones wait behind it.
     stopped: bool,
+    throttle: Throttle,
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -247,6 +256,7 @@ impl State {
             armed: None,
             recorder,
             names: BTreeMap::new(),
+            allowances: BTreeMap::new(),
             chance,
             links: BTreeMap::new(),
             listeners: BTreeMap::new(),
@@ -443,6 +453,7 @@ impl State {
         let arrives = now().after(self.reliable_delay(from, to, "handshake", 0));
         // What the dialler sends does not overtake the end of the handshake.
         ends[Side::Dialler.index()].streams.iter_mut().for_each(|stream| stream.last = arrives);
+        ends[Side::Dialler.index()].trusts = true;
         let connection = Connection { ends, exporter, address, incarnation, blocked: false, epoch: 0 };
         self.connections.insert(id, connection);
         self.counts.connected += 1;
@@ -495,6 +506,10 @@ impl State {
         (connection.end(side.other()).peer, connection.exporter, dialled)
     }
 
+    pub(super) fn trust(&mut self, id: u64, side: Side) {
+        self.connections.entry(id).and_modify(|connection| connection.end_mut(side).trusts = true);
+    }
+
     pub(super) fn send(
         &mut self,
         id: u64,
@@ -517,7 +532,8 @@ impl State {
             return Err(LinkError::TooLarge);
         }
         let end = connection.end_mut(side);
-        if end.outstanding + message.len() > self.config.queue_bytes_max {
+        let room = self.allowances.get(&from).map_or(usize::MAX, |own| own.queue_bytes(end.trusts));
+        if end.outstanding + message.len() > room.min(self.config.queue_bytes_max) {
             self.counts.refused_full += 1;
             return Err(LinkError::Full);
         }
@@ -531,8 +547,12 @@ impl State {
             Some(channel) => {
                 let delay = self.reliable_delay(from, to, kind, bytes);
                 let connection = self.connections.get_mut(&id).expect("found above");
+                let allowance = self.allowances.get(&to).filter(|_| !connection.end(side.other()).trusts);
                 let stream = &mut connection.end_mut(side).streams[channel];
-                stream.last = stream.last.max(now().after(delay));
+                let wait =
+                    allowance.and_then(|it| stream.throttle.charge(now(), *it, RELIABLE[channel], bytes));
+                effects.is_throttled |= wait.is_some();
+                stream.last = stream.last.max(now().after(delay + wait.unwrap_or_default()));
                 stream.under_way.push_back(message);
                 let at = stream.last;
                 let dialler = side == Side::Dialler;
@@ -614,7 +634,11 @@ impl State {
         };
         let end = connection.end_mut(side);
         if let Some((channel, message)) = end.inbox.pop_front() {
+            let limit = self.allowances.get(&end.node).map(|own| own.message_bytes(channel, end.trusts));
             connection.end_mut(side.other()).outstanding -= message.len();
+            if limit.is_some_and(|limit| message.len() > limit) {
+                return Poll::Ready(Err(LinkError::Violation(Violation::TooLong)));
+            }
             return Poll::Ready(Ok((channel, message)));
         }
         match end.life {
@@ -1028,6 +1052,7 @@ impl End {
             peer,
             life: Life::Open,
             held: true,
+            trusts: false,
             inbox: VecDeque::new(),
             waker: None,
             streams: Default::default(),
