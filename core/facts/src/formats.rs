@@ -67,6 +67,8 @@ pub const MANIFEST: Format<'static> = Format::new("manifest", 2).reads_from(1);
 pub const DESCRIPTOR: Format<'static> = Format::new("descriptor", 2).reads_from(1);
 /// Operator statements: in their own files, in descriptors and in state folders.
 pub const STATEMENT: Format<'static> = Format::new("statement", 1);
+/// Files of `zipnet descriptor history`.
+pub const HISTORY: Format<'static> = Format::new("history", 1);
 /// The index and the record files of `zipnet archive`.
 pub const ARCHIVE: Format<'static> = Format::new("archive", archive::VERSION);
 const _: () = assert!(ARCHIVE.is_named_by(archive::HEADER.as_bytes()));
@@ -84,7 +86,8 @@ pub const BASELINE: Format<'static> = Format::new("baseline", 3).reads_from(1);
 pub const NETWORK: &[Format<'static>] = &[LINK, FRAME, GOSSIP, WIRE, MACHINE, CONSENSUS];
 /// What nodes and their tools store.
 pub const STORED: &[Format<'static>] = &[
-    STATE, SECRETS, BACKUP, AUDIT_LOG, LOG_LINES, RECEIPT, EVIDENCE, MANIFEST, DESCRIPTOR, STATEMENT, ARCHIVE,
+    STATE, SECRETS, BACKUP, AUDIT_LOG, LOG_LINES, RECEIPT, EVIDENCE, MANIFEST, DESCRIPTOR, STATEMENT,
+    ARCHIVE, HISTORY,
 ];
 /// What only the simulator stores.
 pub const SIMULATOR: &[Format<'static>] = &[SCENARIO, TRACE, RESULTS, BASELINE];

@@ -183,6 +183,8 @@ pub enum Check {
     ConfirmedPrevails,
     /// A client's size and rate limits do not apply to a relay or an aggregator, which send batches.
     BatchesAllowed,
+    /// An operator's former servers confirm only the records of their time.
+    TermsBounded,
 }
 
 /// A vector that a keyring has made, with its inputs. The simulator uses it to check what a run reveals.

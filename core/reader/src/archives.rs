@@ -1,16 +1,20 @@
 //! Fetches and caches the files of a reader's archives, and decides when a failure is retried.
 
 use core::time::Duration;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use zipnet_core::archive::{File, Flaw, Index};
 use zipnet_core::layout::params::RoundParams;
-use zipnet_core::types::id::LogId;
+use zipnet_core::signatures::history::History;
+use zipnet_core::types::id::{LogId, PeerId};
 use zipnet_core::types::instance::Instance;
 use zipnet_core::types::time::Time;
+use zipnet_link::config::descriptor::HISTORY_BYTES_MAX;
 
-use crate::layout::{INDEX, PARTIAL, SEALED, file_name, parameters_name, parse_parameters};
+use crate::layout::{
+    INDEX, PARTIAL, SEALED, file_name, history_name, parameters_name, parse_history_at, parse_parameters,
+};
 use crate::{FetchError, Io, Limits, Settings};
 
 /// The pause after the first failure. It doubles up to the maximum.
@@ -54,6 +58,8 @@ struct Source {
     name: String,
     index: Option<Arc<Index>>,
     params: Option<(LogId, RoundParams)>,
+    /// By operator; `None` if it has no usable one.
+    histories: BTreeMap<PeerId, Option<History>>,
     /// From its last `Retry-After`.
     not_before: Time,
     /// It is not asked again in the current attempt.
@@ -67,6 +73,12 @@ pub(crate) struct Fetched {
     bytes: usize,
     pub(crate) file: File,
     pub(crate) params: RoundParams,
+}
+
+impl Fetched {
+    pub(crate) const fn source(&self) -> usize {
+        self.key.0
+    }
 }
 
 impl<I: Io> Archives<I> {
@@ -104,6 +116,7 @@ impl<I: Io> Archives<I> {
     /// Forgets the catch-up that has ended.
     pub(crate) fn reset(&mut self) {
         self.forget_answers();
+        self.sources.iter_mut().for_each(|source| source.histories.clear());
         self.warned.clear();
         self.failures = None;
     }
@@ -192,6 +205,25 @@ impl<I: Io> Archives<I> {
         }
         self.cache.push_front(Arc::new(fetched));
         self.cache.front().cloned()
+    }
+
+    /// An archive's copy of an operator's history, if it has one.
+    pub(crate) async fn history(&mut self, source: usize, operator: PeerId) -> Option<&Option<History>> {
+        if !self.sources[source].histories.contains_key(&operator) {
+            let name = history_name(operator);
+            // Some hosts answer a request for a missing file with their start page.
+            let bytes = self.get(source, &name, HISTORY_BYTES_MAX).await?.ok();
+            let bytes = bytes.filter(|bytes| !bytes.trim_ascii_start().starts_with(b"<"));
+            let parsed = bytes.map(|bytes| parse_history_at(&name, &bytes, &self.instance));
+            let history = parsed.and_then(|it| it.inspect_err(|flaw| self.complain(source, flaw)).ok());
+            self.sources[source].histories.insert(operator, history);
+        }
+        self.sources[source].histories.get(&operator)
+    }
+
+    /// Keeps the next record from waiting for a history again.
+    pub(crate) fn give_up_history(&mut self, source: usize, operator: PeerId) {
+        self.sources[source].histories.entry(operator).or_default();
     }
 
     /// Archives of release 07d5a64b do not state a log's parameters.

@@ -1,7 +1,7 @@
 //! Orders a reader's live records, and fills the gaps between them.
 //!
 //! A record that does not follow the last one waits until it or a descendant is confirmed. Then `logs` finishes the logs
-//! before it, and `fill` fetches what is missing from its own.
+//! before it, and `fill` fetches what is missing from its own. `confirm` checks the signers of older records.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -19,6 +19,7 @@ use crate::archives::Archives;
 use crate::feed::Event;
 use crate::{Delivered, Feed, Gap, Io, Item, Position, Positions};
 
+mod confirm;
 mod fill;
 mod logs;
 

@@ -180,9 +180,8 @@ impl Consumer for Feed {
         self.push(&mut state, Event::Report(Box::new(report.clone())));
     }
 
-    fn statements(&self, current: &Operators, former: &[Statement]) {
-        let trust = &mut lock(&self.state).trust;
-        (trust.operators, trust.former) = (Some(current.clone()), former.to_vec());
+    fn statements(&self, current: &Operators, _: &[Statement]) {
+        lock(&self.state).trust.operators = Some(current.clone());
     }
 
     fn lacks(&self, log: Option<LogId>) {

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use zipnet_core::archive::HEADER;
 use zipnet_core::layout::params::RoundParams;
-use zipnet_core::types::id::LogId;
+use zipnet_core::signatures::history::History;
+use zipnet_core::types::id::{LogId, PeerId};
+use zipnet_link::config::descriptor::parse_history;
 use zipnet_link::config::{parameter_settings, parse_peer, read_parameters};
 
 mod files;
@@ -13,6 +15,8 @@ pub use self::files::FileSize;
 
 /// The list of logs.
 pub const INDEX: &str = "index";
+/// The folder of the operators' histories.
+pub const HISTORIES: &str = "history";
 /// The extension of a complete file, which never changes again.
 pub const SEALED: &str = "records";
 /// The extension of a file that can still gain records or signatures.
@@ -28,6 +32,24 @@ pub fn file_name(log: LogId, number: u64, extension: &str) -> String {
 pub(crate) fn damaged_name(log: LogId, number: u64, count: u64) -> String {
     let name = file_name(log, number, "damaged");
     if count == 0 { name } else { format!("{name}.{count}") }
+}
+
+/// The path of an operator's history, which the operator puts there.
+#[must_use]
+pub fn history_name(operator: PeerId) -> String {
+    format!("{HISTORIES}/{operator}.json")
+}
+
+/// Reads the history at this path of an instance's archive, or says what is wrong with it.
+pub(crate) fn parse_history_at(name: &str, bytes: &[u8], instance: &str) -> Result<History, String> {
+    let history = parse_history(&String::from_utf8_lossy(bytes)).map_err(|flaw| format!("{name}: {flaw}"))?;
+    if history.instance != instance {
+        Err(format!("{name}: it belongs to another instance"))
+    } else if name == history_name(history.operator) {
+        Ok(history)
+    } else {
+        Err(format!("{name}: it must be named {}", history_name(history.operator)))
+    }
 }
 
 pub(crate) fn parameters_name(log: LogId) -> String {

@@ -14,12 +14,14 @@ use zipnet_core::layout::params::RoundParams;
 use zipnet_core::layout::slot::message_tree;
 use zipnet_core::machine::Report;
 use zipnet_core::signatures::descriptor::{Declaration, Operators, Statement};
+use zipnet_core::signatures::history::{History, Term};
 use zipnet_core::signatures::signed::SignedRecord;
 use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::types::id::{Digest, LogId, Round};
 use zipnet_core::types::instance::Instance;
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::Record;
+use zipnet_link::config::descriptor::history_text;
 use zipnet_link::drivers::reader::Consumer as _;
 use zipnet_link::host::lock;
 
@@ -209,19 +211,13 @@ impl World {
 
     /// The stream of a reader whose one operator has replaced the retired server, and has declared these ends.
     fn read(&mut self, after: &[Position], live: &[&Delivered], ends: &[&Delivered]) -> String {
-        self.read_under(&operators(ends), &[statement(RETIRED, ends)], after, live)
+        self.read_under(&operators(ends), after, live)
     }
 
-    fn read_under(
-        &mut self,
-        operators: &Operators,
-        former: &[Statement],
-        after: &[Position],
-        live: &[&Delivered],
-    ) -> String {
+    fn read_under(&mut self, operators: &Operators, after: &[Position], live: &[&Delivered]) -> String {
         let settings = settings(live[0].params, after, self.archives.len());
         let feed = Arc::new(Feed::new(&settings));
-        feed.statements(operators, former);
+        feed.statements(operators, &[]);
         for Delivered { record, digest, confirmed, note, .. } in live.iter().copied().cloned() {
             feed.report(&Report::RecordSeen { record, digest, confirmed, note });
         }
@@ -252,6 +248,16 @@ fn operators(ends: &[&Delivered]) -> Operators {
     Operators::new(Instance::new(INSTANCE).unwrap(), vec![statement(PINNED, ends)], None, &Strict).unwrap()
 }
 
+/// Adds the one operator's history, with a server and a last round of log 1 for each term.
+fn add_history(files: &mut Files, signer: &Identity, terms: &[(u8, u64)]) {
+    let term = |&(server, last): &_| Term {
+        servers: [key(server).peer()].into(),
+        until: [(LogId([1; 32]), Round(last))].into(),
+    };
+    let history = History::sign(INSTANCE.to_owned(), (1..).zip(terms.iter().map(term)).collect(), signer);
+    files.insert(layout::history_name(key(100).peer()), history_text(&history).into());
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 128, rng_seed: prop::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
@@ -268,6 +274,7 @@ proptest! {
         }));
         let holding = |bit: u8| archive(log.iter().zip(&records).filter(|(_, it)| it.2 & bit > 0).map(|(it, _)| it));
         let mut world = World { spacing: Duration::from_millis(spacing), ..World::new([1, 2, 4].map(holding)) };
+        world.archives.iter_mut().for_each(|files| add_history(files, &key(100), &[(RETIRED, round)]));
         let mut verifiable = vec![last];
         for at in (1..last).rev().filter(|at| records[*at].2 > 0) {
             if records[at].1 == PINNED || verifiable[0] == at + 1 {
@@ -581,17 +588,35 @@ fn suspended_pins_anchor_no_record() {
 }
 
 #[test]
-fn a_former_statement_excuses_no_signer_unless_its_servers_have_signed() {
-    let unsigned = SignedRecord::new(pinned(1, [1]).remove(0).record);
-    let former = vec![resignation(), statement(RETIRED, &[])];
-    let trust = Trust { operators: Some(operators(&[])), former, ..Trust::default() };
-    assert_eq!(trust.missing_signers(&unsigned), [key(PINNED).peer()]);
+fn former_servers_confirm_only_the_rounds_that_their_operator_has_signed_for() {
+    let log = history(1, [(1, RETIRED), (2, RETIRED), (3, RETIRED), (4, 3), (5, PINNED)]);
+    let cases: [(_, &[_], _); 5] = [
+        (100, &[(RETIRED, 3), (3, 4)], "r2 r3 r4 r5"),
+        (100, &[(RETIRED, 2)], "r2 r3? r4? r5"),
+        (100, &[(3, 2), (RETIRED, 4)], "r2? r3 r4? r5"),
+        (100, &[], "r2? r3? r4? r5"),
+        (RETIRED, &[(RETIRED, 3)], "r2? r3? r4? r5"),
+    ];
+    for (signer, terms, expected) in cases {
+        let mut world = World::new([archive(&log), archive([])]);
+        add_history(&mut world.archives[1], &key(signer), terms);
+        assert_eq!(world.read(&[log[0].position()], &[&log[4]], &[]), expected, "{terms:?}");
+        let needs = format!("an archive needs {}", layout::history_name(key(100).peer()));
+        assert_eq!(world.warnings.contains(&needs), expected.contains('?'), "{}", world.warnings);
+    }
+}
 
-    // The servers of two conflicting statements must all have signed.
+#[test]
+fn the_servers_of_two_conflicting_statements_must_all_have_signed() {
+    let unsigned = SignedRecord::new(pinned(1, [1]).remove(0).record);
     let mut both = operators(&[]);
     assert_eq!(both.merge(statement(RETIRED, &[]), &Strict), Ok(true));
     let missing = Trust { operators: Some(both), ..Trust::default() }.missing_signers(&unsigned);
-    assert!([PINNED, RETIRED].into_iter().all(|server| missing.contains(&key(server).peer())));
+    assert!(
+        [PINNED, RETIRED]
+            .into_iter()
+            .all(|server| missing.contains(&(Some(key(100).peer()), key(server).peer())))
+    );
 }
 
 #[test]
@@ -612,7 +637,7 @@ fn one_operator_cannot_reopen_an_ended_log() {
     let statements = vec![statement(PINNED, &[&old]), statement(PINNED, &[]).declares.sign(&key(101))];
     let operators = Operators::new(Instance::new(INSTANCE).unwrap(), statements, None, &Strict).unwrap();
     let mut world = World::new([]);
-    assert_eq!(world.read_under(&operators, &[], &[live.position()], &[&old]), "");
+    assert_eq!(world.read_under(&operators, &[live.position()], &[&old]), "");
     assert!(world.warnings.contains("which has ended; its records are ignored"), "{}", world.warnings);
 }
 

@@ -3,18 +3,16 @@
 use std::collections::BTreeSet;
 
 use zipnet_core::archive::Link;
-use zipnet_core::signatures::descriptor::{Operators, Statement};
+use zipnet_core::signatures::descriptor::Operators;
 use zipnet_core::signatures::signed::SignedRecord;
 use zipnet_core::types::id::{LogId, PeerId, Round};
 
-/// The servers that a reader pins, and those that it pinned earlier.
+/// The servers that a reader pins.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Trust {
     /// The pins of its own settings.
     pub(crate) local: BTreeSet<PeerId>,
     pub(crate) operators: Option<Operators>,
-    /// Statements that the current ones have replaced.
-    pub(crate) former: Vec<Statement>,
     /// The newest confirmed live roster, which a reader without pins relies on.
     pub(crate) roster: Vec<PeerId>,
 }
@@ -30,16 +28,13 @@ impl Trust {
         }
     }
 
-    /// The pinned servers that have not signed a record. For each operator, the servers of an earlier statement suffice.
-    pub(crate) fn missing_signers(&self, signed: &SignedRecord) -> Vec<PeerId> {
-        let has_signed = |server: &PeerId| signed.is_signed_by(server);
-        let signed_earlier = |current: &Statement| {
-            let mut own = self.former.iter().filter(|it| it.operator == current.operator && !it.resigns());
-            own.any(|former| former.declares.servers.iter().all(has_signed))
-        };
-        let statements = self.operators.iter().flat_map(Operators::held).filter(|it| !signed_earlier(it));
-        let pins = statements.flat_map(|statement| &statement.declares.servers).chain(&self.local);
-        pins.filter(|server| !has_signed(server)).copied().collect()
+    /// The pinned servers that have not signed a record, by their operator. Local pins have none.
+    pub(crate) fn missing_signers(&self, signed: &SignedRecord) -> BTreeSet<(Option<PeerId>, PeerId)> {
+        let statements = self.operators.iter().flat_map(Operators::held);
+        let stated =
+            statements.flat_map(|it| it.declares.servers.iter().map(|server| (Some(it.operator), *server)));
+        let pins = stated.chain(self.local.iter().map(|server| (None, *server)));
+        pins.filter(|(_, server)| !signed.is_signed_by(server)).collect()
     }
 
     /// The logs whose last record all operators name.

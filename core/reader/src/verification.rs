@@ -71,6 +71,7 @@ impl Verification {
         for (log, _) in &index.logs {
             flaws.extend(catalog.malformed(*log)?.iter().map(|name| format!("{name}: it is damaged")));
         }
+        flaws.extend(catalog.flawed_histories()?);
         for (log, _) in index.logs {
             let numbers = catalog.numbers(log);
             for number in &numbers {

@@ -5,6 +5,7 @@
 
 pub(super) mod changes;
 pub(super) mod create;
+mod history;
 mod keygen;
 mod publish;
 pub(super) mod show;
@@ -40,6 +41,7 @@ pub(super) fn command() -> Command {
         .subcommand(show::command())
         .subcommand(verify::command())
         .subcommand(publish::command())
+        .subcommand(history::command())
 }
 
 pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
@@ -50,6 +52,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         Some(("show", matches)) => show::run(matches),
         Some(("verify", matches)) => verify::run(matches),
         Some(("publish", matches)) => publish::run(matches).await,
+        Some(("history", matches)) => history::run(matches),
         _ => unreachable!("clap requires one of the commands"),
     }
 }

@@ -4,10 +4,10 @@
 //!
 //! | rule | what holds |
 //! | --- | --- |
-//! | `confirmed` | the pinned servers signed each confirmed record, and readers that pin an honest one agree on it |
+//! | `confirmed` | each confirmed record is signed by the pins, or by those of a statement that was not yet superseded at its round, and readers that pin an honest one agree on it |
 //! | `order` | each record comes once and follows the last one, unless a gap was reported |
 //! | `position` | a restart continues after a delivered record, and not before a saved one |
-//! | `ended-log` | a log with a declared end is read up to that end, and is not entered again |
+//! | `ended-log` | a log with a declared end is read up to that end, and is not entered again while any operator declares it |
 //! | `retry` | a record that an archive holds is not given up before the waiting time is over |
 //! | `unconfirmed` | a forged provisional record does not lead across a gap, or far ahead |
 //! | `gap` | no record is passed that an archive served, or that the nodes offered to a healthy reader |
@@ -97,6 +97,8 @@ pub struct Reading {
     /// The records that servers have finalized, with their rounds, and the newest round of any log.
     genuine: BTreeMap<Digest, Round>,
     newest: Round,
+    /// How many of the statements were signed when each round was first finalized.
+    finalized: BTreeMap<(LogId, Round), usize>,
     /// The first confirmed record of each round, with the pins of its reader.
     confirmed: BTreeMap<(LogId, Round), (Digest, Vec<PeerId>)>,
     nodes: Nodes,
@@ -109,6 +111,8 @@ struct Reader {
     pins: BTreeSet<PeerId>,
     /// By operator: the highest sequence number that it has accepted, and the servers of those statements.
     sequences: LiteMap<PeerId, (u64, BTreeSet<PeerId>)>,
+    /// The operator and sequence number of each statement that the current process has had in force.
+    held: BTreeSet<(PeerId, u64)>,
     wait: Duration,
     /// The time of its start, or of its last new record.
     progress: Time,
@@ -182,6 +186,7 @@ impl Reading {
         match *read {
             Read::Begins { positions, pins, wait } => {
                 (reader.pins, reader.wait, reader.progress) = (pins.clone(), wait, now);
+                reader.held = reader.sequences.iter().map(|(operator, known)| (*operator, known.0)).collect();
                 reader.owed = Some(Owed::new(now));
                 reader.log = positions.last().map(|(log, ..)| *log);
                 let resumed =
@@ -230,7 +235,8 @@ impl Reading {
                     format!("leaves a log at r{reached} without a gap, but it ended at {end}")
                 })?;
                 reader.owed.iter_mut().try_for_each(|owed| owed.leave(Round(reached)))?;
-                let is_back = reader.logs.contains_key(&new) && self.end(reader, new).is_some();
+                let is_back = reader.logs.contains_key(&new)
+                    && self.in_force(reader).any(|it| it.declares.ended_logs.contains_key(&new));
                 need(!is_back, "ended-log", || format!("goes back into the ended log {}", new.short()))
             }
             Read::Saved(log, round) => {
@@ -249,12 +255,19 @@ impl Reading {
 
     fn judge_confirmed(&mut self, reader: &Reader, record: &Record, signers: &[PeerId]) -> Verdict {
         let (round, has_signed) = (record.round, |server: &PeerId| signers.contains(server));
-        // A record may wait in the queue while a resigned operator returns, so an earlier resignation counts too.
+        let is_live = reader.owed.as_ref().is_none_or(|owed| owed.was_reported((record.log, round)));
+        let signed_by_then = self.finalized.get(&(record.log, round)).copied().unwrap_or(usize::MAX);
         let is_vouched = |current: &Statement| {
-            let is_own = |it: &&Statement| {
-                it.operator == current.operator && it.declares.sequence <= current.declares.sequence
+            let own = |count| self.statements.iter().take(count).filter(|it| it.operator == current.operator);
+            let of_its_time = own(signed_by_then).map(|it| it.declares.sequence).max().unwrap_or_default();
+            // A live record was checked on its arrival, and may have waited since.
+            let counts = |it: &&Statement| {
+                let sequence = it.declares.sequence;
+                sequence == current.declares.sequence
+                    || sequence >= of_its_time
+                    || is_live && reader.held.contains(&(it.operator, sequence))
             };
-            self.statements.iter().filter(is_own).any(|it| it.declares.servers.iter().all(has_signed))
+            own(usize::MAX).filter(counts).any(|it| it.declares.servers.iter().all(has_signed))
         };
         let is_signed = record.servers.iter().chain(&reader.pins).all(has_signed)
             && self.in_force(reader).all(is_vouched);
@@ -339,7 +352,9 @@ impl Property for Reading {
             owed.follow(now, fact, *log, &self.nodes);
         }
         let mut accept = |operator: PeerId, sequence: u64, mut servers: BTreeSet<PeerId>| {
-            let known = self.readers.entry(subject.node).or_default().sequences.entry(operator).or_default();
+            let reader = self.readers.entry(subject.node).or_default();
+            reader.held.insert((operator, sequence));
+            let known = reader.sequences.entry(operator).or_default();
             match sequence.cmp(&known.0) {
                 core::cmp::Ordering::Less => {}
                 core::cmp::Ordering::Equal => known.1.append(&mut servers),
@@ -377,6 +392,7 @@ impl Property for Reading {
             }
             (_, Some(Fact::RoundFinalized { end } | Fact::RoundApplied { end })) => {
                 self.genuine.insert(end.record, end.round);
+                self.finalized.entry((end.log, end.round)).or_insert(self.statements.len());
                 self.newest = self.newest.max(end.round);
             }
             _ => {}
@@ -394,6 +410,7 @@ impl Property for Reading {
 
     fn forget(&mut self) {
         self.genuine.clear();
+        self.finalized.clear();
     }
 
     fn cannot_tell(&self) -> Option<&'static str> {

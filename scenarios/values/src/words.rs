@@ -968,6 +968,8 @@ words! {
         ConfirmedPrevails = "confirmed-prevails",
         /// A client's size and rate limits do not apply to a relay or an aggregator, which send batches.
         BatchesAllowed = "batches-allowed",
+        /// An operator's former servers confirm only the records of their time.
+        TermsBounded = "terms-bounded",
         /// Every loop of a node ends.
         LoopsEnd = "loops-end",
         /// A task that has nothing to do waits, instead of waking itself.

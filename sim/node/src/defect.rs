@@ -122,6 +122,7 @@ const RULES: &[(Check, &str)] = &[
     (Check::NoiseCounted, "zipnet-canary:noise-counted"),
     (Check::ConfirmedPrevails, "zipnet-canary:confirmed-prevails"),
     (Check::BatchesAllowed, "zipnet-canary:batches-allowed"),
+    (Check::TermsBounded, "zipnet-canary:terms-bounded"),
 ];
 
 /// The engine reads the host's wall clock.

@@ -56,6 +56,12 @@ struct Stored {
     is_damaged: bool,
 }
 
+impl Stored {
+    fn new(bytes: &[u8]) -> Self {
+        Self { bytes: bytes.to_vec(), synced: bytes.len(), written: now(), is_torn: false, is_damaged: false }
+    }
+}
+
 impl Archive {
     /// `random` decides how the web servers of a run forge records.
     pub(super) fn new(sizes: Sizes, counters: Counters, random: &Random, node: NodeId) -> Self {
@@ -70,6 +76,11 @@ impl Archive {
         lock(&copy.0).files = state.files.clone();
         lock(&copy.0).files.remove(name);
         copy
+    }
+
+    /// An operator copies a file into the folder.
+    pub(super) fn put(&self, name: &str, bytes: &[u8]) {
+        lock(&self.0).files.insert(name.to_owned(), Stored::new(bytes));
     }
 
     pub(super) fn clear(&self) {
@@ -179,10 +190,8 @@ impl Store for Folder {
     }
 
     fn replace(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
-        let (bytes, synced) = (bytes.to_vec(), bytes.len());
-        let stored = Stored { bytes, synced, written: now(), is_torn: false, is_damaged: false };
         self.change("replace", |files| {
-            files.insert(name.to_owned(), stored);
+            files.insert(name.to_owned(), Stored::new(bytes));
             Some(())
         })?;
         if name.contains(".damaged") {

@@ -13,7 +13,7 @@ use zipnet_core::committee::Transition;
 use zipnet_core::crypto::key::PublicKey;
 use zipnet_core::machine::Report;
 use zipnet_core::step::Step;
-use zipnet_core::types::id::{Digest, GroupId, PeerId};
+use zipnet_core::types::id::{Digest, GroupId, LogId, PeerId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 use zipnet_node::event::Event;
@@ -68,6 +68,7 @@ struct State {
     told: Vec<(NodeId, Time, Fact)>,
     /// The round keys that were generated, by owner.
     announced: BTreeMap<PeerId, BTreeSet<PublicKey>>,
+    last_rounds: BTreeMap<LogId, Round>,
     breach: Option<Breach>,
     waker: Option<Waker>,
 }
@@ -96,6 +97,7 @@ impl Collector {
             nodes: Vec::new(),
             told: Vec::new(),
             announced: BTreeMap::new(),
+            last_rounds: BTreeMap::new(),
             breach: None,
             waker: None,
         })))
@@ -295,6 +297,11 @@ impl Collector {
         self.state().nodes.get(server).is_some_and(|known| known.newest.contains(record))
     }
 
+    /// The last round of each log that any server has finalized.
+    pub(super) fn last_rounds(&self) -> BTreeMap<LogId, Round> {
+        self.state().last_rounds.clone()
+    }
+
     /// The group of a node's latest process.
     pub(super) fn group(&self, node: NodeId) -> Option<GroupId> {
         self.state().nodes.get(node)?.group
@@ -355,6 +362,8 @@ impl State {
         let fact = event.fact();
         if let Some(Fact::RoundFinalized { end }) = &fact {
             known.newest = vec![end.previous, end.record];
+            let last = self.last_rounds.entry(end.log).or_default();
+            *last = end.round.max(*last);
         }
         for seen in
             opened_repeat(event).into_iter().chain(fact.iter().map(Seen::Fact)).chain(beyond_facts(event))

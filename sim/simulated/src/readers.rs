@@ -13,9 +13,11 @@ use openraft_rt::AsyncRuntime as _;
 use zipnet_core::archive::Entry;
 use zipnet_core::checks::Checks as _;
 use zipnet_core::layout::params::RoundParams;
+use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::{Digest, LogId, Role, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::ExitCode;
+use zipnet_link::config::descriptor::history_text;
 use zipnet_node::config::{Config, Part};
 use zipnet_node::event::{Event, Observer as _};
 use zipnet_node::node::{Controls, Exit};
@@ -23,7 +25,7 @@ use zipnet_node::world::{Disk as _, World as _};
 use zipnet_properties::Seen;
 use zipnet_properties::reading::Read;
 use zipnet_properties::remembered::Remembering;
-use zipnet_reader::layout::FileSize;
+use zipnet_reader::layout::{FileSize, history_name};
 use zipnet_reader::{
     Catalog, CatchUp, Delivered, Feed, FetchError, Io, Item, Limits, Position, Positions, Settings, Writer,
 };
@@ -96,6 +98,16 @@ impl Machines {
             archives: others
                 .filter_map(|it| Some((self.cast.name(it).to_owned(), self.get(it).archive.clone()?)))
                 .collect(),
+        }
+    }
+
+    /// An operator that replaces its statement puts its history into the archives, as the manual says.
+    pub(super) fn publish_history(&mut self, operator: NodeId, next: &Statement) {
+        let history = self.cast.sign_history(operator, next, self.collector.last_rounds());
+        for node in self.cast.of_role(self.cast.get(operator).home, Role::Client) {
+            if let Some(archive) = &self.get(node).archive {
+                archive.put(&history_name(history.operator), history_text(&history).as_bytes());
+            }
         }
     }
 

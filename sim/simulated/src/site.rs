@@ -402,6 +402,7 @@ impl Site for Machines {
         let statement =
             self.cast.sign_statement(operator, servers, &|node| machines[node].host.address().to_string());
         self.collector.look(operator, self.now(), Seen::Declared(&statement));
+        self.publish_history(operator, &statement);
         let running = |role| {
             self.cast
                 .of_role(self.cast.get(operator).home, role)
@@ -425,6 +426,7 @@ impl Site for Machines {
             .cast
             .sign_two_statements(operator, servers, &|node| machines[node].host.address().to_string());
         statements.iter().for_each(|it| self.collector.look(operator, self.now(), Seen::Declared(it)));
+        self.publish_history(operator, &statements[0]);
         for (node, _) in self.cast.all().filter(|(_, member)| member.home == self.cast.get(operator).home) {
             let Some(handle) = self.get(node).handle.clone() else { continue };
             let statement = statements[usize::from(except.contains(&node))].clone();

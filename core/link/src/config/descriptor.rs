@@ -4,6 +4,7 @@
 //! Later statements of its operators travel over links.
 
 mod file;
+mod history;
 
 use zipnet_core::crypto::digest::{Context, Fields};
 use zipnet_core::layout::params::RoundParams;
@@ -11,9 +12,10 @@ use zipnet_core::signatures::descriptor::Operators;
 use zipnet_core::types::id::{Digest, UniqueId};
 
 pub use self::file::{Unreadable, parse_statement, statement_line, statement_text};
+pub use self::history::{HISTORY_BYTES_MAX, history_text, parse_history};
 use crate::config::{PeerAddress, parse_peer_address};
 
-/// The file in the state folder that holds each operator's statements in force, one per line. A reader adds earlier ones.
+/// The file in the state folder that holds each operator's statements in force, one per line.
 pub const STATEMENTS_FILE: &str = "statements";
 
 /// What the users of an instance must know about it.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use zipnet_core::machine::{Effect, Input, Report};
 use zipnet_core::reader::{self, Reader};
-use zipnet_core::signatures::descriptor::{Operators, Statement};
+use zipnet_core::signatures::descriptor::Operators;
 use zipnet_core::step::Step;
 use zipnet_core::types::id::{LogId, PeerId, Role, Round};
 use zipnet_core::types::time::Time;
@@ -111,10 +111,7 @@ impl<H: Host> Driver<H> for ReaderDriver<H> {
         host.follow(Step::Pinned(&pins));
         self.pins = pins.servers.iter().copied().collect();
         self.runner.machine.set_pins(pins);
-    }
-
-    fn statements_replaced(&mut self, current: &Operators, former: &[Statement]) {
-        self.consumer.iter().for_each(|consumer| consumer.statements(current, former));
+        self.consumer.iter().for_each(|consumer| consumer.statements(operators, &[]));
     }
 
     fn housekeep(&mut self, endpoint: &mut Endpoint<H>, now: Time) {

@@ -56,7 +56,7 @@ pub trait Driver<H: Host>: Handshake<H> + Peers<H> + Counterparts<H> + Status<H>
     /// is a descriptor.
     fn statements_changed(&mut self, _: &H, _: &Operators) {}
 
-    /// Called after [`Self::statements_changed`], with the earlier statements too. Only a reader keeps those.
+    /// Called after [`Self::statements_changed`]. The list is empty, because no node keeps superseded statements.
     fn statements_replaced(&mut self, _: &Operators, _: &[Statement]) {}
 
     /// Handles one event of the driver's [`Mailbox`](crate::endpoint::Mailbox).

@@ -89,7 +89,7 @@ impl<H: Host> Endpoint<H> {
 
     /// Starts to store a statement, and returns whether it is new. `None` without a descriptor.
     pub(super) fn offer_statement(&mut self, statement: Statement) -> Option<Result<bool, Invalid>> {
-        let taken = self.statements.as_mut()?.update(statement, self.host.checks());
+        let taken = self.statements.as_mut()?.newest.merge(statement, self.host.checks());
         self.save_statements();
         Some(taken)
     }
@@ -149,8 +149,7 @@ impl<H: Host> Endpoint<H> {
 
     fn use_statements(&mut self, driver: &mut dyn Driver<H>, now: &Operators) {
         driver.statements_changed(&self.host, now);
-        let former = self.statements.as_ref().and_then(|statements| statements.former.as_deref());
-        driver.statements_replaced(now, former.unwrap_or_default());
+        driver.statements_replaced(now, &[]);
         // A server's bootstrap peers decide which log it joins, so only clients and readers take addresses from
         // statements.
         if self.own.role == Role::Client {

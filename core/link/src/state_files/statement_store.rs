@@ -2,19 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use zipnet_core::checks::Checks;
-use zipnet_core::signatures::descriptor::{Invalid, Operators, Statement};
+use zipnet_core::signatures::descriptor::{Operators, Statement};
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
 use zipnet_facts::ExitCode;
 
+use crate::config::Config;
 use crate::config::descriptor::{STATEMENTS_FILE, parse_statement, statement_line};
-use crate::config::{Config, Part};
 use crate::control::Exit;
 use crate::host::{Files, Host, with_files};
-
-/// The most earlier statements that a reader keeps of one operator.
-const FORMER_MAX: usize = 32;
 
 /// A node's operator statements.
 #[derive(Debug)]
@@ -25,8 +21,6 @@ pub(crate) struct Statements {
     pub(crate) saving: Option<Operators>,
     /// Includes those that are not stored yet.
     pub(crate) newest: Operators,
-    /// Replaced ones, whose servers confirm the archived records of their time. `None` unless this node is a reader.
-    pub(crate) former: Option<Vec<Statement>>,
     /// Stored under another descriptor. They are kept in case it is used again.
     foreign: Vec<Statement>,
     /// The sequence numbers that servers and aggregators have reported.
@@ -52,16 +46,14 @@ impl Statements {
             current: descriptor.operators.clone(),
             saving: None,
             newest: descriptor.operators.clone(),
-            former: matches!(config.part, Part::Reader(_)).then(Vec::new),
             foreign: Vec::new(),
             reported: BTreeMap::new(),
             catch_up_until: None,
         };
         for line in text.lines().filter(|line| !line.trim().is_empty()) {
             let statement = parse_statement(line).map_err(|why| unreadable(why.to_string()))?;
-            match statements.update(statement.clone(), host.checks()) {
-                Ok(_) => statements.keep_former(statement),
-                Err(_) => statements.foreign.push(statement),
+            if statements.newest.merge(statement.clone(), host.checks()).is_err() {
+                statements.foreign.push(statement);
             }
         }
         statements.current = statements.newest.clone();
@@ -79,28 +71,6 @@ impl Statements {
         Ok(Some(statements))
     }
 
-    /// Adopts a statement like [`Operators::merge`], and keeps those that it replaces.
-    pub(crate) fn update(&mut self, statement: Statement, checks: &impl Checks) -> Result<bool, Invalid> {
-        let before = Vec::from_iter(self.newest.held_of(&statement.operator).cloned());
-        let is_new = self.newest.merge(statement, checks)?;
-        before.into_iter().for_each(|before| self.keep_former(before));
-        Ok(is_new)
-    }
-
-    fn keep_former(&mut self, statement: Statement) {
-        let (Some(former), operator) = (&mut self.former, statement.operator) else { return };
-        let is_same =
-            |it: &Statement| it.operator == operator && it.declares.servers == statement.declares.servers;
-        if self.newest.held().chain(former.iter()).any(is_same) {
-            return;
-        }
-        former.push(statement);
-        let own = Vec::from_iter((0..former.len()).filter(|at| former[*at].operator == operator));
-        if own.len() > FORMER_MAX {
-            former.remove(own[0]);
-        }
-    }
-
     /// `described` has the statements of the descriptor.
     pub(crate) fn check_state(&self, described: &Operators) {
         assert_eq!(
@@ -113,20 +83,6 @@ impl Statements {
             let sequences = ages.map(|age| age.get(&first.operator).map(|it| it.declares.sequence));
             assert!(sequences.is_sorted(), "an older statement has replaced a newer one");
         }
-        let Some(former) = &self.former else { return };
-        let is_same = |one: &Statement, other: &Statement| {
-            (one.operator, &one.declares.servers) == (other.operator, &other.declares.servers)
-        };
-        for (place, statement) in former.iter().enumerate() {
-            assert!(
-                !former[..place].iter().any(|it| is_same(it, statement)),
-                "former servers are kept twice"
-            );
-        }
-        for used in described.statements().chain(self.current.held()) {
-            let is_kept = self.newest.held().chain(former).any(|it| is_same(it, used));
-            assert!(is_kept || former.len() >= FORMER_MAX, "a reader has forgotten former servers");
-        }
     }
 
     pub(crate) const fn is_saving(&self) -> bool {
@@ -134,12 +90,7 @@ impl Statements {
     }
 
     pub(crate) fn text(&self) -> String {
-        self.newest
-            .held()
-            .chain(self.former.iter().flatten())
-            .chain(&self.foreign)
-            .map(statement_line)
-            .collect()
+        self.newest.held().chain(&self.foreign).map(statement_line).collect()
     }
 
     /// A warning for each operator that has two statements in force.

@@ -130,6 +130,8 @@ contexts! {
     RelayOrder = "zipnet v1 relay order",
     /// Binds a log's id to its instance: [`crate::types::instance::Instance::new_log`].
     LogId = "zipnet v1 log id",
+    /// [`crate::signatures::history::History`], signed by an operator's offline key.
+    OperatorHistory = "zipnet v1 operator history",
 }
 
 /// Stands in for the trailing zero bytes that a [`Bitmap`] does not store.

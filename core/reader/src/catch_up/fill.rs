@@ -4,13 +4,11 @@
 //! forward, one file at a time. Any other record may be signed with stolen keys, so it is verified backward along the hash
 //! chain from the next anchor.
 
-use std::collections::BTreeSet;
-
 use zipnet_core::archive::{Link, Progress, Span, Start, Walk};
-use zipnet_core::checks::{Check, Checks};
+use zipnet_core::checks::Checks;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::signatures::signed::SignedRecord;
-use zipnet_core::types::id::{LogId, PeerId, Round};
+use zipnet_core::types::id::{LogId, Round};
 
 use super::{CatchUp, after, follows};
 use crate::archives::Fetched;
@@ -89,10 +87,6 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
         goal: Option<Link>,
         beyond: &mut Beyond,
     ) -> Option<()> {
-        let pins = self.feed.trust(Trust::anchors);
-        if pins.is_empty() {
-            return None;
-        }
         let index = self.archives.index(source).await?;
         let has_later_log = index.logs.iter().skip_while(|(listed, _)| *listed != log).nth(1).is_some();
         let is_growing = self
@@ -118,6 +112,8 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
                 if entry.round < start.round() {
                     continue;
                 }
+                // A statement may arrive during a long scan.
+                let pins = Some(self.feed.trust(Trust::anchors)).filter(|pins| !pins.is_empty())?;
                 match entry.open_confirmed(&pins, &fetched.params, &self.checks) {
                     Ok(Some(signed)) if follows(start, entry.round, entry.previous) => {
                         self.deliver_archived(signed, true, fetched.params).await;
@@ -267,29 +263,10 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
         {
             let opened = entry.open(&copy.params, &self.checks);
             let Ok(signed) = opened.inspect_err(|flaw| self.archives.reject(copy, flaw)) else { break };
-            let confirmed = self.is_confirmed(&signed);
+            let confirmed = self.is_confirmed(&signed, copy.source()).await;
             self.deliver_archived(signed, confirmed, copy.params).await;
         }
         self.cursor(log).start.round() > span.last.round
-    }
-
-    /// The chain alone does not confirm a record: a server that has installed a snapshot signs on top of records that it
-    /// has never seen.
-    fn is_confirmed(&mut self, signed: &SignedRecord) -> bool {
-        let mut missing: BTreeSet<_> =
-            signed.record.servers.iter().filter(|it| !signed.is_signed_by(it)).copied().collect();
-        if self.checks.enforce(Check::PinsConfirm) {
-            missing.extend(self.feed.trust(|trust| trust.missing_signers(signed)));
-        }
-        if !missing.is_empty() {
-            let (log, names) =
-                (signed.record.log.short(), Vec::from_iter(missing.iter().map(PeerId::short)).join(", "));
-            let text = format!(
-                "some archived records of log {log} stay provisional: they are not signed by {names}"
-            );
-            self.archives.warn("unverified", text);
-        }
-        missing.is_empty()
     }
 
     async fn deliver_archived(&mut self, signed: SignedRecord, confirmed: bool, params: RoundParams) {

@@ -12,8 +12,8 @@ use zipnet_core::types::instance::Instance;
 
 use super::Store;
 use crate::layout::{
-    FileSize, INDEX, PARTIAL, SEALED, file_name, order_name, parameters_name, parse_log, parse_order,
-    parse_parameters,
+    FileSize, HISTORIES, INDEX, PARTIAL, SEALED, file_name, order_name, parameters_name, parse_history_at,
+    parse_log, parse_order, parse_parameters,
 };
 use crate::{Position, Positions};
 
@@ -210,6 +210,18 @@ impl Catalog {
         let bad_parameters = self.store.read(&parameters)?.is_some_and(|it| parse_parameters(&it).is_none());
         let bad_order = self.store.read(&order)?.is_some_and(|it| parse_order(&it).is_none());
         Ok(bad_parameters.then_some(parameters).into_iter().chain(bad_order.then_some(order)).collect())
+    }
+
+    /// What is wrong with the operators' histories.
+    pub(crate) fn flawed_histories(&self) -> io::Result<Vec<String>> {
+        let mut flaws = Vec::new();
+        for file in self.store.list(HISTORIES)?.iter().filter(|file| !file.starts_with('.')) {
+            let name = format!("{HISTORIES}/{file}");
+            flaws.extend(
+                parse_history_at(&name, &self.store.read(&name)?.unwrap_or_default(), &self.instance).err(),
+            );
+        }
+        Ok(flaws)
     }
 
     pub(crate) fn numbers(&self, id: LogId) -> Vec<u64> {

@@ -89,6 +89,17 @@ impl Report {
         self.step(&text, &[&announcement(descriptor).replace(": ", ":\n  ")]);
     }
 
+    /// The step that keeps the archived rounds from before a new server confirmed.
+    pub(super) fn history_step(&mut self) {
+        let text = "Once the server takes part in rounds, sign your history, or readers get the rounds before it as \
+                    provisional. ARCHIVE is an archive's folder, and KEY is the key that signed the statement. Copy \
+                    ARCHIVE/history to any other archive:";
+        let sign = format!(
+            "zipnet descriptor history --key KEY --to ARCHIVE \\\n  --previous {DESCRIPTOR} --until rounds.txt"
+        );
+        self.step(text, &["zipnet archive ARCHIVE --list > rounds.txt", &sign]);
+    }
+
     /// The step that publishes a statement.
     pub(super) fn publish_step(&mut self, text: &str, statement: &str) {
         let command =

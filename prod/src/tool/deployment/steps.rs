@@ -68,6 +68,9 @@ impl Deployment {
                 self.archive_steps()?;
             }
         }
+        if statement.is_some() && new.kind == Kind::Server && !self.descriptor.archives.is_empty() {
+            self.report.history_step();
+        }
         match (statement, new.kind) {
             (Some(statement), Kind::Server) => self.report.publish_step(
                 "Publish the statement. The command waits until the server takes part in rounds, and clients then pin it:",

@@ -71,6 +71,11 @@ impl Owed {
         }
     }
 
+    /// Whether its node has passed on a record of this round.
+    pub(super) fn was_reported(&self, place: Place) -> bool {
+        self.reported.contains_key(&place)
+    }
+
     fn offer(&mut self, place: Place) {
         if !self.is_leaving && !self.has_overflowed {
             // One more record may be passed on in the same instant, ahead of a confirmation.

@@ -11,7 +11,7 @@ use zipnet_core::layout::params::{Layout, RoundParams};
 use zipnet_core::signatures::descriptor::{Declaration, Invalid, Operators, Statement};
 use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::types::instance::{Instance, InstanceError};
-use zipnet_facts::formats::{DESCRIPTOR, Format, STATEMENT};
+use zipnet_facts::formats::{DESCRIPTOR, Format, HISTORY, STATEMENT};
 
 use super::{Descriptor, Required};
 use crate::config::{is_hidden, parse_peer};
@@ -191,7 +191,7 @@ impl From<&Statement> for StatementFile {
             servers,
             addresses,
             ended_logs: ended_logs.into_iter().map(end).collect(),
-            signature: statement.signature.0.iter().map(|byte| format!("{byte:02x}")).collect(),
+            signature: signature_text(&statement.signature),
         }
     }
 }
@@ -203,11 +203,7 @@ impl TryFrom<StatementFile> for Statement {
         check_label(&file.format, STATEMENT)?;
         let StatementFile { instance, operator, sequence, servers, addresses, ended_logs, signature, .. } =
             file;
-        let halves =
-            signature.split_at_checked(64).and_then(|(r, s)| Some([parse_peer(r)?.0, parse_peer(s)?.0]));
-        let bytes = halves.and_then(|halves| halves.as_flattened().try_into().ok());
-        let signature =
-            Signature(bytes.ok_or(Unreadable::Field("a signature must have 128 hexadecimal digits"))?);
+        let signature = parse_signature(&signature)?;
         let ended_logs =
             ended_logs.into_iter().map(|(log, end)| (log, (Round(end.round), end.record))).collect();
         Ok(Self {
@@ -218,6 +214,16 @@ impl TryFrom<StatementFile> for Statement {
     }
 }
 
+pub(super) fn signature_text(signature: &Signature) -> String {
+    signature.0.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+pub(super) fn parse_signature(text: &str) -> Result<Signature, Unreadable> {
+    let halves = text.split_at_checked(64).and_then(|(r, s)| Some([parse_peer(r)?.0, parse_peer(s)?.0]));
+    let bytes = halves.and_then(|halves| halves.as_flattened().try_into().ok());
+    bytes.map(Signature).ok_or(Unreadable::Field("a signature must have 128 hexadecimal digits"))
+}
+
 /// The oldest version that can describe a layout, so that older releases read every descriptor that they can use.
 const fn format_for(layout: Layout) -> Format<'static> {
     match layout {
@@ -226,7 +232,7 @@ const fn format_for(layout: Layout) -> Format<'static> {
     }
 }
 
-fn label(format: Format<'_>) -> String {
+pub(super) fn label(format: Format<'_>) -> String {
     format!("zipnet {} {}", format.name, format.version)
 }
 
@@ -243,7 +249,7 @@ fn check_label(found: &str, expected: Format<'static>) -> Result<u32, Unreadable
         }
         other => {
             let is_found = |name: &&str| other.as_ref().is_some_and(|(kind, _)| kind == name);
-            let found = [DESCRIPTOR.name, STATEMENT.name]
+            let found = [DESCRIPTOR.name, STATEMENT.name, HISTORY.name]
                 .into_iter()
                 .filter(|name| *name != expected.name)
                 .find(is_found);
@@ -254,7 +260,7 @@ fn check_label(found: &str, expected: Format<'static>) -> Result<u32, Unreadable
 
 /// Checks the format first, so that a later version is not reported as an unknown field. Other files are never quoted,
 /// because a secret's file may have been named by mistake.
-fn read<T: DeserializeOwned>(text: &str, format: Format<'static>) -> Result<T, Unreadable> {
+pub(super) fn read<T: DeserializeOwned>(text: &str, format: Format<'static>) -> Result<T, Unreadable> {
     #[derive(Deserialize)]
     struct Labelled {
         #[serde(default)]
@@ -268,6 +274,6 @@ fn read<T: DeserializeOwned>(text: &str, format: Format<'static>) -> Result<T, U
     Ok(serde_json::from_str(text)?)
 }
 
-fn pretty(value: &impl Serialize) -> String {
+pub(super) fn pretty(value: &impl Serialize) -> String {
     serde_json::to_string_pretty(value).expect("it is plain data") + "\n"
 }

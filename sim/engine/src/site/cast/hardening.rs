@@ -11,6 +11,7 @@ use zipnet_core::checks::Strict;
 use zipnet_core::crypto::key::Identity;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::signatures::descriptor::{Declaration, Operators, Statement};
+use zipnet_core::signatures::history::{History, Term};
 use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::types::instance::Instance;
 use zipnet_facts::Variable;
@@ -39,6 +40,8 @@ pub(super) struct Hardening {
     signed: LiteMap<NodeId, u64>,
     /// The servers in the last of these statements.
     named: LiteMap<NodeId, Vec<NodeId>>,
+    /// The terms of each operator's statements. The last one has no rounds yet.
+    terms: LiteMap<NodeId, BTreeMap<u64, Term>>,
     /// The last record of each ended log, which later statements name.
     ended_logs: BTreeMap<LogId, (Round, Digest)>,
     /// The identities that the allow-lists start with: each node's own, and a spare for its next `identity = "fresh"`.
@@ -225,6 +228,24 @@ impl Cast {
         let sequence = *signed.and_modify(|count| *count += 1).or_insert(1) + 1;
         let servers = Vec::from_iter(servers.iter().map(|server| (*server, self.peer(*server))));
         self.statement(operator, sequence, &servers, address)
+    }
+
+    /// The operator's history, after `next` has replaced its last statement at these rounds.
+    pub fn sign_history(
+        &mut self,
+        operator: NodeId,
+        next: &Statement,
+        until: BTreeMap<LogId, Round>,
+    ) -> History {
+        let (key, open) = (self.operator_key(operator), |servers| Term { servers, until: BTreeMap::new() });
+        let own = self.operators(self.get(operator).home).filter(|(peer, _)| *peer == next.operator);
+        let first = open(own.flat_map(|(_, servers)| servers).collect());
+        let hardening = self.hardening.as_mut().expect("only then is there an operator");
+        let terms = hardening.terms.entry(operator).or_insert_with(|| [(1, first)].into());
+        terms.values_mut().next_back().expect("it has the first statement").until = until;
+        let history = History::sign(next.declares.instance.clone(), terms.clone(), &key);
+        terms.insert(next.declares.sequence, open(next.declares.servers.clone()));
+        history
     }
 
     /// The operator's next statement, and another one with the same number that keeps its servers.

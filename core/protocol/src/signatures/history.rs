@@ -1,0 +1,70 @@
+//! An operator's signed account of its former servers, and of the rounds for which each set of them was pinned.
+//!
+//! A superseded [statement](super::descriptor::Statement) does not say when it stopped counting. If it confirmed archived
+//! records, its servers could rewrite the rounds that a later, honest server has signed.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
+
+use crate::checks::Checks;
+use crate::crypto::digest::{Context, Fields};
+use crate::crypto::key::{Identity, Signature};
+use crate::types::id::{Digest, LogId, PeerId, Round};
+
+/// The time during which one statement was in force. It begins where the terms before it end.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Term {
+    /// The servers that the statement named.
+    pub servers: BTreeSet<PeerId>,
+    /// Its last round in each log. It has none in any other log.
+    pub until: BTreeMap<LogId, Round>,
+}
+
+/// The terms of an operator's superseded statements.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct History {
+    /// The name of the instance.
+    pub instance: String,
+    /// The operator's offline public key.
+    pub operator: PeerId,
+    /// By the sequence number of their statements.
+    pub terms: BTreeMap<u64, Term>,
+    /// The operator's signature over the other fields.
+    pub signature: Signature,
+}
+
+impl History {
+    /// Signs these terms with an operator's offline key.
+    #[must_use]
+    pub fn sign(instance: String, terms: BTreeMap<u64, Term>, key: &Identity) -> Self {
+        let unsigned = Self { instance, operator: key.peer(), terms, signature: Signature::default() };
+        Self { signature: key.sign(&unsigned.digest()), ..unsigned }
+    }
+
+    /// Whether the signature is its operator's.
+    pub fn is_signed(&self, checks: &impl Checks) -> bool {
+        checks.verify(&self.operator, &self.digest().0, &self.signature)
+    }
+
+    /// The term that a round belongs to.
+    #[must_use]
+    pub fn term_of(&self, log: LogId, round: Round) -> Option<&Term> {
+        self.terms.values().find(|term| term.until.get(&log).is_some_and(|last| round <= *last))
+    }
+
+    fn digest(&self) -> Digest {
+        let mut fields = Fields::new(Context::OperatorHistory);
+        fields.vector(self.instance.as_bytes()).bytes(&self.operator.0).count(self.terms.len());
+        for (sequence, Term { servers, until }) in &self.terms {
+            fields.u64(*sequence).count(servers.len());
+            for server in servers {
+                fields.bytes(&server.0);
+            }
+            fields.count(until.len());
+            for (log, round) in until {
+                fields.bytes(&log.0).u64(round.0);
+            }
+        }
+        fields.digest()
+    }
+}

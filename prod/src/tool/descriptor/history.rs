@@ -1,0 +1,127 @@
+//! `zipnet descriptor history`: signs up to which rounds an operator's former servers confirm archived records.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use clap::{ArgAction, ArgMatches, Command};
+use zipnet::Position;
+use zipnet_core::signatures::descriptor::{Declaration, Statement};
+use zipnet_core::signatures::history::{History, Term};
+use zipnet_core::types::id::{LogId, PeerId, Round};
+use zipnet_input::{FILE_BYTES_MAX, text as read_text};
+use zipnet_link::config::descriptor::{HISTORY_BYTES_MAX, history_text, parse_history};
+use zipnet_reader::layout::{HISTORIES, history_name, parse_log};
+
+use super::sign::read_key;
+use super::{Document, file_option, read, required_path};
+use crate::error::{CliError, Context as _, Outcome, bail};
+use crate::tool::records::reader::round;
+use crate::{files, flags, terminal};
+
+pub(super) fn command() -> Command {
+    Command::new("history")
+        .about("Sign up to which rounds an operator's former servers confirm archived records; works offline")
+        .after_help(
+            "Run it whenever a statement names a new server. It adds to FOLDER/history/OPERATOR.json, which every \
+             archive should serve. Without that file, readers get the rounds before that server as provisional.",
+        )
+        .arg(file_option("key").required(true).help("The operator's offline key"))
+        .arg(file_option("previous").required(true).help("The statement that is replaced, or a descriptor that contains it"))
+        .arg(flags::option("until", "POSITION").required(true).action(ArgAction::Append).help(
+            "Its last round in a log: LOG:ROUND, a position, or a file with the output of zipnet archive --list; repeatable",
+        ))
+        .arg(file_option("to").value_name("FOLDER").required(true).help("An archive's folder, or one that is copied into it"))
+}
+
+pub(super) fn run(matches: &ArgMatches) -> Outcome {
+    let (key, previous) = (read_key(required_path(matches, "key"))?, required_path(matches, "previous"));
+    let Some(Statement { declares, operator, .. }) = read(previous, Document::parse)?.statement(&key.peer())
+    else {
+        bail!("{} has no statement of this key, {}", previous.display(), key.peer().short());
+    };
+    let Declaration { instance, sequence, servers, .. } = declares;
+    let folder = required_path(matches, "to");
+    let path = folder.join(history_name(operator));
+    let mut terms = signed_terms(&path, operator, &instance)?;
+    let term =
+        terms.entry(sequence).or_insert_with(|| Term { servers: servers.clone(), until: BTreeMap::new() });
+    if term.servers != servers {
+        bail!("{} has other servers for statement {sequence}", path.display());
+    }
+    for given in matches.get_many::<String>("until").into_iter().flatten() {
+        for (log, last) in last_rounds(given)? {
+            // Repeating the command with a newer list would give the former servers the rounds of their successors.
+            let known = *term.until.entry(log).or_insert(last);
+            if known != last {
+                bail!(
+                    "statement {sequence} already ends at {known} of log {}, not at {last}; to correct that, move {} \
+                     away and sign all terms again",
+                    log.short(),
+                    path.display()
+                );
+            }
+        }
+    }
+    let history = History::sign(instance, terms, &key);
+    let text = history_text(&history);
+    if text.len() as u64 > HISTORY_BYTES_MAX {
+        bail!("the history would exceed the {HISTORY_BYTES_MAX} bytes that readers fetch");
+    }
+    let written =
+        std::fs::create_dir_all(folder.join(HISTORIES)).and_then(|()| files::replace(&path, text.as_bytes()));
+    written.path_context("failed to write", &path)?;
+    terminal::to_stderr(&summary(&history));
+    terminal::to_stdout(&format!("{}\n", path.display()));
+    Ok(0)
+}
+
+/// The terms that the file already has.
+fn signed_terms(path: &Path, operator: PeerId, instance: &str) -> Result<BTreeMap<u64, Term>, CliError> {
+    if !path.try_exists().path_context("failed to read", path)? {
+        return Ok(BTreeMap::new());
+    }
+    let history = read(path, parse_history)?;
+    if history.operator != operator || history.instance != instance {
+        bail!("{} belongs to another key or instance", path.display());
+    }
+    Ok(history.terms)
+}
+
+/// Reads a round from the argument, or one from each line of the file that it names.
+fn last_rounds(given: &str) -> Result<Vec<(LogId, Round)>, CliError> {
+    if let Some(last) = last_round(given) {
+        return Ok(vec![last]);
+    }
+    let text = read_text(Path::new(given), FILE_BYTES_MAX).with_context(|| {
+        format!("--until {given} is not LOG:ROUND with the log's whole id, a position or a file")
+    })?;
+    let lines = text.lines().zip(1..).filter(|(line, _)| !line.trim().is_empty());
+    let rounds = lines.map(|(line, number): (_, u32)| {
+        last_round(line)
+            .ok_or_else(|| format!("line {number} of {given} is neither LOG:ROUND nor a position"))
+    });
+    let rounds = rounds.collect::<Result<Vec<_>, _>>()?;
+    if rounds.is_empty() {
+        bail!("{given} is empty");
+    }
+    Ok(rounds)
+}
+
+fn last_round(text: &str) -> Option<(LogId, Round)> {
+    if let Ok((log, round, _)) = text.parse().map(|position: Position| position.parts()) {
+        return Some((log, round));
+    }
+    let (log, last) = text.trim().split_once(':')?;
+    Some((parse_log(log)?, round(last).ok()?))
+}
+
+fn summary(history: &History) -> String {
+    let mut lines =
+        vec![format!("signed the history of operator {} for {}", history.operator.short(), history.instance)];
+    for (sequence, Term { servers, until }) in &history.terms {
+        lines.push(format!("  statement {sequence}"));
+        lines.extend(servers.iter().map(|server| format!("    server {}", server.short())));
+        lines.extend(until.iter().map(|(log, last)| format!("    until {last} of log {}", log.short())));
+    }
+    lines.join("\n")
+}
