@@ -185,6 +185,8 @@ pub enum Check {
     BatchesAllowed,
     /// An operator's former servers confirm only the records of their time.
     TermsBounded,
+    /// An archive keeps live records on disk while it fetches earlier ones.
+    LiveQueued,
 }
 
 /// A vector that a keyring has made, with its inputs. The simulator uses it to check what a run reveals.

@@ -7,15 +7,16 @@ use std::sync::Arc;
 use zipnet_core::archive::{File, Flaw, Index};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::signatures::history::History;
-use zipnet_core::types::id::{LogId, PeerId};
+use zipnet_core::types::id::{LogId, PeerId, Round};
 use zipnet_core::types::instance::Instance;
 use zipnet_core::types::time::Time;
 use zipnet_link::config::descriptor::HISTORY_BYTES_MAX;
 
 use crate::layout::{
-    INDEX, PARTIAL, SEALED, file_name, history_name, parameters_name, parse_history_at, parse_parameters,
+    INDEX, NEWEST, PARTIAL, QUEUE, SEALED, file_name, history_name, parameters_name, parse_history_at,
+    parse_parameters,
 };
-use crate::{FetchError, Io, Limits, Settings};
+use crate::{FetchError, Io, Limits, Position, Settings};
 
 /// The pause after the first failure. It doubles up to the maximum.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(30));
@@ -41,6 +42,12 @@ pub(crate) struct Archives<I> {
     wait: Duration,
     /// The log that the nodes serve, which has this reader's round parameters.
     pub(crate) live: Option<LogId>,
+    /// The round of the live record that the catch-up is trying to reach.
+    pub(crate) live_round: Round,
+    /// Whether the last source is this archive's own queue, which is never awaited or blamed.
+    has_queue: bool,
+    /// Nothing is retried, until there is a sign that records are missing.
+    pub(crate) asks_once: bool,
     /// The source that is tried first: the last one that worked.
     pub(crate) preferred: usize,
     cache: VecDeque<Arc<Fetched>>,
@@ -91,6 +98,9 @@ impl<I: Io> Archives<I> {
             params: settings.params,
             wait: settings.archive_wait,
             live: None,
+            live_round: Round(0),
+            has_queue: false,
+            asks_once: false,
             preferred: 0,
             cache: VecDeque::new(),
             warned: BTreeSet::new(),
@@ -100,8 +110,17 @@ impl<I: Io> Archives<I> {
         }
     }
 
-    pub(crate) const fn is_empty(&self) -> bool {
-        self.sources.is_empty()
+    pub(crate) const fn use_queue(&mut self) {
+        self.has_queue = true;
+    }
+
+    pub(crate) fn queue(&self) -> Option<usize> {
+        self.sources.len().checked_sub(1).filter(|_| self.has_queue)
+    }
+
+    /// Whether there is none besides the queue.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.sources.len() <= usize::from(self.has_queue)
     }
 
     pub(crate) fn is_foreign(&self, log: LogId) -> bool {
@@ -118,19 +137,23 @@ impl<I: Io> Archives<I> {
         self.forget_answers();
         self.sources.iter_mut().for_each(|source| source.histories.clear());
         self.warned.clear();
-        self.failures = None;
+        self.progressed();
     }
 
     /// The next failure gets the whole waiting time again.
     pub(crate) const fn progressed(&mut self) {
-        (self.failures, self.may_pass) = (None, false);
+        (self.failures, self.may_pass, self.asks_once) = (None, false, false);
     }
 
     /// Ends an attempt that has failed. Returns true, after a pause, if another one should follow.
     pub(crate) async fn retry(&mut self) -> bool {
         let now = self.io.now();
         let (since, count) = self.failures.unwrap_or((now, 0));
-        if self.is_empty() || since.after(self.wait) <= now || !(self.may_pass || count < RETRIES) {
+        if self.is_empty()
+            || self.asks_once
+            || since.after(self.wait) <= now
+            || !(self.may_pass || count < RETRIES)
+        {
             return false;
         }
         if count >= RETRIES {
@@ -287,10 +310,28 @@ impl<I: Io> Archives<I> {
         None
     }
 
-    /// Notes that an archive does not have a log's newest records yet.
-    pub(crate) fn lags(&mut self, source: usize, log: LogId) {
-        self.may_pass = true;
-        self.complain(source, &format!("it lags: it lacks the newest records of log {}", log.short()));
+    /// Notes that these archives do not have a log's newest records yet. Returns true if waiting is useless, because all of
+    /// them wait like this one, and no other is unavailable.
+    pub(crate) async fn lag(&mut self, sources: &[usize], log: LogId) -> bool {
+        for source in sources {
+            if !(self.has_queue && self.waits_too(*source).await) {
+                self.may_pass = true;
+                self.complain(
+                    *source,
+                    &format!("it lags: it lacks the newest records of log {}", log.short()),
+                );
+            }
+        }
+        !sources.is_empty() && !self.may_pass
+    }
+
+    /// An outdated copy of an archive may show an earlier wait, so the position matters.
+    async fn waits_too(&mut self, source: usize) -> bool {
+        let Some(Ok(bytes)) = self.get(source, &format!("{QUEUE}/{NEWEST}"), Index::BYTES_MAX).await else {
+            return false;
+        };
+        let newest = String::from_utf8_lossy(&bytes).parse::<Position>();
+        newest.is_ok_and(|newest| Some(newest.log) == self.live && newest.round >= self.live_round)
     }
 
     pub(crate) fn reject(&mut self, fetched: &Fetched, cause: &dyn core::fmt::Display) {
@@ -299,7 +340,9 @@ impl<I: Io> Archives<I> {
     }
 
     pub(crate) fn complain(&mut self, source: usize, cause: &str) {
-        self.warn("archive", format!("archive {}: {cause}", self.sources[source].name));
+        if self.queue() != Some(source) {
+            self.warn("archive", format!("archive {}: {cause}", self.sources[source].name));
+        }
     }
 
     /// Reports a warning once in a catch-up.

@@ -63,6 +63,8 @@ pub struct CatchUp<I, C> {
     held: VecDeque<Delivered>,
     /// When a record was first refused for a missing pin, since the last one that was accepted.
     lacked_pin: Option<Time>,
+    /// Whether this process has delivered a live record.
+    has_been_live: bool,
 }
 
 /// How far a log was delivered.
@@ -116,7 +118,16 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
             cursors: settings.positions.iter().map(cursor).collect(),
             held: VecDeque::new(),
             lacked_pin: None,
+            has_been_live: false,
         }
+    }
+
+    /// The catch-up of an archive, whose own [`Queue`](crate::Queue) is the last of [`Settings::archives`]. It does not wait
+    /// for archives that wait themselves, one of which may be this one.
+    #[must_use]
+    pub const fn for_archive(mut self) -> Self {
+        self.archives.use_queue();
+        self
     }
 
     /// Follows the node until it ends.
@@ -184,6 +195,7 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
         };
         if is_current && cursor.is_some_and(is_next) {
             let is_authentic = live.confirmed;
+            self.has_been_live = true;
             self.deliver(live, is_authentic).await;
         } else if !is_old && (live.confirmed || !self.checks.enforce(Check::GapsConfirmed)) {
             self.reach(live).await;
@@ -195,7 +207,10 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
 
     /// Delivers a confirmed record, after everything that belongs before it.
     async fn reach(&mut self, live: Delivered) {
-        let log = live.record.log;
+        let (log, is_archive) = (live.record.log, self.archives.queue().is_some());
+        if is_archive && self.checks.enforce(Check::LiveQueued) {
+            self.feed.set_goal(Some(live.clone()));
+        }
         let (mut chain, mut later) = (VecDeque::from([live]), Vec::new());
         for held in core::mem::take(&mut self.held) {
             if held.digest == chain[0].record.previous {
@@ -205,8 +220,12 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
             }
         }
         self.feed.set_filling(true);
-        self.archives.live = Some(log);
+        (self.archives.live, self.archives.live_round) = (Some(log), chain[0].record.round);
+        // An archive that has followed the old log and sees the new one begin is unlikely to have missed anything.
+        let sees_start = self.log != Some(log) && chain[0].record.previous == Digest::default();
+        self.archives.asks_once = is_archive && self.has_been_live && sees_start;
         if self.log == Some(log) || self.change_log(log).await {
+            self.has_been_live = true;
             for next in chain {
                 if next.record.round >= self.cursor(log).start.round() {
                     self.fill(log, Link::before(next.record.round, next.record.previous)).await;
@@ -220,6 +239,7 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
             }
         }
         self.archives.reset();
+        self.feed.set_goal(None);
         self.feed.set_filling(false);
     }
 

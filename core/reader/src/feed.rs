@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use std::sync::Mutex;
 
 use futures_util::task::AtomicWaker;
+use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::Report;
 use zipnet_core::signatures::descriptor::{Operators, Statement};
 use zipnet_core::types::id::{Digest, LogId, Round};
@@ -13,7 +14,7 @@ use zipnet_link::drivers::reader::Consumer;
 use zipnet_link::host::lock;
 
 use crate::trust::Trust;
-use crate::{Position, Settings};
+use crate::{Delivered, Position, Settings};
 
 /// The most bytes of broadcasts that wait to be read.
 const WAITING_BYTES: usize = 64 << 20;
@@ -27,6 +28,8 @@ pub struct Feed {
     has_archives: bool,
     state: Mutex<State>,
     waker: AtomicWaker,
+    queue_waker: AtomicWaker,
+    params: RoundParams,
 }
 
 #[derive(Debug, Default)]
@@ -43,6 +46,10 @@ struct State {
     lacking: Option<LogId>,
     /// The saved position, until reading has gone on from it.
     resumed: Option<Position>,
+    /// The live record that an archive's catch-up is trying to reach.
+    goal: Option<Delivered>,
+    /// The last record that was given to the archive's queue.
+    queued: Option<Digest>,
     is_filling: bool,
     is_closed: bool,
 }
@@ -72,6 +79,8 @@ impl Feed {
                 ..State::default()
             }),
             waker: AtomicWaker::new(),
+            queue_waker: AtomicWaker::new(),
+            params: settings.params,
         }
     }
 
@@ -111,6 +120,29 @@ impl Feed {
         .await
     }
 
+    /// The next confirmed live record that waits for an [archive's](crate::CatchUp::for_archive) catch-up. Cancel-safe.
+    pub async fn next_to_queue(&self) -> Delivered {
+        poll_fn(|context| {
+            self.queue_waker.register(context.waker());
+            let state = &mut *lock(&self.state);
+            let Some(goal) = &state.goal else { return Poll::Pending };
+            let later = state.events.iter().filter_map(|event| event.confirmed(self.params));
+            let is_replayed = |log| log != goal.record.log && state.trust.claimed_end_of(log).is_some();
+            let waiting = [goal.clone()].into_iter().chain(later.filter(|it| !is_replayed(it.record.log)));
+            let Some(next) = waiting.rev().take_while(|it| Some(it.digest) != state.queued).last() else {
+                return Poll::Pending;
+            };
+            state.queued = Some(next.digest);
+            Poll::Ready(next)
+        })
+        .await
+    }
+
+    pub(crate) fn set_goal(&self, goal: Option<Delivered>) {
+        lock(&self.state).goal = goal;
+        self.queue_waker.wake();
+    }
+
     pub(crate) fn trust<T>(&self, read: impl FnOnce(&Trust) -> T) -> T {
         read(&lock(&self.state).trust)
     }
@@ -146,10 +178,19 @@ impl Feed {
         }
         state.events.push_back(event);
         self.waker.wake();
+        self.queue_waker.wake();
     }
 }
 
 impl Event {
+    fn confirmed(&self, params: RoundParams) -> Option<Delivered> {
+        let Self::Report(report) = self else { return None };
+        let Report::RecordSeen { record, digest, confirmed: true, note } = (**report).clone() else {
+            return None;
+        };
+        Some(Delivered { record, digest, confirmed: true, note, params })
+    }
+
     fn is_record(&self) -> bool {
         matches!(self, Self::Report(report) if matches!(**report, Report::RecordSeen { .. }))
     }

@@ -17,6 +17,10 @@ pub use self::files::FileSize;
 pub const INDEX: &str = "index";
 /// The folder of the operators' histories.
 pub const HISTORIES: &str = "history";
+/// The folder of an archive's [`Queue`](crate::Queue).
+pub const QUEUE: &str = "queue";
+/// The file in that folder with the position of the last queued record. It tells other archives that this one is waiting too.
+pub(crate) const NEWEST: &str = "newest";
 /// The extension of a complete file, which never changes again.
 pub const SEALED: &str = "records";
 /// The extension of a file that can still gain records or signatures.

@@ -3,8 +3,8 @@
 //!
 //! ```text
 //! reader node ──▶ Feed ──▶ CatchUp ──▶ Item ──▶ the application, which saves Positions or runs a Writer
-//!                             ▲
-//!                          archives
+//!                   │         ▲  ▲
+//!                   └─▶ Queue ┘  archives
 //! ```
 //!
 //! Time, downloads and files come from [`Io`] and [`Store`], so production and the simulator run the same code.
@@ -16,6 +16,7 @@ mod feed;
 mod io;
 pub mod layout;
 mod position;
+mod queue;
 mod trust;
 mod verification;
 mod writer;
@@ -24,6 +25,7 @@ pub use self::catch_up::{ARCHIVE_WAIT, CatchUp, Settings};
 pub use self::feed::Feed;
 pub use self::io::{Delivered, FetchError, Gap, Io, Item, Limits};
 pub use self::position::{NoPosition, Position, Positions, Saved};
+pub use self::queue::Queue;
 pub use self::verification::{Summary, Verdict, Verification};
 pub use self::writer::{Catalog, Retention, Store, Writer};
 

@@ -41,7 +41,7 @@ pub trait Store: Debug + Send + Sync {
     fn sync(&self, name: &str) -> io::Result<()>;
     /// Renames a file atomically.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
-    /// Deletes a file if it exists.
+    /// Deletes a file if it exists, or a folder if it is empty.
     fn remove(&self, name: &str) -> io::Result<()>;
     /// The size of the record files. Only simulations change it.
     fn file_size(&self) -> FileSize {
@@ -82,9 +82,14 @@ impl Writer {
     /// # Errors
     /// If the store fails.
     pub fn new(catalog: Catalog) -> io::Result<Self> {
-        let writer = Self { catalog, open: None };
+        let writer = Self::unindexed(catalog);
         writer.write_index()?;
         Ok(writer)
+    }
+
+    /// Like [`Self::new`], but writes nothing before the first record.
+    pub(crate) const fn unindexed(catalog: Catalog) -> Self {
+        Self { catalog, open: None }
     }
 
     /// What the archive holds.
@@ -159,6 +164,16 @@ impl Writer {
             }
         }
         Ok(())
+    }
+
+    /// Deletes a log with its folder.
+    pub(crate) fn remove_log(&mut self, log: LogId) -> io::Result<()> {
+        self.open.take_if(|open| open.log == log);
+        self.catalog.logs.retain(|known| known.id != log);
+        self.write_index()?;
+        let (store, folder) = (&self.catalog.store, log.to_string());
+        store.list(&folder)?.iter().try_for_each(|name| store.remove(&format!("{folder}/{name}")))?;
+        store.remove(&folder)
     }
 
     fn expired(&self, retention: Retention) -> Option<(LogId, u64)> {

@@ -4,7 +4,7 @@ use core::num::NonZeroU32;
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use zipnet_core::crypto::key::NodeSecret;
@@ -42,6 +42,8 @@ pub struct Config {
     earlier: Vec<Position>,
     archives: Vec<Location>,
     archive_wait: Duration,
+    /// The folder of the queue, if this is the reader of an archive.
+    pub(crate) queue: Option<PathBuf>,
     /// The warnings about the variables, from before any setter was called.
     warnings: Vec<NodeWarning>,
     /// About the lines of the configuration file that are ignored.
@@ -122,6 +124,7 @@ impl Config {
             earlier: Vec::new(),
             archives: Vec::new(),
             archive_wait: ARCHIVE_WAIT,
+            queue: None,
             warnings,
             file_warnings: Vec::new(),
             warn: Warn::default(),
@@ -355,12 +358,21 @@ impl Config {
         self.archive(url_or_folder)
     }
 
+    /// Makes a reader that of `zipnet archive`, whose queue is in this folder. It is not part of the stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn archive_queue(mut self, folder: &Path) -> Self {
+        self.queue = Some(folder.to_owned());
+        self
+    }
+
     /// The settings of a reader's catch-up, and its archives in the order in which they are tried.
     pub(crate) fn catch_up(&self) -> (Settings, Vec<Source>) {
         let own = Vec::from_iter(self.archives.iter().map(|location| &location.0));
         let described = self.node.descriptor.iter().flat_map(|descriptor| &descriptor.archives);
         let locations = own.iter().copied().chain(described.filter(|url| !own.contains(url)));
-        let sources = Vec::from_iter(locations.map(|location| Source::new(location)));
+        let queue = self.queue.iter().map(|folder| Source::new(&folder.to_string_lossy()));
+        let sources = Vec::from_iter(locations.map(|location| Source::new(location)).chain(queue));
         let is_earlier = |it: &&Position| self.after.is_some_and(|after| after.parts().0 != it.parts().0);
         let settings = Settings {
             instance: self.node.instance.name().to_owned(),

@@ -77,14 +77,15 @@ impl Reader {
 
     async fn start(config: Config, open: Open) -> Result<Self, ConnectError> {
         let (timeout, warn, trust) = (config.connect_timeout, config.warn.clone(), config.trust.clone());
-        let (settings, sources) = config.catch_up();
+        let ((settings, sources), is_archive) = (config.catch_up(), config.queue.is_some());
         let feed = Arc::new(Feed::new(&settings));
         let open = |homes: &_| Ok(open(config.reader(), homes, trust)?.read_with(feed.clone()));
         let roles = [Role::Server, Role::Aggregator];
         let running = Running::start(open, warn.clone(), timeout, &roles, Box::new(|_| {})).await?;
         let shared = Arc::clone(&feed);
         let items = thread::spawn(sources, warn.clone(), move |io| {
-            CatchUp::new(&settings, shared, io, Strict).run()
+            let catch_up = CatchUp::new(&settings, shared, io, Strict);
+            if is_archive { catch_up.for_archive() } else { catch_up }.run()
         })?;
         Ok(Self { running: Some(running), feed, items, warn })
     }

@@ -12,7 +12,7 @@
 //! | `unconfirmed` | a forged provisional record does not lead across a gap, or far ahead |
 //! | `gap` | no record is passed that an archive served, or that the nodes offered to a healthy reader |
 //! | `confirmation` | a record does not stay provisional if its source had all signatures |
-//! | `archive` | an archive keeps its confirmed records, seals only complete files, and notices damage |
+//! | `archive` | an archive soon stores its confirmed records, keeps them, seals only complete files, and notices damage |
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,10 +24,12 @@ use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::Record;
 use zipnet_facts::Fact;
 
+use self::durability::Durability;
 use self::nodes::Nodes;
 use self::owed::Owed;
 use super::{Property, Seen, Subject};
 
+mod durability;
 mod nodes;
 mod owed;
 
@@ -77,6 +79,10 @@ pub enum Read<'a> {
     Edited(Option<Digest>),
     /// An archive's files show a mistake. The text follows its name.
     Mishandles(&'a str),
+    /// The process that has just started is an archive.
+    Archives,
+    /// An archive has durably queued a live record, until it has the earlier ones.
+    Queued(LogId, Round),
 }
 
 /// The rule, and what the reader did.
@@ -123,6 +129,8 @@ struct Reader {
     delivered: BTreeSet<Digest>,
     /// Only a simulated reader has one.
     owed: Option<Owed>,
+    /// Only a simulated archive has one.
+    durability: Option<Durability>,
 }
 
 /// What the current process knows of a log.
@@ -164,9 +172,40 @@ impl Reading {
         ends.iter().all(|end| *end == Some(first)).then_some(first.0)
     }
 
+    /// Runs a check on a node's reader, and remembers the rule that it breaks.
+    fn check(
+        &mut self,
+        subject: &Subject,
+        check: impl FnOnce(&mut Self, &mut Reader) -> Verdict,
+    ) -> Result<(), String> {
+        let mut reader = self.readers.remove(&subject.node).unwrap_or_default();
+        let verdict = check(self, &mut reader);
+        self.readers.insert(subject.node, reader);
+        verdict.map_err(|(rule, what)| {
+            self.broken = Some(rule);
+            format!("{} {what}", subject.name)
+        })
+    }
+
+    /// Whether any operator has told this reader that the log has ended.
+    fn is_ended(&self, reader: &Reader, log: LogId) -> bool {
+        self.in_force(reader).any(|it| it.declares.ended_logs.contains_key(&log))
+    }
+
+    /// A reader's node passes on a confirmed record.
+    fn judge_live(&self, reader: &mut Reader, now: Time, log: LogId, round: Round) -> Verdict {
+        let is_new = !self.is_ended(reader, log) && reader.logs.get(&log).is_none_or(|it| it.last.0 < round);
+        reader
+            .durability
+            .iter_mut()
+            .filter(|_| is_new)
+            .try_for_each(|archive| archive.receive(now, log, round))
+    }
+
     fn judge(&mut self, reader: &mut Reader, now: Time, read: &Read<'_>) -> Verdict {
         self.judge_stream(reader, now, read)?;
-        let pins = if matches!(read, Read::Served(_)) { self.pins(reader) } else { Vec::new() };
+        let pins = self.pins(reader);
+        reader.durability.iter_mut().try_for_each(|archive| archive.follow(read, &pins))?;
         let Some(owed) = &mut reader.owed else { return Ok(()) };
         match *read {
             Read::Served(records) => owed.serve(records, &pins),
@@ -235,8 +274,7 @@ impl Reading {
                     format!("leaves a log at r{reached} without a gap, but it ended at {end}")
                 })?;
                 reader.owed.iter_mut().try_for_each(|owed| owed.leave(Round(reached)))?;
-                let is_back = reader.logs.contains_key(&new)
-                    && self.in_force(reader).any(|it| it.declares.ended_logs.contains_key(&new));
+                let is_back = reader.logs.contains_key(&new) && self.is_ended(reader, new);
                 need(!is_back, "ended-log", || format!("goes back into the ended log {}", new.short()))
             }
             Read::Saved(log, round) => {
@@ -249,7 +287,8 @@ impl Reading {
                 Ok(())
             }
             Read::Mishandles(what) => Err(("archive", what.to_owned())),
-            Read::Served(_) | Read::Overflows => Ok(()),
+            Read::Archives => Ok(_ = reader.durability.get_or_insert_default()),
+            Read::Served(_) | Read::Overflows | Read::Queued(..) => Ok(()),
         }
     }
 
@@ -376,16 +415,15 @@ impl Property for Reading {
             (Seen::DiskLost, _) => {
                 self.faulty.insert(subject.peer);
                 let reader = self.readers.entry(subject.node).or_default();
-                (reader.saved, reader.sequences) = Default::default();
+                (reader.saved, reader.sequences, reader.durability) = Default::default();
             }
-            (Seen::Read(read), _) => {
-                let mut reader = self.readers.remove(&subject.node).unwrap_or_default();
-                let verdict = self.judge(&mut reader, now, read);
-                self.readers.insert(subject.node, reader);
-                if let Err((rule, what)) = verdict {
-                    self.broken = Some(rule);
-                    return Err(format!("{} {what}", subject.name));
-                }
+            (Seen::Read(read), _) => self.check(subject, |all, reader| all.judge(reader, now, read))?,
+            (Seen::Hindered { .. }, _) => {
+                let archive = self.readers.get_mut(&subject.node).and_then(|it| it.durability.as_mut());
+                archive.into_iter().for_each(Durability::excuse);
+            }
+            (_, Some(&Fact::RecordSeen { log, round, confirmed: true, .. })) => {
+                self.check(subject, |all, reader| all.judge_live(reader, now, log, round))?;
             }
             (_, Some(Fact::StatementAccepted { operator, sequence, servers })) => {
                 accept(*operator, *sequence, servers.iter().copied().collect());

@@ -970,6 +970,8 @@ words! {
         BatchesAllowed = "batches-allowed",
         /// An operator's former servers confirm only the records of their time.
         TermsBounded = "terms-bounded",
+        /// An archive keeps live records on disk while it fetches earlier ones.
+        LiveQueued = "live-queued",
         /// Every loop of a node ends.
         LoopsEnd = "loops-end",
         /// A task that has nothing to do waits, instead of waking itself.

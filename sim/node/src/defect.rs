@@ -123,6 +123,7 @@ const RULES: &[(Check, &str)] = &[
     (Check::ConfirmedPrevails, "zipnet-canary:confirmed-prevails"),
     (Check::BatchesAllowed, "zipnet-canary:batches-allowed"),
     (Check::TermsBounded, "zipnet-canary:terms-bounded"),
+    (Check::LiveQueued, "zipnet-canary:live-queued"),
 ];
 
 /// The engine reads the host's wall clock.

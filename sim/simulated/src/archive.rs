@@ -42,6 +42,8 @@ struct State {
     server: WebServer,
     inventory: Inventory,
     counters: Counters,
+    /// Its subfolder `queue`.
+    queue: Option<Archive>,
 }
 
 type Files = BTreeMap<String, Stored>;
@@ -66,13 +68,23 @@ impl Archive {
     /// `random` decides how the web servers of a run forge records.
     pub(super) fn new(sizes: Sizes, counters: Counters, random: &Random, node: NodeId) -> Self {
         let (files, server, inventory) = (Files::new(), WebServer::new(random, node), Inventory::default());
-        Self(Arc::new(Mutex::new(State { files, sizes, server, inventory, counters })))
+        Self(Arc::new(Mutex::new(State { files, sizes, server, inventory, counters, queue: None })))
+    }
+
+    /// A folder that no fault or metric concerns.
+    fn plain(sizes: Sizes) -> Self {
+        Self::new(sizes, Counters::default(), &Random::new(0), 0)
+    }
+
+    pub(super) fn queue(&self) -> Self {
+        let State { queue, sizes, .. } = &mut *lock(&self.0);
+        queue.get_or_insert_with(|| Self::plain(*sizes)).clone()
     }
 
     /// A copy of its files without this one.
     pub(super) fn without(&self, name: &str) -> Self {
         let state = lock(&self.0);
-        let copy = Self::new(state.sizes, Counters::default(), &Random::new(0), 0);
+        let copy = Self::plain(state.sizes);
         lock(&copy.0).files = state.files.clone();
         lock(&copy.0).files.remove(name);
         copy
@@ -85,7 +97,7 @@ impl Archive {
 
     pub(super) fn clear(&self) {
         let mut state = lock(&self.0);
-        (state.files, state.inventory) = Default::default();
+        (state.files, state.inventory, state.queue) = Default::default();
     }
 
     /// Whether a power failure has left a part of an entry.
@@ -119,6 +131,7 @@ impl Archive {
 
     /// Decides what remains of a record that was appended and not synced.
     pub(super) fn crash(&self, crash: Crash) {
+        lock(&self.0).queue.iter().for_each(|queue| queue.crash(crash));
         for Stored { bytes, synced, is_torn, .. } in lock(&self.0).files.values_mut() {
             *is_torn |= *synced < bytes.len() && matches!(crash, Crash::Torn | Crash::Prefix);
             match crash {

@@ -8,6 +8,7 @@ use std::io;
 use std::sync::{Arc, Mutex};
 
 use futures_channel::oneshot;
+use futures_util::FutureExt as _;
 use futures_util::future::{Either, select};
 use openraft_rt::AsyncRuntime as _;
 use zipnet_core::archive::Entry;
@@ -25,9 +26,10 @@ use zipnet_node::world::{Disk as _, World as _};
 use zipnet_properties::Seen;
 use zipnet_properties::reading::Read;
 use zipnet_properties::remembered::Remembering;
-use zipnet_reader::layout::{FileSize, history_name};
+use zipnet_reader::layout::{FileSize, QUEUE, history_name};
 use zipnet_reader::{
-    Catalog, CatchUp, Delivered, Feed, FetchError, Io, Item, Limits, Position, Positions, Settings, Writer,
+    Catalog, CatchUp, Delivered, Feed, FetchError, Io, Item, Limits, Position, Positions, Queue, Settings,
+    Writer,
 };
 use zipnet_scenarios_format::words::Metric;
 use zipnet_sim_engine::site::cast::NodeId;
@@ -77,7 +79,7 @@ pub(super) struct Application {
     sizes: Sizes,
     resumes: bool,
     own: Option<Archive>,
-    /// The other archives of its instance, with their names.
+    /// The archives of its instance, with their names. Like a descriptor, this lists its own too.
     archives: Vec<(String, Archive)>,
 }
 
@@ -86,7 +88,7 @@ impl Machines {
     pub(super) fn application(&self, node: NodeId) -> Application {
         let (member, machine) = (self.cast.get(node), self.get(node));
         lock(&machine.progress).feed = None;
-        let others = self.cast.of_role(member.home, Role::Client).filter(|other| *other != node);
+        let clients = self.cast.of_role(member.home, Role::Client);
         Application {
             node,
             collector: self.collector.clone(),
@@ -95,7 +97,7 @@ impl Machines {
             sizes: self.sizes,
             resumes: self.cast.resumes(node),
             own: machine.archive.clone(),
-            archives: others
+            archives: clients
                 .filter_map(|it| Some((self.cast.name(it).to_owned(), self.get(it).archive.clone()?)))
                 .collect(),
         }
@@ -162,16 +164,13 @@ impl Application {
     ) -> io::Result<Exit> {
         let Part::Reader(part) = &config.part else { unreachable!("only readers have an application") };
         let (instance, params, disk) = (config.instance.name(), config.build.params, world.disk());
-        let open = |archive| {
-            Writer::new(Catalog::open(
-                Box::new(Folder { archive, disk: Some(disk.clone()) }),
-                instance,
-                params,
-            )?)
-        };
+        let folder = |archive| Box::new(Folder { archive, disk: Some(disk.clone()) });
+        let open = |archive| Writer::new(Catalog::open(folder(archive), instance, params)?);
         let writer = self.own.clone().map(open).transpose()?;
+        let queue = Arc::new(Mutex::new(None));
         if let Some((archive, writer)) = self.own.as_ref().zip(writer.as_ref()) {
             self.count_start(archive, writer.catalog())?;
+            *lock(&queue) = Some(Queue::open(folder(archive.queue()), writer.catalog())?);
         }
         let text = |name| disk.read(name).map(Option::unwrap_or_default);
         let positions = match &writer {
@@ -183,12 +182,16 @@ impl Application {
         };
         let loaded = Vec::from_iter(positions.iter().map(|position| position.parts()));
         self.show(&Read::Begins { positions: &loaded, pins: &part.pins, wait: ARCHIVE_WAIT });
+        let (is_archive, names) = (writer.is_some(), self.archives.iter().map(|(name, _)| name.clone()));
+        if is_archive {
+            self.show(&Read::Archives);
+        }
         let settings = Settings {
             instance: instance.to_owned(),
             params,
             pins: part.pins.clone(),
             positions,
-            archives: self.archives.iter().map(|(name, _)| name.clone()).collect(),
+            archives: names.chain(is_archive.then(|| QUEUE.to_owned())).collect(),
             archive_wait: ARCHIVE_WAIT,
         };
         let feed = Arc::new(self.sizes.queue.into_iter().fold(Feed::new(&settings), Feed::with_capacity));
@@ -199,16 +202,20 @@ impl Application {
             progress.saved.clone_from(&settings.positions);
         }
         let (failed, failure) = oneshot::channel();
+        let queuing = pin!(fill_queue(feed.clone(), Arc::clone(&queue), self.collector.clone(), self.node));
+        let failure = select(failure, queuing.map(Ok)).map(|either| either.factor_first().0);
         let process = Process {
             application: self,
             world: world.clone(),
             params,
             writer,
+            queue,
             feed: feed.clone(),
             overflows: 0,
             failed: Some(failed),
         };
-        let catch_up = pin!(CatchUp::new(&settings, feed, process, checks.clone()).run());
+        let catch_up = CatchUp::new(&settings, feed, process, checks.clone());
+        let catch_up = pin!(if is_archive { catch_up.for_archive() } else { catch_up }.run());
         match select(zipnet_sim_node::run(world.clone(), checks, config, controls), select(failure, catch_up))
             .await
         {
@@ -236,11 +243,28 @@ impl Application {
     }
 }
 
+/// Adds live records to an archive's queue, until that fails.
+async fn fill_queue(
+    feed: Arc<Feed>,
+    queue: Arc<Mutex<Option<Queue>>>,
+    collector: Collector,
+    node: NodeId,
+) -> io::Error {
+    loop {
+        let live = feed.next_to_queue().await;
+        if let Err(error) = lock(&queue).as_mut().expect("only an archive gets any").add(&live) {
+            return error;
+        }
+        collector.look(node, now(), Seen::Read(&Read::Queued(live.record.log, live.record.round)));
+    }
+}
+
 struct Process {
     application: Application,
     world: SimWorld,
     params: RoundParams,
     writer: Option<Writer>,
+    queue: Arc<Mutex<Option<Queue>>>,
     feed: Arc<Feed>,
     /// How many of the feed's overflows were counted.
     overflows: u64,
@@ -285,6 +309,7 @@ impl Process {
             SimRuntime::sleep(SAVE).await;
             writer.sync()?;
             writer.prune(application.sizes.retention)?;
+            lock(&self.queue).iter_mut().try_for_each(|queue| queue.release(delivered))?;
             if let Err(mistake) = archive.audit(&entry) {
                 application.show(&Read::Mishandles(&mistake));
             }
@@ -323,8 +348,17 @@ impl Io for Process {
     }
 
     async fn fetch(&mut self, archive: usize, name: &str, _: Limits) -> Result<Vec<u8>, FetchError> {
+        let Some((_, archive)) = self.application.archives.get(archive) else {
+            return self
+                .application
+                .own
+                .as_ref()
+                .expect("only an archive has a queue")
+                .queue()
+                .get(name, &self.params);
+        };
         SimRuntime::sleep(REQUEST).await;
-        self.application.archives[archive].1.get(name, &self.params)
+        archive.get(name, &self.params)
     }
 
     async fn deliver(&mut self, item: Item) {

@@ -35,6 +35,7 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
     /// Delivers the records up to an authentic one, or reports them as missing.
     pub(super) async fn fill(&mut self, log: LogId, goal: Link) {
         while !self.has_reached(log, goal) {
+            self.archives.asks_once = false;
             let beyond = self.read_forward(log, Some(goal)).await;
             if self.has_reached(log, goal) {
                 break;
@@ -42,7 +43,7 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
             let anchor = beyond.anchor.unwrap_or(goal);
             let walk = self.walk(log, anchor).await;
             if matches!(walk.progress(), Progress::Needs(_)) {
-                beyond.lagging.into_iter().for_each(|source| self.archives.lags(source, log));
+                self.archives.lag(&beyond.lagging, log).await;
                 if self.retry().await {
                     continue;
                 }
@@ -93,8 +94,9 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
             .archives
             .live
             .is_some_and(|live| live == log || !(has_later_log || index.files(live).is_some()));
+        let is_queue = self.archives.queue() == Some(source);
         let Some(files) = index.files(log) else {
-            beyond.lagging.extend(is_growing.then_some(source));
+            beyond.lagging.extend((is_growing && !is_queue).then_some(source));
             self.archives.complain(source, &format!("it has no records of log {}", log.short()));
             return None;
         };
@@ -141,6 +143,9 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
             if goal.is_none() && (searched >= SEARCH_MAX.0 || missing >= SEARCH_MAX.1) {
                 return None;
             }
+        }
+        if is_queue {
+            return None;
         }
         beyond.is_final |= !is_growing && is_sound;
         if is_growing && newest < Some(last) && *files.end() <= size.file_of(last) {

@@ -126,8 +126,9 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
     /// otherwise have a reader repeat an older log.
     async fn between(&mut self, old: LogId) -> Vec<(LogId, Option<usize>)> {
         let (live, mut indexes) = (self.archives.live.unwrap_or_default(), Vec::new());
+        let queue = self.archives.queue();
         loop {
-            for source in self.archives.order() {
+            for source in self.archives.order().filter(|source| queue != Some(*source)) {
                 indexes.extend(self.archives.index(source).await.map(|index| (source, index)));
             }
             if !indexes.is_empty() || !self.retry().await {
@@ -136,6 +137,12 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
         }
         let lists = indexes.iter().filter_map(|(_, index)| index.between(old, live));
         let mut logs = lists.max_by_key(Vec::len).unwrap_or_default();
+        if let Some(queue) = queue
+            && let Some(index) = self.archives.index(queue).await
+        {
+            let earlier = index.logs.iter().map(|(log, _)| *log).take_while(|log| *log != live);
+            logs.extend(Vec::from_iter(earlier.filter(|log| !logs.contains(log))));
+        }
         logs.retain(|log| !self.cursors.contains_key(log));
         for ended in self.feed.trust(Trust::ended_logs) {
             let is_earlier = indexes.iter().any(|(_, index)| {
@@ -167,17 +174,19 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
             if let Some(end) = end.filter(|end| end.round >= self.cursor(log).start.round()) {
                 self.fill(log, end).await;
             }
-            let beyond = self.read_forward(log, None).await;
+            let mut beyond = self.read_forward(log, None).await;
             if let Some(anchor) = beyond.anchor {
                 // A later pass must not find it again, even if it was delivered as provisional.
                 self.cursor(log).provisional.retain(|known| *known != anchor);
                 self.fill(log, anchor).await;
                 continue;
             }
-            let is_whole = beyond.is_final && beyond.claimed < Some(self.cursor(log).tip().round());
-            if end.is_none() && !is_whole {
-                beyond.lagging.iter().for_each(|source| self.archives.lags(*source, log));
-                if self.retry().await {
+            let has_all = beyond.claimed < Some(self.cursor(log).tip().round());
+            self.archives.asks_once &= has_all;
+            beyond.is_final |= self.archives.asks_once;
+            if end.is_none() && !(beyond.is_final && has_all) {
+                beyond.is_final |= self.archives.lag(&beyond.lagging, log).await;
+                if !(beyond.is_final && has_all) && self.retry().await {
                     continue;
                 }
             }

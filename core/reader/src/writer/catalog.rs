@@ -20,10 +20,10 @@ use crate::{Position, Positions};
 /// The contents of an archive by its files. The stored index only gives the order of the logs.
 #[derive(Debug)]
 pub struct Catalog {
-    pub(super) store: Box<dyn Store>,
-    instance: String,
+    pub(crate) store: Box<dyn Store>,
+    pub(crate) instance: String,
     /// For logs that do not state theirs.
-    params: RoundParams,
+    pub(crate) params: RoundParams,
     /// Oldest first.
     pub(super) logs: Vec<Log>,
     unlisted: Vec<LogId>,
@@ -67,12 +67,6 @@ impl Catalog {
         }
         let folders = store.list("")?.into_iter().filter_map(|name| parse_log(&name));
         let mut unlisted: Vec<_> = folders.filter(|log| !listed.contains(log)).collect();
-        let is_foreign = |log: &&LogId| Instance::new(instance).is_ok_and(|it| it.is_foreign(**log));
-        if let Some(log) = unlisted.iter().find(is_foreign) {
-            return Err(io::Error::other(format!(
-                "its folder {log} belongs to another instance; move it away"
-            )));
-        }
         let mut catalog = Self {
             store,
             instance: instance.to_owned(),
@@ -81,6 +75,11 @@ impl Catalog {
             unlisted: Vec::new(),
             stored_index,
         };
+        if let Some(log) = unlisted.iter().find(|log| catalog.is_foreign(**log)) {
+            return Err(io::Error::other(format!(
+                "its folder {log} belongs to another instance; move it away"
+            )));
+        }
         for log in unlisted.iter().chain(&listed) {
             catalog.scan(*log)?;
         }
@@ -194,6 +193,10 @@ impl Catalog {
             self.logs.len() - 1
         });
         &mut self.logs[at]
+    }
+
+    pub(crate) fn is_foreign(&self, log: LogId) -> bool {
+        Instance::new(&self.instance).is_ok_and(|instance| instance.is_foreign(log))
     }
 
     pub(crate) const fn stored_index(&self) -> Option<&Index> {

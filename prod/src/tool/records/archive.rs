@@ -10,7 +10,8 @@ use clap::{Arg, ArgGroup, ArgMatches, Command};
 use tokio::task::block_in_place;
 use zipnet::{Config, Doubt, Reader};
 use zipnet_core::archive::Entry;
-use zipnet_reader::{Catalog, Delivered, Retention, Writer};
+use zipnet_reader::layout::QUEUE;
+use zipnet_reader::{Catalog, Delivered, Queue, Retention, Writer};
 use zipnet_transport::archive::Folder;
 use zipnet_transport::http::redacted;
 
@@ -85,9 +86,9 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     if verifies {
         return inspect::verify(folder, config).await;
     }
-    let failed = || format!("failed to write the archive in {}", folder.display());
+    let failed = || write_failure(folder);
     let mut asked = pin!(signals::termination()?);
-    let mut writer = open(folder, &config).with_context(failed)?;
+    let writer = open(folder, &config).with_context(failed)?;
     if reindexes {
         return inspect::list(folder);
     }
@@ -98,8 +99,11 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         terminal::to_stderr(&format!("note: resuming after {round} of log {}", log.short()));
         config = reader::resume(config, &positions);
     }
+    let queued = folder.join(QUEUE);
+    let queue = Queue::open(Box::new(Folder::unlocked(&queued)), writer.catalog())
+        .path_context("failed to read", &queued)?;
     let mut reader = tokio::select! {
-        reader = reader::connect(config, false) => reader?,
+        reader = reader::connect(config.archive_queue(&queued), false) => reader?,
         () = &mut asked => return Ok(0),
     };
     let counters = Arc::new(Counters::default());
@@ -117,12 +121,8 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     }
     let retention =
         Retention { age: matches.get_one("keep").copied(), rounds: matches.get_one("keep-rounds").copied() };
-    let store = |Delivered { record, note, params, .. }: &Delivered| {
-        let added = writer.add(Entry::new(record, note), params);
-        added.and_then(|()| writer.sync()).and_then(|()| writer.prune(retention)).with_context(failed)
-    };
     let outcome = tokio::select! {
-        outcome = follow(&mut reader, store, &counters, matches.get_flag("stop-at-gap")) => outcome,
+        outcome = follow(&mut reader, Files { folder, writer, queue, retention }, &counters, matches.get_flag("stop-at-gap")) => outcome,
         () = asked => Ok(()),
     };
     let is_behind = reader.node().is_some_and(|(_, feed)| feed.is_behind());
@@ -142,18 +142,49 @@ fn open(folder: &Path, config: &Config) -> io::Result<Writer> {
     Writer::new(catalog)
 }
 
+fn write_failure(folder: &Path) -> String {
+    format!("failed to write the archive in {}", folder.display())
+}
+
+/// Everything that a running archive writes.
+struct Files<'a> {
+    folder: &'a Path,
+    writer: Writer,
+    queue: Queue,
+    retention: Retention,
+}
+
+impl Files<'_> {
+    fn store(&mut self, delivered: &Delivered) -> io::Result<()> {
+        self.writer.add(Entry::new(&delivered.record, &delivered.note), &delivered.params)?;
+        self.writer.sync()?;
+        self.writer.prune(self.retention)?;
+        self.queue.release(delivered)
+    }
+}
+
 /// Stores records until the reader ends.
 async fn follow(
     reader: &mut Reader,
-    mut store: impl FnMut(&Delivered) -> Result<(), CliError>,
+    mut files: Files<'_>,
     counters: &Counters,
     stops_at_gap: bool,
 ) -> Result<(), CliError> {
     let mut last_doubt = None;
-    while let Some(item) = reader.next_delivered().await {
+    let (_, feed) = reader.node().expect("the reader is not offline");
+    let failed = || write_failure(files.folder);
+    loop {
+        let item = tokio::select! {
+            item = reader.next_delivered() => item,
+            live = feed.next_to_queue() => {
+                block_in_place(|| files.queue.add(&live)).with_context(failed)?;
+                continue;
+            }
+        };
+        let Some(item) = item else { return Ok(()) };
         match item {
             Ok(delivered) => {
-                block_in_place(|| store(&delivered))?;
+                block_in_place(|| files.store(&delivered)).with_context(failed)?;
                 if delivered.confirmed {
                     counters.count_record(delivered.record.round);
                 }
@@ -170,5 +201,4 @@ async fn follow(
             }
         }
     }
-    Ok(())
 }

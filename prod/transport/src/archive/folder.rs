@@ -22,7 +22,7 @@ pub struct Folder {
 }
 
 impl Folder {
-    /// For reading, also while a writer runs.
+    /// For reading, also while a writer runs, or for a subfolder of a locked one.
     #[must_use]
     pub fn unlocked(path: &Path) -> Self {
         Self { path: path.to_owned(), _lock: None }
@@ -69,7 +69,7 @@ impl Store for Folder {
         let parent = path.parent().unwrap_or(&self.path);
         if !parent.exists() {
             fs::create_dir(parent)?;
-            File::open(&self.path)?.sync_all()?;
+            File::open(parent.join(".."))?.sync_all()?;
         }
         let mut file = File::create(&temporary)?;
         file.write_all(bytes)?;
@@ -91,7 +91,11 @@ impl Store for Folder {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        optional(fs::remove_file(self.path.join(name))).map(drop)
+        let path = self.path.join(name);
+        match if path.is_dir() { fs::remove_dir(path) } else { fs::remove_file(path) } {
+            Err(reason) if reason.kind() == io::ErrorKind::DirectoryNotEmpty => Ok(()),
+            removed => optional(removed).map(drop),
+        }
     }
 }
 

@@ -10,7 +10,7 @@ use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::Record;
 use zipnet_properties::remembered::Remembering;
 use zipnet_reader::FetchError;
-use zipnet_reader::layout::{INDEX, PARTIAL, SEALED, file_name};
+use zipnet_reader::layout::{INDEX, PARTIAL, QUEUE, SEALED, file_name};
 use zipnet_scenarios_format::words::{Hosting, Metric};
 use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_world::random::Random;
@@ -111,6 +111,11 @@ impl Archive {
                 return unavailable("status 429", Some(THROTTLE));
             }
             _ => state.server.busy_until = now().after(THROTTLE),
+        }
+        if let Some((QUEUE, name)) = name.split_once('/')
+            && let Some(queue) = state.queue.as_ref().filter(|_| state.server.hosting != Hosting::Stale)
+        {
+            return queue.get(name, params);
         }
         let answer = state.answer(name, params);
         let stored = state.files.get(name).map(|stored| &stored.bytes);
