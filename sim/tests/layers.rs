@@ -1,4 +1,4 @@
-//! Which crates may depend on which. The compiler enforces the layers within these limits.
+//! Which crates may depend on which, and which state the tasks of a node may share.
 
 use std::collections::BTreeSet;
 
@@ -73,4 +73,38 @@ fn the_simulated_node_depends_on_no_unoptimized_crate() {
         };
         assert!(!node.lines().any(|line| line.starts_with(&prefix)), "the node depends on {package}");
     }
+}
+
+#[test]
+fn all_state_that_tasks_share_is_documented() {
+    let page = std::fs::read_to_string(root().join("docs/internals/architecture.md")).unwrap();
+    let shared =
+        r"(?m)^(?: *(?:pub\S* (?:\S+\) )?)?(\w+): |\S* ?struct (\w+)).*(?:Mutex<|Lock<|Atomic[A-Z]\w+[>,)])";
+    let (shared, core) = (regex_lite::Regex::new(shared).unwrap(), root().join("core"));
+    let (mut paths, mut found) =
+        (Vec::from(["link", "node", "reader"].map(|name| core.join(name).join("src"))), 0);
+    while let Some(path) = paths.pop() {
+        if ["tests", "sample", "memory", "interleavings"]
+            .iter()
+            .any(|name| path.file_stem().unwrap() == *name)
+        {
+            continue;
+        } else if let Ok(entries) = path.read_dir() {
+            paths.extend(entries.map(|entry| entry.unwrap().path()));
+            continue;
+        }
+        let (text, file) =
+            (std::fs::read_to_string(&path).unwrap(), path.strip_prefix(&core).unwrap().display());
+        for field in shared.captures_iter(text.split("\nmod tests {").next().unwrap()) {
+            let name = field.get(1).or(field.get(2)).unwrap().as_str();
+            let is_listed =
+                |row: &str| row.contains(&format!("`{file}`")) && row.contains(&format!("`{name}`"));
+            assert!(
+                page.lines().any(is_listed),
+                "docs/internals/architecture.md does not list `{name}` of {file}"
+            );
+            found += 1;
+        }
+    }
+    assert!(found > 20, "only {found} fields were found");
 }

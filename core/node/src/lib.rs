@@ -23,6 +23,9 @@ pub mod kinds;
 #[cfg(test)]
 mod memory;
 pub mod metrics;
+#[cfg(test)]
+#[path = "../../link/src/sample/no_link.rs"]
+mod no_link;
 pub mod node;
 mod relay;
 #[cfg(test)]

@@ -18,6 +18,8 @@ use redb::{ReadableTable, TableDefinition, WriteTransaction};
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::types::id::RaftId;
 
+#[cfg(test)]
+use self::interleavings::lock;
 use super::codec;
 use super::database::{Database, META, meta, stored_entry};
 use super::types::{Entry, LogId, Payload, Types, Vote, command_len, term};
@@ -25,7 +27,11 @@ use super::{Event, OnEvent, OpenError};
 use crate::integrity::existing_table;
 use crate::tuning::{Tuning, count};
 use crate::world::World;
+#[cfg(not(test))]
 use zipnet_link::host::lock;
+
+#[cfg(test)]
+mod interleavings;
 
 /// The name of the log file in the state folder.
 pub const FILE: &str = "log.redb";
