@@ -28,6 +28,9 @@ use zipnet_link::host::lock;
 use super::*;
 use crate::trust::Trust;
 
+mod damage;
+mod queue;
+
 const INSTANCE: &str = "acme.test";
 const PINNED: u8 = 1;
 const RETIRED: u8 = 2;
@@ -158,6 +161,8 @@ fn archive<'a>(records: impl IntoIterator<Item = &'a Delivered>) -> Files {
 #[derive(Default)]
 struct World {
     archives: Vec<Files>,
+    /// The reader is an archive, whose queue is the last of them.
+    is_archive: bool,
     spacing: Duration,
     /// How long each of the first archives takes for a file.
     delays: Vec<Duration>,
@@ -222,7 +227,8 @@ impl World {
             feed.report(&Report::RecordSeen { record, digest, confirmed, note });
         }
         feed.close();
-        CatchUp::new(&settings, feed, &mut *self, Strict).run().now_or_never().unwrap();
+        let (is_archive, reader) = (self.is_archive, CatchUp::new(&settings, feed, &mut *self, Strict));
+        if is_archive { reader.for_archive() } else { reader }.run().now_or_never().unwrap();
         core::mem::take(&mut self.items).join(" ")
     }
 }
@@ -370,95 +376,6 @@ fn provisional_records_neither_move_an_archive_nor_delete_from_it() {
         writer.prune(Retention { age: Some(Duration::ZERO), rounds: Some(1) }).unwrap();
         assert_eq!(writer.catalog().positions().unwrap().current(), Some(genuine[1].position()));
         assert_eq!(writer.catalog().index().files(LogId([1; 32])), Some(0..=0));
-    }
-}
-
-/// What `zipnet archive --verify` finds.
-fn verify(files: &Files) -> Verdict {
-    let store = Box::new(Memory::from(files.clone()));
-    let mut verification = Verification::new(&Catalog::open(store, INSTANCE, params()).unwrap()).unwrap();
-    let settings = Settings { pins: [key(PINNED).peer()].into(), ..settings(params(), &[], 1) };
-    let mut world = World::new([files.clone()]);
-    let reader = CatchUp::new(&settings, Arc::new(Feed::new(&settings)), &mut world, Strict);
-    reader.run_offline(None).now_or_never().unwrap();
-    world.records.iter().for_each(|record| verification.record(record));
-    verification.conclude()
-}
-
-#[test]
-fn no_bit_of_a_length_can_flip_unnoticed_or_cost_a_byte() {
-    let log = pinned(1, 1..=4);
-    let (whole, id) = (archive(&log[..3]), log[0].record.log);
-    let name = layout::file_name(id, 0, layout::PARTIAL);
-    assert_eq!(verify(&whole).failure(), None);
-    let mut start = HEADER.len();
-    for record in &log[..3] {
-        let len = Entry::new(&record.record, &record.note).as_bytes().len();
-        // The last length makes the record take in all that follows it.
-        let flipped = (0..32).map(|bit| (len - 4) ^ (1 << bit));
-        for length in flipped.chain(Some(whole[&name].len() - start - 4).filter(|rest| *rest != len - 4)) {
-            let mut files = whole.clone();
-            let length = u32::try_from(length).unwrap().to_le_bytes();
-            files.get_mut(&name).unwrap()[start..start + 4].copy_from_slice(&length);
-            assert!(verify(&files).flaws[0].starts_with(&name), "{length:?} at {start}");
-            let restarted = Memory::from(files.clone());
-            restarted.write(&log);
-            assert_eq!(restarted.files()[&layout::damaged_name(id, 0, 0)], files[&name]);
-            assert_eq!(verify(&restarted.files()).failure(), None);
-        }
-        start += len;
-    }
-}
-
-#[test]
-fn a_torn_record_is_only_noted_and_no_copy_replaces_another() {
-    let (log, memory) = (pinned(1, 1..=2), Memory::default());
-    let (id, mut torn) = (log[0].record.log, Vec::new());
-    let name = layout::file_name(id, 0, layout::PARTIAL);
-    memory.write(&log);
-    let (first, whole) = (archive(&log[..1])[&name].len(), memory.files()[&name].clone());
-    for len in [first + 2, first + 4, first + 40, whole.len() - 1] {
-        memory.replace(&name, &whole[..len]).unwrap();
-        let verdict = verify(&memory.files());
-        assert_eq!((verdict.failure(), verdict.notes.len()), (None, 1), "{len}");
-        memory.write(&log[1..]);
-        torn.push(whole[..len].to_vec());
-    }
-    assert_eq!(
-        Vec::from_iter((0..4).map(|count| memory.files()[&layout::damaged_name(id, 0, count)].clone())),
-        torn
-    );
-}
-
-#[test]
-fn files_that_contradict_each_other_fail_the_verification() {
-    let log = pinned(1, [1, 2, 1024, 1025]);
-    let (whole, id) = (archive(&log), log[0].record.log);
-    let [sealed, partial] =
-        [(0, layout::SEALED), (1, layout::PARTIAL)].map(|(at, it)| layout::file_name(id, at, it));
-    let index = |files| format!("{HEADER}instance {INSTANCE}\n{id} {files}\n").into_bytes();
-    let two = archive(&log[..2]).remove(&layout::file_name(id, 0, layout::PARTIAL));
-    // A misdirected write covers the length and the beginning of the first record.
-    let overwritten = two.clone().map(|mut bytes| {
-        bytes[HEADER.len()..][..8].copy_from_slice(&[0, 0, 1, 0, 255, 255, 255, 255]);
-        bytes
-    });
-    let (sealed, partial) = (sealed.as_str(), partial.as_str());
-    let cases = [
-        (vec![(layout::INDEX, Some(index("0 0")))], "does not match the files"),
-        (vec![(layout::INDEX, Some(index("1 1")))], "does not match the files"),
-        (vec![(layout::INDEX, Some(index("0 0"))), (partial, None), (sealed, two)], "it is truncated"),
-        (vec![(sealed, Some([&whole[sealed][..], &[1]].concat()))], "it is truncated"),
-        (vec![(sealed, overwritten)], "it is damaged"),
-    ];
-    for (changes, expected) in cases {
-        let mut files = whole.clone();
-        for (name, bytes) in changes {
-            files.remove(name);
-            files.extend(bytes.map(|bytes| (name.to_owned(), bytes)));
-        }
-        let verdict = verify(&files);
-        assert!(verdict.failure().is_some_and(|it| it.contains(expected)), "{expected}: {verdict:?}");
     }
 }
 
