@@ -3,7 +3,7 @@
 //! No certificate is parsed. The handshake proves that the peer holds its key; the hello exchange that follows decides
 //! whether to admit it.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{AlwaysResolvesClientRawPublicKeys, Resumption};
@@ -102,7 +102,9 @@ fn raw_key(certificate: &CertificateDer<'_>) -> Option<[u8; 32]> {
 }
 
 fn algorithms() -> WebPkiSupportedAlgorithms {
-    provider().signature_verification_algorithms
+    static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> =
+        LazyLock::new(|| provider().signature_verification_algorithms);
+    *ALGORITHMS
 }
 
 /// Accepts every ed25519 key whose owner signs the handshake.
