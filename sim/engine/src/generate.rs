@@ -14,7 +14,7 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use litemap::LiteMap;
-use zipnet_facts::variable::MAX_ABSENT;
+use zipnet_facts::variable::{MAX_ABSENT, REQUIRE_COUNTERSIGNATURES};
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::{Place, Step};
@@ -192,6 +192,8 @@ struct Committee {
     turns: Vec<attacks::Turn>,
     /// Whether the servers' floor follows their lists, so that a client that leaves must be taken off them.
     counts_absent: bool,
+    /// Whether clients require countersignatures, which only a link from each server to the aggregator carries.
+    needs_countersignatures: bool,
     /// The numbers of the nodes that belong to the instance, by role, and whether each is up.
     up: LiteMap<(Role, u32), bool>,
     /// The nodes that can be added.
@@ -240,6 +242,7 @@ impl Committee {
             features: Features::default(),
             turns: Vec::new(),
             counts_absent: main.env_of(Role::Server).get(MAX_ABSENT).is_some(),
+            needs_countersignatures: main.env_of(Role::Client).get(REQUIRE_COUNTERSIGNATURES).is_some(),
             relays: members.iter().copied().filter(is_relay).collect(),
             readers: members.iter().copied().filter(reads).collect(),
             resuming: members.iter().copied().filter(|(role, number)| main.resumes(*role, *number)).collect(),
@@ -531,14 +534,17 @@ impl Committee {
         let Some(aggregator) = self.an_aggregator() else { return false };
         self.settle();
         let (server, aggregator) = (name(server), name(aggregator));
-        self.step(
-            "sever",
-            &format!("{server} and {aggregator} cannot reach each other: rounds continue."),
-            &format!(
-                "do.partition = {{ node = \"{server}\", from = \"{aggregator}\" }}\n\
-                 until.rounds-finalized = {{ count = 3, within = \"180s\" }}"
-            ),
+        let (cut, text) = (
+            format!("{{ node = \"{server}\", from = \"{aggregator}\" }}"),
+            format!("{server} and {aggregator} cannot reach each other"),
         );
+        if self.needs_countersignatures {
+            self.pausing("sever", &format!("{text}."), &format!("{{ partition = {cut} }}"));
+        } else {
+            let body =
+                format!("do.partition = {cut}\nuntil.rounds-finalized = {{ count = 3, within = \"180s\" }}");
+            self.step("sever", &format!("{text}: rounds continue."), &body);
+        }
         self.is_cut = true;
         true
     }

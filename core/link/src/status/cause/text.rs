@@ -250,7 +250,7 @@ impl fmt::Display for Cause {
                 f,
                 "this client skips rounds because it sets ZIPNET_REQUIRE_COUNTERSIGNATURES: round {round} has \
                  no valid countersignature of {}; check that these servers and the aggregator run a release \
-                 that sends them. If they do, a host may be forging its guest's signatures",
+                 that sends them, and are linked. If so, a host may be forging its guest's signatures",
                 names(missing)
             ),
             Self::RelayUnused(unaccepted_by) => match unaccepted_by.first() {
