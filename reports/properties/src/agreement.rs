@@ -7,6 +7,7 @@ use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
+use super::faults::Majority;
 use super::recent::Recent;
 use super::{Property, Seen, Subject};
 
@@ -17,6 +18,7 @@ pub struct Agreement {
     outputs: Recent<(LogId, Round), (Digest, String)>,
     /// By record: its header, participant count and roster, as first reported.
     contents: Recent<Digest, (Digest, u32, Vec<PeerId>)>,
+    majority: Majority,
     cases: u64,
 }
 
@@ -30,7 +32,7 @@ impl Property for Agreement {
     }
 
     fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        if subject.liar {
+        if self.majority.may_have_forged(subject, seen) || subject.liar {
             return Ok(());
         }
         let (log, round, record) = match seen.fact() {
@@ -123,5 +125,18 @@ mod tests {
         assert_eq!(judge.cannot_tell(), Some("no record was reported"));
         judge.fact("client-1", record(1, Digest::default()).seen()).expect("the first output");
         assert_eq!(judge.cannot_tell(), None);
+    }
+
+    #[test]
+    fn only_a_byzantine_majority_explains_a_forged_record_and_only_a_provisional_one() {
+        let (mut judge, forged) = (Judge::new(Agreement::default()), record(1, Digest([9; 32])));
+        judge.fact("server-1", record(1, Digest::default()).finalized()).expect("the genuine record");
+        let (log, round, record) = (forged.0.log, forged.0.round, forged.0.digest());
+        for (server, is_majority) in [("server-1", false), ("server-2", true)] {
+            judge.see(server, Seen::Deviates).expect("it is Byzantine");
+            let provisional = Fact::RecordSeen { log, round, record, participants: 0, confirmed: false };
+            assert_eq!(judge.fact("client-1", provisional).is_ok(), is_majority);
+        }
+        judge.fact("client-1", forged.seen()).expect_err("it is confirmed");
     }
 }

@@ -10,6 +10,7 @@ use zipnet_core::types::id::{Digest, LogId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::{Fact, RoundEnd};
 
+use super::faults::Majority;
 use super::recent::Recent;
 use super::{Property, Seen, Subject};
 
@@ -30,26 +31,33 @@ pub struct ChainOfRecords {
     unverified: LiteMap<usize, Digest>,
     /// The nodes whose start was observed.
     started: BTreeSet<usize>,
-    /// By reader: the rounds whose records it has shown, in the log of the last one.
-    shown: LiteMap<usize, (LogId, BTreeSet<Round>)>,
+    /// By reader: the rounds whose records it has shown, in the log of the last one, and whether they may be forged.
+    shown: LiteMap<usize, (LogId, BTreeMap<Round, bool>)>,
     /// Whether facts are missing, because they were lost or a process started before the observation did.
     missing: bool,
+    majority: Majority,
     cases: u64,
 }
 
 impl ChainOfRecords {
     /// Checks the order in which a reader shows records. It may show a record again when that is confirmed.
-    fn shown(&mut self, subject: &Subject, log: LogId, round: Round) -> Result<(), String> {
+    fn shown(
+        &mut self,
+        subject: &Subject,
+        log: LogId,
+        round: Round,
+        may_be_forged: bool,
+    ) -> Result<(), String> {
         let Some((of, shown)) = self.shown.get_mut(&subject.node) else { return Ok(()) };
         if *of != log {
-            (*of, *shown) = (log, BTreeSet::new());
+            (*of, *shown) = (log, BTreeMap::new());
         }
-        match shown.last() {
-            Some(last) if *last > round && !shown.contains(&round) => {
+        match shown.iter().rfind(|(_, may_be_forged)| !**may_be_forged) {
+            Some((last, _)) if *last > round && !shown.contains_key(&round) => {
                 Err(format!("{} shows the record of {round} after that of {last}", subject.name))
             }
             Some(_) | None => {
-                shown.insert(round);
+                shown.insert(round, may_be_forged);
                 Ok(())
             }
         }
@@ -104,6 +112,7 @@ impl Property for ChainOfRecords {
     }
 
     fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+        let may_be_forged = self.majority.may_have_forged(subject, seen);
         if let Seen::Started(start) = seen {
             self.started.insert(subject.node);
             self.shown.remove(&subject.node);
@@ -120,7 +129,9 @@ impl Property for ChainOfRecords {
                 self.told.remove(&subject.node);
                 self.missing = true;
             }
-            Some(Fact::RecordSeen { log, round, .. }) => return self.shown(subject, *log, *round),
+            Some(Fact::RecordSeen { log, round, .. }) => {
+                return self.shown(subject, *log, *round, may_be_forged);
+            }
             // After these, the node skips records without reporting them.
             Some(Fact::Restored { .. } | Fact::SnapshotInstalled { .. } | Fact::LogYielded { .. }) => {
                 self.told.remove(&subject.node);

@@ -1,10 +1,12 @@
 //! Tracks the active faults, for the properties that apply only in their absence.
 
 use core::time::Duration;
+use std::collections::BTreeSet;
 
 use litemap::LiteMap;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::time::Time;
+use zipnet_facts::Fact;
 
 use super::{Seen, Subject};
 
@@ -78,6 +80,29 @@ impl Faults {
     /// Whether a fault affects a node, or did less than `recovery` ago.
     pub(super) fn affected_within(&self, node: usize, recovery: Duration, now: Time) -> bool {
         self.active.contains_key(&node) || self.changed.get(&node).is_some_and(|at| now < at.after(recovery))
+    }
+}
+
+/// Whether Byzantine nodes have had the keys of a majority of a roster. Only then can they forge a provisional record.
+#[derive(Debug, Default)]
+pub(super) struct Majority {
+    byzantine: BTreeSet<PeerId>,
+    roster: Vec<PeerId>,
+    is_byzantine: bool,
+}
+
+impl Majority {
+    /// Returns whether this is the report of a provisional record that may be forged.
+    pub(super) fn may_have_forged(&mut self, subject: &Subject, seen: Seen<'_>) -> bool {
+        match seen {
+            Seen::Deviates | Seen::LeaksKey => _ = self.byzantine.insert(subject.peer),
+            Seen::Fact(Fact::RoundFinalized { end }) => self.roster.clone_from(&end.servers),
+            Seen::Fact(Fact::RecordSeen { confirmed: false, .. }) => return self.is_byzantine,
+            _ => return false,
+        }
+        self.is_byzantine |=
+            2 * self.roster.iter().filter(|it| self.byzantine.contains(it)).count() > self.roster.len();
+        false
     }
 }
 

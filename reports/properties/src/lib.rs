@@ -182,6 +182,8 @@ pub enum Seen<'a> {
     AllowsClients(&'a BTreeSet<PeerId>),
     /// The node's `ZIPNET_STRANGERS_MAX` has no room for all nodes of the scenario.
     Cramped,
+    /// Byzantine nodes have the identity key of this server, which itself stays honest.
+    LeaksKey,
     /// The node has exceeded this peer's limit on bytes per second.
     Throttled(PeerId),
     /// A process that has just started lets peers read without attestation evidence.
@@ -350,6 +352,7 @@ impl<'a> Seen<'a> {
             | Self::AllowsServers(_)
             | Self::AllowsClients(_)
             | Self::Cramped
+            | Self::LeaksKey
             | Self::Throttled(_)
             | Self::ExemptsReaders
             | Self::Expires(_)

@@ -302,6 +302,9 @@ impl Site for Machines {
         let random = self.simulation.random(&format!("lies {node}"));
         self.get(node).liar.deviate(deviation, other.map(|other| &self.get(other).liar), &random);
         self.send_unprompted(node, deviation);
+        if deviation == Deviation::LeakIdentityKey {
+            self.collector.look(node, self.simulation.now(), Seen::LeaksKey);
+        }
         let lies = self.get(node).liar.is_lying();
         self.collector.lies(node, self.simulation.now(), lies);
         Ok(lies)

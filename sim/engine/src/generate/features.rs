@@ -309,6 +309,7 @@ mod tests {
             "away",
             "serve",
             "end-logs",
+            "forge",
             "resume",
             "unlisted",
             "republish",

@@ -49,6 +49,29 @@ impl Committee {
             }
             self.pausing("resume", &format!("{} resumes.", name(node)), &acts);
         }
+        if is_last && self.operators.is_some() && !self.is_pinned && self.random.fork("forgery").permille(300)
+        {
+            self.forge_records();
+        }
+    }
+
+    /// With the keys of all servers but one, the aggregators sign the next rounds in advance.
+    fn forge_records(&mut self) {
+        self.settle();
+        let (servers, aggregators) = (names(&self.servers()[1..]), names(&self.aggregators()));
+        let lie =
+            |nodes: &str, deviation| format!("{{ lie = {{ node = {nodes}, deviation = \"{deviation}\" }} }}");
+        // Clients and relays keep the forged records until the log has passed their rounds.
+        let acts = [
+            lie(&servers, "leak-identity-key"),
+            lie(&aggregators, "forge-next-records"),
+            "{ wait = { for = \"15s\" } }".to_owned(),
+            lie(&aggregators, "honest"),
+            lie(&servers, "honest"),
+        ];
+        let body =
+            format!("do = [{}]\nuntil.rounds-finalized = {{ count = 16, within = \"5m\" }}", acts.join(", "));
+        self.step("forge", "The aggregators forge provisional records of the next rounds.", &body);
     }
 
     /// Records stay provisional for a while. A reader may lose power meanwhile.
