@@ -33,6 +33,7 @@ const FIXTURES: &[(Format<'_>, u32, &str)] = &[
     (formats::DESCRIPTOR, 1, "prod/tests/fixtures/descriptor-1.json"),
     (formats::DESCRIPTOR, 2, "prod/tests/fixtures/descriptor-2.json"),
     (formats::STATEMENT, 1, "prod/tests/fixtures/statement-1.json"),
+    (formats::HISTORY, 1, "prod/tests/fixtures/history-1.json"),
     (formats::SCENARIO, 1, "prod/tests/fixtures/8f9bb1c/schemas/scenario.v1.json.gz"),
     (formats::SCENARIO, 1, "sim/tests/fixtures/d345382/scenarios"),
     (formats::SCENARIO, 1, "sim/tests/fixtures/8f9bb1c/scenarios"),

@@ -119,15 +119,54 @@ fn a_reader_keeps_its_earlier_positions_and_statements() {
     tail(3, "1s").assert_stderr("has replaced log");
     assert_eq!(read(&earlier), text("3998179a/expected/changed/logs.txt"));
 
-    // The statement from before the rotation confirms the first records.
-    let mut records = records();
+    // The statement from before the rotation is kept, but only a history confirms the first records.
+    assert_eq!(read(state.join("statements")), read(stored("state/tail/statements")));
+    let records = records();
     assert_eq!(records[0]["confirmed"], false);
     let [log, start] = ["log", "previous"].map(|field| records[0][field].as_str().unwrap());
     fs::write(&position, format!("{log}:r0:{start}\n")).unwrap();
-    for record in &mut records {
-        record["confirmed"] = true.into();
-    }
-    assert_contains(&json_lines(&tail(records.len(), "10m").assert_code(0).stdout).into(), &records.into());
+    let again = json_lines(&tail(records.len() - 2, "10m").assert_code(0).stdout);
+    assert_contains(&again[..10].into(), &records[..10].into());
+}
+
+#[test]
+fn a_history_confirms_the_rounds_before_the_rotation_and_no_later_list_extends_it() {
+    let scratch = tempfile::tempdir().unwrap();
+    let [archive, previous, until] =
+        ["archive", "previous", "until"].map(|it| scratch.path().join(it).display().to_string());
+    unpack(stored("archive"), Path::new(&archive));
+    fs::write(&previous, read(stored("state/tail/statements")).lines().last().unwrap()).unwrap();
+    let (key, log) =
+        (stored("deployment/offline/operator-1.key"), records()[0]["log"].as_str().unwrap().to_owned());
+    let sign = |rounds: &str| {
+        fs::write(&until, rounds).unwrap();
+        zipnet(&[
+            "descriptor",
+            "history",
+            "--key",
+            &key,
+            "--previous",
+            &previous,
+            "--until",
+            &until,
+            "--to",
+            &archive,
+        ])
+    };
+    let verify = || with_descriptor(&["archive", &archive, "--verify"]);
+    verify().assert_code(0).assert_stderr("an archive needs history/290932b810");
+
+    sign("\n").assert_code(1).assert_stderr("is empty");
+    sign("r2\n").assert_code(1).assert_stderr("line 1 of");
+    let path = sign(&format!("\u{feff}{log}:r2\r\n\r\n")).assert_code(0).stdout.trim().to_owned();
+    sign(&output("zipnet", &["archive", &archive, "--list"]))
+        .assert_code(1)
+        .assert_stderr("already ends at r2");
+    assert_eq!(read(&path), text("history-1.json"));
+    assert!(verify().assert_code(0).stdout.contains("18 confirmed, 0 provisional"));
+
+    fs::write(&path, read(&path).replace("\": 2", "\": 9")).unwrap();
+    verify().assert_code(1).assert_stderr("it was changed after it was signed");
 }
 
 /// Gives a node the descriptor and its secrets.

@@ -346,6 +346,8 @@ words! {
         ForgeFutureRecords = "forge-future-records",
         /// An aggregator uses leaked identity keys to add provisional records of the rounds that come next.
         ForgeNextRecords = "forge-next-records",
+        /// A server or an aggregator passes on no operator's statement.
+        WithholdStatements = "withhold-statements",
         /// An aggregator folds repeats without one of their participants, and a server accepts such aggregates.
         DropFromRepeats = "drop-from-repeats",
         /// An aggregator withholds the headers of some repeats from one client each.
@@ -609,6 +611,7 @@ impl Deviation {
             | Self::ForgeOutcomes
             | Self::ForgeFutureRecords
             | Self::ForgeNextRecords
+            | Self::WithholdStatements
             | Self::DropFromRepeats
             | Self::WithholdRepeats
             | Self::WithholdRecords

@@ -442,6 +442,11 @@ impl Liar {
                 let replayed = self.recorded.approvals_after(identity.peer(), &message);
                 return [vec![(channel, message)], replayed].concat();
             }
+            if (shared.deviation, channel) == (Deviation::WithholdStatements, Channel::Control)
+                && frame(&message).is_some_and(|frame| frame.name() == "statement")
+            {
+                return Vec::new();
+            }
             if stranger::is_one(shared.deviation) {
                 return shared.stranger.says(shared.deviation, to, channel, &message);
             }

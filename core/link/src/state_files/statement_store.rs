@@ -7,8 +7,8 @@ use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
 use zipnet_facts::ExitCode;
 
-use crate::config::Config;
 use crate::config::descriptor::{STATEMENTS_FILE, parse_statement, statement_line};
+use crate::config::{Config, Part};
 use crate::control::Exit;
 use crate::host::{Files, Host, with_files};
 
@@ -21,8 +21,8 @@ pub(crate) struct Statements {
     pub(crate) saving: Option<Operators>,
     /// Includes those that are not stored yet.
     pub(crate) newest: Operators,
-    /// Stored under another descriptor. They are kept in case it is used again.
-    foreign: Vec<Statement>,
+    /// Stored under another descriptor, which may be used again, or a reader's superseded ones, which release 0.1.1 uses.
+    unused: Vec<Statement>,
     /// The sequence numbers that servers and aggregators have reported.
     pub(crate) reported: BTreeMap<PeerId, BTreeMap<PeerId, u64>>,
     /// Set when a peer reports a newer statement, until this node has caught up.
@@ -46,14 +46,16 @@ impl Statements {
             current: descriptor.operators.clone(),
             saving: None,
             newest: descriptor.operators.clone(),
-            foreign: Vec::new(),
+            unused: Vec::new(),
             reported: BTreeMap::new(),
             catch_up_until: None,
         };
         for line in text.lines().filter(|line| !line.trim().is_empty()) {
             let statement = parse_statement(line).map_err(|why| unreadable(why.to_string()))?;
-            if statements.newest.merge(statement.clone(), host.checks()).is_err() {
-                statements.foreign.push(statement);
+            let is_foreign = statements.newest.merge(statement.clone(), host.checks()).is_err();
+            let is_superseded = statements.newest.held().all(|held| *held != statement);
+            if is_foreign || is_superseded && matches!(config.part, Part::Reader(_)) {
+                statements.unused.push(statement);
             }
         }
         statements.current = statements.newest.clone();
@@ -90,7 +92,7 @@ impl Statements {
     }
 
     pub(crate) fn text(&self) -> String {
-        self.newest.held().chain(&self.foreign).map(statement_line).collect()
+        self.newest.held().chain(&self.unused).map(statement_line).collect()
     }
 
     /// A warning for each operator that has two statements in force.

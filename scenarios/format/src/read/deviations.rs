@@ -73,7 +73,7 @@ pub(super) fn lacks(
         D::SingleParticipant | D::ForgeParticipants | D::DropFromRepeats => {
             (is_aggregator || is_server && has(Role::Aggregator, &[deviation]), "an aggregator")
         }
-        D::ForgeOutcomes | D::ForgeFutureRecords | D::ForgeNextRecords => {
+        D::ForgeOutcomes | D::ForgeFutureRecords | D::ForgeNextRecords | D::WithholdStatements => {
             (is_aggregator || is_server, "an aggregator or a server")
         }
         D::StageRounds => (is_aggregator || key_is_used, "an aggregator"),
