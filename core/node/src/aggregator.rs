@@ -290,8 +290,9 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for AggregatorDriver<W, C
         entry.quote = quotes::of_hello(evidence, question);
     }
 
-    fn sends_batches(&self, peer: &PeerId) -> bool {
-        self.relays.contains(peer)
+    /// A relay sends its clients' bundles, and a server the whole registry.
+    fn sends_batches(&self, node: &Node<W, C>, peer: &PeerId, role: Role) -> bool {
+        self.relays.contains(peer) || role == Role::Server && self.vouches(node, peer, role)
     }
 
     fn unlinked(&mut self, _: &Node<W, C>, gone: &Gone) {

@@ -181,7 +181,7 @@ pub enum Check {
     NoiseCounted,
     /// A confirmed record replaces the provisional ones that contradict it.
     ConfirmedPrevails,
-    /// A client's size and rate limits do not apply to a relay or an aggregator, which send batches.
+    /// A client's size and rate limits do not apply to the servers, aggregators and relays that a node knows.
     BatchesAllowed,
     /// An operator's former servers confirm only the records of their time.
     TermsBounded,

@@ -969,7 +969,7 @@ words! {
         NoiseCounted = "noise-counted",
         /// A confirmed record replaces the provisional ones that contradict it.
         ConfirmedPrevails = "confirmed-prevails",
-        /// A client's size and rate limits do not apply to a relay or an aggregator, which send batches.
+        /// A client's size and rate limits do not apply to the servers, aggregators and relays that a node knows.
         BatchesAllowed = "batches-allowed",
         /// An operator's former servers confirm only the records of their time.
         TermsBounded = "terms-bounded",

@@ -116,7 +116,8 @@ pub trait Handshake<H: Host> {
     }
 
     /// Whether this peer sends the bundles of many clients at once, which exceeds the transport's limits for a client.
-    fn sends_batches(&self, _: &PeerId) -> bool {
+    /// Asked during the handshake, and then twice a second.
+    fn sends_batches(&self, _: &Endpoint<H>, _: &PeerId, _: Role) -> bool {
         false
     }
 

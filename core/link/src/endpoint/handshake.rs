@@ -66,9 +66,19 @@ impl<H: Host> Endpoint<H> {
         drop(H::Runtime::spawn(read(id, connection, self.inbox.arrivals.clone())));
     }
 
-    /// Moves peers that have become members or clients out of the quota for unregistered peers.
+    /// Moves peers that have become members or clients out of the quota and the limits for unregistered peers.
     pub(super) fn promote_connections(&mut self, driver: &dyn Driver<H>) {
         self.links.limits.promote(|peer| standing(driver, &self.members, peer));
+        for role in [Role::Server, Role::Aggregator] {
+            let unlimited = self.links.peers(role).filter(|peer| self.is_unlimited(driver, peer, role));
+            unlimited.filter_map(|peer| self.links.link(&peer)).for_each(|link| link.connection.trust());
+        }
+    }
+
+    /// Whether a peer is exempt from the transport's limits for a client.
+    fn is_unlimited(&self, driver: &dyn Driver<H>, peer: &PeerId, role: Role) -> bool {
+        self.is_proven(role)
+            || driver.sends_batches(self, peer, role) && self.host.checks().enforce(Check::BatchesAllowed)
     }
 
     /// Checks the peer's hello.
@@ -139,9 +149,7 @@ impl<H: Host> Endpoint<H> {
         let arrival =
             Arrival { connection: id, incarnation: hello.incarnation, succession: hello.succession, dialled };
         // The peer's first message may overtake its welcome, so this cannot wait until the link is up.
-        if self.is_proven(hello.role)
-            || driver.sends_batches(&peer) && self.host.checks().enforce(Check::BatchesAllowed)
-        {
+        if self.is_unlimited(driver, &peer, hello.role) {
             entry.connection.trust();
         }
         let known = self.standing(driver, &peer, hello.role);

@@ -162,7 +162,7 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for ServerDriver<W, C> {
         }
     }
 
-    fn sends_batches(&self, peer: &PeerId) -> bool {
+    fn sends_batches(&self, _: &Node<W, C>, peer: &PeerId, _: Role) -> bool {
         self.part.aggregators().chain(self.aggregator()).any(|aggregator| aggregator == *peer)
     }
 
