@@ -163,7 +163,8 @@ impl Committee {
 
     pub(super) fn allow(&self, nodes: &[(Role, u32)], except: Option<(Role, u32)>) -> String {
         let clients = self.up.keys().copied().filter(|node| self.is_client(*node) && Some(*node) != except);
-        let (nodes, clients) = (names(nodes), names(&Vec::from_iter(clients)));
-        format!("{{ allow-clients = {{ node = {nodes}, clients = {clients} }} }}")
+        let clients = Some(Vec::from_iter(clients)).filter(|clients| !clients.is_empty());
+        let list = clients.map(|clients| format!(", clients = {}", names(&clients))).unwrap_or_default();
+        format!("{{ allow-clients = {{ node = {}{list} }} }}", names(nodes))
     }
 }
