@@ -25,6 +25,8 @@ const RETRIES: u32 = 3;
 /// A download that is not retried is abandoned for the next archive after this time, plus twice the duration of the
 /// slowest required download so far.
 const IMPATIENCE: Duration = Duration::from_secs(60);
+/// How long an archive waits for the index of another one, if it has probably missed nothing.
+const SHORT_WAIT: Duration = Duration::from_secs(3);
 /// The limits of the cache: its number of files, and its size in bytes without the newest file.
 const CACHE: (usize, usize) = (4, 32 << 20);
 /// The largest file that an archive can make a reader accept by claiming other round parameters.
@@ -44,8 +46,8 @@ pub(crate) struct Archives<I> {
     pub(crate) live: Option<LogId>,
     /// The round of the live record that the catch-up is trying to reach.
     pub(crate) live_round: Round,
-    /// Whether the last source is this archive's own queue, which is never awaited or blamed.
-    has_queue: bool,
+    /// For an archive, the source that is its own queue. The queues of the sources before it follow, in their order.
+    own_queue: Option<usize>,
     /// Nothing is retried, until there is a sign that records are missing.
     pub(crate) asks_once: bool,
     /// The source that is tried first: the last one that worked.
@@ -99,7 +101,7 @@ impl<I: Io> Archives<I> {
             wait: settings.archive_wait,
             live: None,
             live_round: Round(0),
-            has_queue: false,
+            own_queue: None,
             asks_once: false,
             preferred: 0,
             cache: VecDeque::new(),
@@ -110,17 +112,25 @@ impl<I: Io> Archives<I> {
         }
     }
 
-    pub(crate) const fn use_queue(&mut self) {
-        self.has_queue = true;
+    /// Makes the last source this archive's own queue, and adds the queues of the others.
+    pub(crate) fn use_queues(&mut self) {
+        self.own_queue = self.sources.len().checked_sub(1);
+        self.sources.extend((1..self.sources.len()).map(|_| Source::default()));
     }
 
-    pub(crate) fn queue(&self) -> Option<usize> {
-        self.sources.len().checked_sub(1).filter(|_| self.has_queue)
+    /// Whether this reader is an archive.
+    pub(crate) const fn has_queue(&self) -> bool {
+        self.own_queue.is_some()
     }
 
-    /// Whether there is none besides the queue.
+    /// A queue supplies records, but is usually absent, and says nothing about where a log ends.
+    pub(crate) fn is_queue(&self, source: usize) -> bool {
+        self.own_queue.is_some_and(|own| source >= own)
+    }
+
+    /// Whether there is none besides the own queue.
     pub(crate) fn is_empty(&self) -> bool {
-        self.sources.len() <= usize::from(self.has_queue)
+        self.own_queue.unwrap_or(self.sources.len()) == 0
     }
 
     pub(crate) fn is_foreign(&self, log: LogId) -> bool {
@@ -232,6 +242,9 @@ impl<I: Io> Archives<I> {
 
     /// An archive's copy of an operator's history, if it has one.
     pub(crate) async fn history(&mut self, source: usize, operator: PeerId) -> Option<&Option<History>> {
+        if self.is_queue(source) {
+            return Some(&None);
+        }
         if !self.sources[source].histories.contains_key(&operator) {
             let name = history_name(operator);
             // Some hosts answer a request for a missing file with their start page.
@@ -265,6 +278,9 @@ impl<I: Io> Archives<I> {
     /// A file, or why the archive has none. A failed request is repeated by itself, because an attempt that began again
     /// would spend a rate limit on the same first requests.
     async fn get(&mut self, source: usize, name: &str, bytes_max: u64) -> Option<Result<Vec<u8>, String>> {
+        let owner = self.own_queue.and_then(|own| source.checked_sub(own + 1));
+        let (source, name) =
+            owner.map_or_else(|| (source, name.to_owned()), |it| (it, format!("{QUEUE}/{name}")));
         let end = self.io.now().after(self.wait);
         let retries = match self.failures {
             // Another archive may answer at once.
@@ -272,7 +288,9 @@ impl<I: Io> Archives<I> {
             failures => failures.map_or(0, |(_, count)| count).saturating_add(RETRIES),
         };
         let mut limits = Limits::patient(bytes_max);
-        if retries == 0 {
+        if self.asks_once && name == INDEX {
+            limits.time = SHORT_WAIT;
+        } else if retries == 0 {
             limits.time = limits.time.min(IMPATIENCE + 2 * self.slowest);
         }
         for retry in 0..=retries {
@@ -284,7 +302,7 @@ impl<I: Io> Archives<I> {
                 self.io.sleep(not_before.since(now)).await;
             }
             let began = self.io.now();
-            let fetched = self.io.fetch(source, name, limits).await;
+            let fetched = self.io.fetch(source, &name, limits).await;
             let took = self.io.now().since(began);
             match fetched {
                 Ok(bytes) => {
@@ -314,7 +332,7 @@ impl<I: Io> Archives<I> {
     /// them wait like this one, and no other is unavailable.
     pub(crate) async fn lag(&mut self, sources: &[usize], log: LogId) -> bool {
         for source in sources {
-            if !(self.has_queue && self.waits_too(*source).await) {
+            if !(self.has_queue() && self.waits_too(*source).await) {
                 self.may_pass = true;
                 self.complain(
                     *source,
@@ -340,7 +358,7 @@ impl<I: Io> Archives<I> {
     }
 
     pub(crate) fn complain(&mut self, source: usize, cause: &str) {
-        if self.queue() != Some(source) {
+        if !self.is_queue(source) {
             self.warn("archive", format!("archive {}: {cause}", self.sources[source].name));
         }
     }

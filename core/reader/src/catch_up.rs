@@ -123,10 +123,10 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
     }
 
     /// The catch-up of an archive, whose own [`Queue`](crate::Queue) is the last of [`Settings::archives`]. It does not wait
-    /// for archives that wait themselves, one of which may be this one.
+    /// for archives that wait themselves, one of which may be this one, but reads their queues.
     #[must_use]
-    pub const fn for_archive(mut self) -> Self {
-        self.archives.use_queue();
+    pub fn for_archive(mut self) -> Self {
+        self.archives.use_queues();
         self
     }
 
@@ -207,7 +207,7 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
 
     /// Delivers a confirmed record, after everything that belongs before it.
     async fn reach(&mut self, live: Delivered) {
-        let (log, is_archive) = (live.record.log, self.archives.queue().is_some());
+        let (log, is_archive) = (live.record.log, self.archives.has_queue());
         if is_archive && self.checks.enforce(Check::LiveQueued) {
             self.feed.set_goal(Some(live.clone()));
         }

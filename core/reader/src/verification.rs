@@ -7,7 +7,7 @@ use std::io;
 
 use zipnet_core::types::id::{LogId, Round};
 
-use crate::layout::{INDEX, PARTIAL, SEALED, file_name};
+use crate::layout::{INDEX, PARTIAL, QUEUE, SEALED, file_name};
 use crate::writer::Stored;
 use crate::{Catalog, Delivered};
 
@@ -72,6 +72,12 @@ impl Verification {
             flaws.extend(catalog.malformed(*log)?.iter().map(|name| format!("{name}: it is damaged")));
         }
         flaws.extend(catalog.flawed_histories()?);
+        if !catalog.store.list(QUEUE)?.is_empty() {
+            let note = format!(
+                "its folder `{QUEUE}` has later records, which are added once it has caught up; verify that folder too"
+            );
+            verification.verdict.notes.push(note);
+        }
         for (log, _) in index.logs {
             let numbers = catalog.numbers(log);
             for number in &numbers {

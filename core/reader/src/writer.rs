@@ -235,7 +235,7 @@ impl Writer {
     }
 
     /// The records after the damage may exist nowhere else, and the same holds for those in earlier copies.
-    fn keep_copy(&self, log: LogId, number: u64, bytes: &[u8]) -> io::Result<()> {
+    pub(crate) fn keep_copy(&self, log: LogId, number: u64, bytes: &[u8]) -> io::Result<()> {
         let (store, mut count) = (&self.catalog.store, 0);
         while store.read(&damaged_name(log, number, count))?.is_some_and(|earlier| earlier != bytes) {
             count += 1;

@@ -195,6 +195,7 @@ impl Application {
             archive_wait: ARCHIVE_WAIT,
         };
         let feed = Arc::new(self.sizes.queue.into_iter().fold(Feed::new(&settings), Feed::with_capacity));
+        lock(&queue).iter().try_for_each(|queue| queue.resume(&feed))?;
         controls.read_with(feed.clone());
         {
             let mut progress = lock(&self.progress);
@@ -308,8 +309,8 @@ impl Process {
             writer.add(entry.clone(), params)?;
             SimRuntime::sleep(SAVE).await;
             writer.sync()?;
+            lock(&self.queue).iter_mut().try_for_each(|queue| queue.release(delivered, writer))?;
             writer.prune(application.sizes.retention)?;
-            lock(&self.queue).iter_mut().try_for_each(|queue| queue.release(delivered))?;
             if let Err(mistake) = archive.audit(&entry) {
                 application.show(&Read::Mishandles(&mistake));
             }

@@ -4,7 +4,7 @@
 //! forward, one file at a time. Any other record may be signed with stolen keys, so it is verified backward along the hash
 //! chain from the next anchor.
 
-use zipnet_core::archive::{Link, Progress, Span, Start, Walk};
+use zipnet_core::archive::{Flaw, Link, Progress, Span, Start, Walk};
 use zipnet_core::checks::Checks;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::signatures::signed::SignedRecord;
@@ -94,7 +94,7 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
             .archives
             .live
             .is_some_and(|live| live == log || !(has_later_log || index.files(live).is_some()));
-        let is_queue = self.archives.queue() == Some(source);
+        let is_queue = self.archives.is_queue(source);
         let Some(files) = index.files(log) else {
             beyond.lagging.extend((is_growing && !is_queue).then_some(source));
             self.archives.complain(source, &format!("it has no records of log {}", log.short()));
@@ -176,10 +176,12 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
         for (number, _) in numbers.zip(0..SEARCH_MAX.1) {
             let fetched = self.archives.file(source, log, number).await?;
             if fetched.file.entries().first().is_some_and(|entry| entry.round <= next.round) {
-                return walk
-                    .step(&fetched.file)
-                    .inspect_err(|flaw| self.archives.reject(&fetched, flaw))
-                    .ok();
+                let Err(flaw) = walk.step(&fetched.file) else { return Some(()) };
+                // An archive would blame itself for what it is fetching.
+                if !(self.archives.has_queue() && matches!(flaw, Flaw::Lacks(_))) {
+                    self.archives.reject(&fetched, &flaw);
+                }
+                break;
             }
         }
         None

@@ -126,9 +126,10 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
     /// otherwise have a reader repeat an older log.
     async fn between(&mut self, old: LogId) -> Vec<(LogId, Option<usize>)> {
         let (live, mut indexes) = (self.archives.live.unwrap_or_default(), Vec::new());
-        let queue = self.archives.queue();
+        let (queues, archives): (Vec<_>, Vec<_>) =
+            self.archives.order().partition(|it| self.archives.is_queue(*it));
         loop {
-            for source in self.archives.order().filter(|source| queue != Some(*source)) {
+            for source in archives.iter().copied() {
                 indexes.extend(self.archives.index(source).await.map(|index| (source, index)));
             }
             if !indexes.is_empty() || !self.retry().await {
@@ -137,9 +138,8 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
         }
         let lists = indexes.iter().filter_map(|(_, index)| index.between(old, live));
         let mut logs = lists.max_by_key(Vec::len).unwrap_or_default();
-        if let Some(queue) = queue
-            && let Some(index) = self.archives.index(queue).await
-        {
+        for queue in queues {
+            let Some(index) = self.archives.index(queue).await else { continue };
             let earlier = index.logs.iter().map(|(log, _)| *log).take_while(|log| *log != live);
             logs.extend(Vec::from_iter(earlier.filter(|log| !logs.contains(log))));
         }

@@ -244,9 +244,12 @@ impl Catalog {
         Ok((file, is_sealed))
     }
 
+    pub(crate) fn params_of(&self, id: LogId) -> RoundParams {
+        self.logs.iter().find(|log| log.id == id).and_then(|log| log.params).unwrap_or(self.params)
+    }
+
     pub(crate) fn stored(&self, id: LogId, number: u64) -> io::Result<Option<Stored>> {
-        let params =
-            self.logs.iter().find(|log| log.id == id).and_then(|log| log.params).unwrap_or(self.params);
+        let params = self.params_of(id);
         for extension in [SEALED, PARTIAL] {
             if let Some(bytes) = self.store.read(&file_name(id, number, extension))? {
                 let (len, file) = (bytes.len(), self.file_size().parse(bytes, id, number, &params));

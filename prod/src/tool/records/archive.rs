@@ -158,8 +158,8 @@ impl Files<'_> {
     fn store(&mut self, delivered: &Delivered) -> io::Result<()> {
         self.writer.add(Entry::new(&delivered.record, &delivered.note), &delivered.params)?;
         self.writer.sync()?;
-        self.writer.prune(self.retention)?;
-        self.queue.release(delivered)
+        self.queue.release(delivered, &mut self.writer)?;
+        self.writer.prune(self.retention)
     }
 }
 
@@ -173,6 +173,10 @@ async fn follow(
     let mut last_doubt = None;
     let (_, feed) = reader.node().expect("the reader is not offline");
     let failed = || write_failure(files.folder);
+    for flaw in files.queue.flaws().with_context(failed)? {
+        terminal::to_stderr(&format!("warning: {flaw}; the archive will keep a copy of it"));
+    }
+    files.queue.resume(&feed).with_context(failed)?;
     loop {
         let item = tokio::select! {
             item = reader.next_delivered() => item,
