@@ -158,12 +158,16 @@ fn a_history_confirms_the_rounds_before_the_rotation_and_no_later_list_extends_i
 
     sign("\n").assert_code(1).assert_stderr("is empty");
     sign("r2\n").assert_code(1).assert_stderr("line 1 of");
+    sign(&format!("{log}:1\n{log}:2")).assert_code(1).assert_stderr("both r1 and r2");
     let path = sign(&format!("\u{feff}{log}:r2\r\n\r\n")).assert_code(0).stdout.trim().to_owned();
     sign(&output("zipnet", &["archive", &archive, "--list"]))
         .assert_code(1)
         .assert_stderr("already ends at r2");
     assert_eq!(read(&path), text("history-1.json"));
     assert!(verify().assert_code(0).stdout.contains("18 confirmed, 0 provisional"));
+
+    fs::copy(stored("descriptor.json"), &previous).unwrap();
+    sign(&format!("{log}:9")).assert_code(1).assert_stderr("no statement has replaced");
 
     fs::write(&path, read(&path).replace("\": 2", "\": 9")).unwrap();
     verify().assert_code(1).assert_stderr("it was changed after it was signed");

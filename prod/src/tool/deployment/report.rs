@@ -93,7 +93,8 @@ impl Report {
     pub(super) fn history_step(&mut self) {
         let text = "Once the server takes part in rounds, sign your history, or readers get the rounds before it as \
                     provisional. ARCHIVE is an archive's folder, and KEY is the key that signed the statement. Copy \
-                    ARCHIVE/history to any other archive:";
+                    ARCHIVE/history to any other archive. If the list has earlier logs, readers also need their ends, \
+                    which every operator signs with zipnet descriptor sign --ended-log:";
         let sign = format!(
             "zipnet descriptor history --key KEY --to ARCHIVE \\\n  --previous {DESCRIPTOR} --until rounds.txt"
         );

@@ -1,6 +1,9 @@
 //! `zipnet descriptor history`: signs up to which rounds an operator's former servers confirm archived records.
 
 use std::collections::BTreeMap;
+use std::fs::{self, File, Permissions};
+use std::io;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use clap::{ArgAction, ArgMatches, Command};
@@ -9,10 +12,10 @@ use zipnet_core::signatures::descriptor::{Declaration, Statement};
 use zipnet_core::signatures::history::{History, Term};
 use zipnet_core::types::id::{LogId, PeerId, Round};
 use zipnet_input::{FILE_BYTES_MAX, text as read_text};
-use zipnet_link::config::descriptor::{HISTORY_BYTES_MAX, history_text, parse_history};
+use zipnet_link::config::descriptor::{HISTORY_BYTES_MAX, history_text, parse_history, parse_statement};
 use zipnet_reader::layout::{HISTORIES, history_name, parse_log};
 
-use super::sign::read_key;
+use super::sign::{last_statement_path, read_key};
 use super::{Document, file_option, read, required_path};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tool::records::reader::round;
@@ -21,9 +24,11 @@ use crate::{files, flags, terminal};
 pub(super) fn command() -> Command {
     Command::new("history")
         .about("Sign up to which rounds an operator's former servers confirm archived records; works offline")
+        .override_usage("zipnet descriptor history --key <FILE> --previous <FILE>\n         --until <POSITION> --to <FOLDER>")
         .after_help(
             "Run it whenever a statement names a new server. It adds to FOLDER/history/OPERATOR.json, which every \
-             archive should serve. Without that file, readers get the rounds before that server as provisional.",
+             archive should serve. Without that file, readers get the rounds before that server as provisional. \
+             An earlier log also needs its end in the operators' statements; see sign --ended-log.",
         )
         .arg(file_option("key").required(true).help("The operator's offline key"))
         .arg(file_option("previous").required(true).help("The statement that is replaced, or a descriptor that contains it"))
@@ -34,13 +39,23 @@ pub(super) fn command() -> Command {
 }
 
 pub(super) fn run(matches: &ArgMatches) -> Outcome {
-    let (key, previous) = (read_key(required_path(matches, "key"))?, required_path(matches, "previous"));
+    let [key_path, previous, folder] = ["key", "previous", "to"].map(|name| required_path(matches, name));
+    let key = read_key(key_path)?;
     let Some(Statement { declares, operator, .. }) = read(previous, Document::parse)?.statement(&key.peer())
     else {
         bail!("{} has no statement of this key, {}", previous.display(), key.peer().short());
     };
     let Declaration { instance, sequence, servers, .. } = declares;
-    let folder = required_path(matches, "to");
+    if read(&last_statement_path(key_path), parse_statement)
+        .is_ok_and(|last| last.declares.sequence == sequence)
+    {
+        bail!(
+            "no statement has replaced statement {sequence}: pass a descriptor or statement from before the change as \
+             --previous, or sign the next statement first"
+        );
+    }
+    let until = until(matches)?;
+    let _lock = lock(folder)?;
     let path = folder.join(history_name(operator));
     let mut terms = signed_terms(&path, operator, &instance)?;
     let term =
@@ -48,18 +63,16 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
     if term.servers != servers {
         bail!("{} has other servers for statement {sequence}", path.display());
     }
-    for given in matches.get_many::<String>("until").into_iter().flatten() {
-        for (log, last) in last_rounds(given)? {
-            // Repeating the command with a newer list would give the former servers the rounds of their successors.
-            let known = *term.until.entry(log).or_insert(last);
-            if known != last {
-                bail!(
-                    "statement {sequence} already ends at {known} of log {}, not at {last}; to correct that, move {} \
-                     away and sign all terms again",
-                    log.short(),
-                    path.display()
-                );
-            }
+    for (log, last) in until {
+        // Repeating the command with a newer list would give the former servers the rounds of their successors.
+        let known = *term.until.entry(log).or_insert(last);
+        if known != last {
+            bail!(
+                "statement {sequence} already ends at {known} of log {}, not at {last}. To correct that, move {} away and \
+                 sign all terms again; copies of that file stay valid",
+                log.short(),
+                path.display()
+            );
         }
     }
     let history = History::sign(instance, terms, &key);
@@ -67,12 +80,48 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
     if text.len() as u64 > HISTORY_BYTES_MAX {
         bail!("the history would exceed the {HISTORY_BYTES_MAX} bytes that readers fetch");
     }
-    let written =
-        std::fs::create_dir_all(folder.join(HISTORIES)).and_then(|()| files::replace(&path, text.as_bytes()));
+    let written = files::replace(&path, text.as_bytes()).map(|()| make_public(&path, 0o644));
     written.path_context("failed to write", &path)?;
     terminal::to_stderr(&summary(&history));
     terminal::to_stdout(&format!("{}\n", path.display()));
     Ok(0)
+}
+
+/// Creates the subfolder for histories, and waits until no other command is changing it.
+fn lock(folder: &Path) -> Result<File, CliError> {
+    if !folder.is_dir() || folder.ends_with(HISTORIES) {
+        bail!("--to must be an existing folder, in which `{HISTORIES}` is created");
+    }
+    let path = folder.join(HISTORIES);
+    let created = match fs::create_dir(&path) {
+        Err(reason) if reason.kind() == io::ErrorKind::AlreadyExists => Ok(()),
+        created => created.map(|()| make_public(&path, 0o755)),
+    };
+    let opened = created.and_then(|()| File::open(&path));
+    opened.and_then(|file| file.lock().map(|()| file)).path_context("failed to write", &path)
+}
+
+/// A web server has to read it, whatever the umask of an operator who is handling a key. A USB drive may have no modes.
+fn make_public(path: &Path, mode: u32) {
+    if let Err(reason) = fs::set_permissions(path, Permissions::from_mode(mode)) {
+        terminal::to_stderr(&format!(
+            "warning: failed to make {} readable for web servers: {reason}",
+            path.display()
+        ));
+    }
+}
+
+/// The last round of each log in `--until`.
+fn until(matches: &ArgMatches) -> Result<BTreeMap<LogId, Round>, CliError> {
+    let mut until = BTreeMap::new();
+    for given in matches.get_many::<String>("until").into_iter().flatten() {
+        for (log, last) in last_rounds(given)? {
+            if let Some(other) = until.insert(log, last).filter(|other| *other != last) {
+                bail!("--until has both {other} and {last} for log {}", log.short());
+            }
+        }
+    }
+    Ok(until)
 }
 
 /// The terms that the file already has.
