@@ -165,10 +165,10 @@ impl<S: Site> Run<'_, S> {
         let unbooted = grouped(unbooted.map(|(node, verb)| (*verb, *node)))
             .into_iter()
             .map(|(verb, nodes)| format!("not restarted after {verb}: {}", self.names(&nodes)));
-        let refusals =
-            grouped(self.machines.refusals.iter().copied()).into_iter().map(|(client, servers)| {
-                format!("{} is still refused by {}", self.name(client), self.names(&servers))
-            });
+        let in_force = self.machines.refusals.iter().filter(|(_, server)| !self.witness.is_retired(*server));
+        let refusals = grouped(in_force.copied()).into_iter().map(|(client, servers)| {
+            format!("{} is still refused by {}", self.name(client), self.names(&servers))
+        });
         nodes
             .into_iter()
             .flatten()
