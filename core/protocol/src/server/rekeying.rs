@@ -125,8 +125,8 @@ impl<C: Checks> Server<C> {
     /// round's partial. A resent partial may arrive when the next round is open already.
     pub(super) fn follow_partial(&mut self, out: &mut Outbox) {
         let Some(registration) = self.send_registration() else { return };
-        if self.leads() {
-            self.held.partial_proposed(self.config.me, self.committee.open());
+        if let Some(open) = self.committee.open().filter(|_| self.leads()) {
+            self.held.partial_proposed(self.config.me, open.digest);
         }
         self.propose_or_hold(self.config.me, registration, out);
     }

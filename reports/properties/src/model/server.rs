@@ -402,9 +402,10 @@ impl Server {
         for change in changes {
             if change == Change::Finalized {
                 self.judge_release(turn)?;
+            } else if change == Change::Abandoned {
+                self.keys.forget_held();
             }
             if matches!(change, Change::Finalized | Change::Abandoned) {
-                self.keys.forget_held();
                 self.keys.idle_since = turn.now;
             }
             match change {

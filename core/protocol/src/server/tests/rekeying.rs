@@ -117,3 +117,16 @@ fn a_lower_floor_ends_a_round_that_no_leader_replaces() {
     assert_eq!(logged_floor(&play), 2);
     assert!(play.server.committee().open().is_none());
 }
+
+#[test]
+fn a_registration_that_misses_the_round_of_its_partial_is_dropped_once() {
+    let mut play = Play::at(Step::Aggregated);
+    play.lead(0);
+    let (server, open) = (play.cast.server(1), play.open());
+    let partial = Command::SubmitPartial(play.cast.servers[1].partial(&open));
+    play.hear(server, &Message::Propose(partial));
+    play.take(Step::Finalized);
+    let registration = Message::Propose(play.cast.servers[1].register_anew(2, 2));
+    assert!(kinds(&play.hear(server, &registration)).is_empty(), "it could abandon the next round");
+    assert_eq!(kinds(&play.hear(server, &registration)), ["register-server"]);
+}

@@ -1,10 +1,10 @@
 //! Models a server's round keys and its floor: when it prepares, registers, activates and wipes a key, and when a leader
 //! holds a registration.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::machine::{Done, Effect, Input, Job};
-use zipnet_core::types::id::{Epoch, PeerId};
+use zipnet_core::types::id::{Digest, Epoch, PeerId};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::{AnnouncedState, Bundle, Command};
 
@@ -24,9 +24,9 @@ pub(super) struct Keys {
     floor: Option<u32>,
     /// When it last saw a round end, or heard of an election.
     pub(super) idle_since: Time,
-    /// As the leader of a coded round: the servers whose next registration follows a partial, and those whose
+    /// As the leader: the servers whose last proposal was a partial, with its header, and those whose
     /// registration it holds.
-    pub(super) after_partial: BTreeSet<PeerId>,
+    pub(super) after_partial: BTreeMap<PeerId, Digest>,
     held: BTreeSet<PeerId>,
     /// In the present step it proposes its own held registration.
     releases_own: bool,
@@ -148,19 +148,19 @@ impl Server {
         need(self.announced_floor() == self.floor(), "announces a floor that does not follow its list")
     }
 
-    /// Follows a server's proposal that the leader accepts. Returns whether it holds it.
+    /// Follows a server's proposal that the leader accepts. Returns whether it holds or drops it.
     pub(super) fn holds(&mut self, from: PeerId, command: &Command) -> bool {
-        let open = self.log.open.as_ref().filter(|open| open.header.params.code().is_some());
+        let (after, open) = (self.keys.after_partial.remove(&from), self.log.open.as_ref());
         if let (Command::SubmitPartial(partial), Some(open)) = (command, open)
             && partial.header == open.digest
             && roster(&open.header).contains(&from)
         {
-            self.keys.after_partial.insert(from);
+            self.keys.after_partial.insert(from, open.digest);
         }
-        let holds =
-            matches!(command, Command::RegisterServer { .. }) && self.keys.after_partial.remove(&from);
-        self.keys.held.extend(holds.then_some(from));
-        holds
+        let (Command::RegisterServer { .. }, Some(header)) = (command, after) else { return false };
+        let Some(open) = open.filter(|open| open.digest == header) else { return true };
+        self.keys.held.extend(open.header.params.code().map(|_| from));
+        open.header.params.code().is_some()
     }
 
     /// A finalization without a series releases the held registrations, ahead of the next opening.

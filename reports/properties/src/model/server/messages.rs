@@ -192,6 +192,9 @@ impl Server {
                 if self.log.allows(&self.config.committee, command).is_ok() {
                     self.told.entrusted.insert(from, *said);
                 }
+                if leads {
+                    self.keys.after_partial.remove(&from);
+                }
                 need(leads || !is_passed_on, "forwards a server's proposal although it does not lead")?;
                 Ok(())
             }
@@ -209,7 +212,7 @@ impl Server {
                 Err(Refused::WrongRole)
             }
             (Some(Role::Server), _) if leads && self.holds(from, command) => {
-                need(!is_passed_on, "proposes a registration that may end a series")?;
+                need(!is_passed_on, "proposes a registration that may end a series or the next round")?;
                 return judge_rejection(Ok(()), turn);
             }
             (Some(Role::Server), _) => Ok(()),
