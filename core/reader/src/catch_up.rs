@@ -207,10 +207,8 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
 
     /// Delivers a confirmed record, after everything that belongs before it.
     async fn reach(&mut self, live: Delivered) {
-        let (log, is_archive) = (live.record.log, self.archives.has_queue());
-        if is_archive && self.checks.enforce(Check::LiveQueued) {
-            self.feed.set_goal(Some(live.clone()));
-        }
+        let log = live.record.log;
+        self.begin_filling(log, Some(&live));
         let (mut chain, mut later) = (VecDeque::from([live]), Vec::new());
         for held in core::mem::take(&mut self.held) {
             if held.digest == chain[0].record.previous {
@@ -219,11 +217,10 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
                 later.push(held);
             }
         }
-        self.feed.set_filling(true);
-        (self.archives.live, self.archives.live_round) = (Some(log), chain[0].record.round);
+        self.archives.live_round = chain[0].record.round;
         // An archive that has followed the old log and sees the new one begin is unlikely to have missed anything.
         let sees_start = self.log != Some(log) && chain[0].record.previous == Digest::default();
-        self.archives.asks_once = is_archive && self.has_been_live && sees_start;
+        self.archives.asks_once = self.archives.has_queue() && self.has_been_live && sees_start;
         if self.log == Some(log) || self.change_log(log).await {
             self.has_been_live = true;
             for next in chain {
@@ -239,7 +236,6 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
             }
         }
         self.archives.reset();
-        self.feed.set_goal(None);
         self.feed.set_filling(false);
     }
 
@@ -251,14 +247,21 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
         }
         self.archives.io.sleep(NODES_FIRST).await;
         if self.feed.still_lacks(log) {
-            self.feed.set_filling(true);
-            self.archives.live = Some(log);
+            self.begin_filling(log, None);
             self.read_forward(log, None).await;
             if let Start::After(round, digest) = self.cursor(log).start {
                 self.feed.reach(Position::new(log, round, digest));
             }
             self.archives.reset();
             self.feed.set_filling(false);
+        }
+    }
+
+    fn begin_filling(&mut self, live: LogId, goal: Option<&Delivered>) {
+        self.feed.set_filling(true);
+        self.archives.live = Some(live);
+        if self.archives.has_queue() && self.checks.enforce(Check::LiveQueued) {
+            self.feed.set_goal(live, goal.cloned());
         }
     }
 

@@ -46,8 +46,8 @@ struct State {
     lacking: Option<LogId>,
     /// The saved position, until reading has gone on from it.
     resumed: Option<Position>,
-    /// The live record that an archive's catch-up is trying to reach.
-    goal: Option<Delivered>,
+    /// While an archive's catch-up fetches records: the live log, and the record that it is trying to reach, if any.
+    goal: Option<(LogId, Option<Delivered>)>,
     /// The last record that was given to the archive's queue.
     queued: Option<Digest>,
     is_filling: bool,
@@ -125,10 +125,10 @@ impl Feed {
         poll_fn(|context| {
             self.queue_waker.register(context.waker());
             let state = &mut *lock(&self.state);
-            let Some(goal) = &state.goal else { return Poll::Pending };
+            let Some((live, goal)) = &state.goal else { return Poll::Pending };
             let later = state.events.iter().filter_map(|event| event.confirmed(self.params));
-            let is_replayed = |log| log != goal.record.log && state.trust.claimed_end_of(log).is_some();
-            let waiting = [goal.clone()].into_iter().chain(later.filter(|it| !is_replayed(it.record.log)));
+            let is_replayed = |log| log != *live && state.trust.claimed_end_of(log).is_some();
+            let waiting = goal.clone().into_iter().chain(later.filter(|it| !is_replayed(it.record.log)));
             let Some(next) = waiting.rev().take_while(|it| Some(it.digest) != state.queued).last() else {
                 return Poll::Pending;
             };
@@ -138,8 +138,9 @@ impl Feed {
         .await
     }
 
-    pub(crate) fn set_goal(&self, goal: Option<Delivered>) {
-        lock(&self.state).goal = goal;
+    /// Offers the waiting records to the queue, for as long as the catch-up is filling.
+    pub(crate) fn set_goal(&self, live: LogId, goal: Option<Delivered>) {
+        lock(&self.state).goal = Some((live, goal));
         self.queue_waker.wake();
     }
 
@@ -155,7 +156,7 @@ impl Feed {
 
     pub(crate) fn set_filling(&self, is_filling: bool) {
         let mut state = lock(&self.state);
-        (state.is_filling, state.resumed) = (is_filling, None);
+        (state.is_filling, state.resumed, state.goal) = (is_filling, None, None);
     }
 
     /// Tells the node that it need not wait for the records up to this one.
