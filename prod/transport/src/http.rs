@@ -94,12 +94,7 @@ impl Client {
         let (mut url, mut proxy) = (url.to_owned(), None);
         for _ in 0..=REDIRECTS_MAX {
             let uri: Uri = url.parse().map_err(|_| invalid_url())?;
-            let (Some(scheme @ ("http" | "https")), Some(host)) = (uri.scheme_str(), uri.host()) else {
-                return Err(invalid_url());
-            };
-            // The server chooses where a redirect leads, so it must not be able to end the use of a proxy.
-            proxy = proxy::choose(&self.variables, scheme, host)?.or(proxy);
-            let response = self.request(&uri, proxy.as_ref(), timeout.saturating_sub(started.elapsed()))?;
+            let response = self.request(&uri, &mut proxy, timeout.saturating_sub(started.elapsed()))?;
             match response.headers().get("Location").filter(|_| response.status().is_redirection()) {
                 Some(location) => {
                     url = redirect::target(&uri, location.as_bytes()).ok_or_else(invalid_redirect)?
@@ -110,12 +105,16 @@ impl Client {
         Err(io::Error::other("too many redirects"))
     }
 
-    fn request(&self, uri: &Uri, proxy: Option<&Proxy>, timeout: Duration) -> io::Result<Response<Body>> {
-        let (Some(scheme), Some(authority), false) =
+    /// `proxy` is that of the request before a redirect, and becomes that of this one.
+    fn request(&self, uri: &Uri, proxy: &mut Option<Proxy>, timeout: Duration) -> io::Result<Response<Body>> {
+        let (Some(scheme @ ("http" | "https")), Some(authority), false) =
             (uri.scheme_str(), uri.authority(), has_invalid_port(uri))
         else {
             return Err(invalid_url());
         };
+        // The server chooses where a redirect leads, so it must not be able to end the use of a proxy.
+        *proxy = proxy::choose(&self.variables, scheme, authority.host())?.or(proxy.take());
+        let proxy = proxy.as_ref();
         if scheme == "https" && !self.has_roots {
             return Err(io::Error::other(
                 "no CA certificates were found; install ca-certificates, or set SSL_CERT_FILE",
