@@ -5,6 +5,7 @@
 //!
 //! - [`framing`]: messages on a stream
 //! - `connection`: one connection; `inbound` and `outbound`: its two halves
+//! - `reset`: ends the connections of a crashed process
 //! - [`tls`]: TLS with raw public keys
 //! - `unanswered`: warnings about bootstrap peers
 
@@ -17,7 +18,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use quinn::{AckFrequencyConfig, EndpointConfig, IdleTimeout, TransportConfig, VarInt};
+use quinn::{AckFrequencyConfig, IdleTimeout, TransportConfig, VarInt};
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -33,6 +34,7 @@ mod connection;
 pub mod framing;
 mod inbound;
 mod outbound;
+mod reset;
 pub mod tls;
 mod unanswered;
 
@@ -127,7 +129,8 @@ impl QuicLink {
         let mut client = quinn::ClientConfig::new(Arc::new(tls::client(identity)));
         client.transport_config(transport);
         let runtime = Arc::new(quinn::TokioRuntime);
-        let endpoint = quinn::Endpoint::new(EndpointConfig::default(), Some(server), socket, runtime)?;
+        let config = reset::endpoint_config(identity, socket.local_addr()?);
+        let endpoint = quinn::Endpoint::new(config, Some(server), socket, runtime)?;
         let address = match advertise {
             Some(address) => address,
             None => Address(reachable(endpoint.local_addr()?).to_string()),
@@ -431,6 +434,25 @@ mod tests {
     async fn connect(link: &QuicLink, found: Vec<SocketAddr>, wanted: &[PeerId]) -> Result<PeerId, String> {
         let (name, until) = (Address("all.test:1".to_owned()), Instant::now() + HANDSHAKE_TIMEOUT);
         link.connect(&name, found.into_iter(), wanted, until).await.map(|connection| connection.peer())
+    }
+
+    #[test]
+    fn a_restarted_peer_ends_the_connection_of_its_crashed_process() {
+        let [own, crashing] = [(); 2].map(|()| tokio::runtime::Runtime::new().unwrap());
+        let (mine, other) = (own.block_on(async { link(1) }), crashing.block_on(async { link(2) }));
+        let address = other.address();
+        let connection = own.block_on(mine.dial(&address)).unwrap();
+        let theirs = crashing.block_on(other.accept()).unwrap();
+        crashing.block_on(async { theirs.send(Channel::Control, vec![1].into()) }).unwrap();
+        own.block_on(connection.receive()).unwrap();
+        drop(crashing);
+        own.block_on(async {
+            drop((theirs, other));
+            let _restarted = link_at(2, &address.0);
+            connection.send(Channel::Control, vec![1].into()).unwrap();
+            let ended = timeout(IDLE_TIMEOUT - KEEP_ALIVE, connection.receive()).await;
+            assert_eq!(ended, Ok(Err(LinkError::Closed(0))));
+        });
     }
 
     #[tokio::test]
