@@ -140,8 +140,11 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
         let mut logs = lists.max_by_key(Vec::len).unwrap_or_default();
         for queue in queues {
             let Some(index) = self.archives.index(queue).await else { continue };
-            let earlier = index.logs.iter().map(|(log, _)| *log).take_while(|log| *log != live);
-            logs.extend(Vec::from_iter(earlier.filter(|log| !logs.contains(log))));
+            let before_live =
+                || index.logs.iter().map(|(log, _)| *log).take_while(|log| *log != live).collect();
+            let mut queued = index.between(old, live).unwrap_or_else(before_live);
+            queued.retain(|log| !logs.contains(log));
+            logs.append(&mut queued);
         }
         logs.retain(|log| !self.cursors.contains_key(log));
         for ended in self.feed.trust(Trust::ended_logs) {

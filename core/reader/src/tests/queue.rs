@@ -50,7 +50,11 @@ fn a_log_that_only_the_queue_has_is_stored_before_the_live_one() {
     let [old, queued, live] = [1, 2, 3].map(|log| pinned(log, 1..=2));
     let queue = queue_of(queued.iter().chain(&live));
     let own = served(archive(&old), &queue);
-    assert_eq!(read(&[own], &queue, &old[1], &[&live[1]]), ("log2 r1 r2 log3 r1 r2".to_owned(), false));
+    let behind = served(archive([]), &queue_of(pinned(9, [1]).iter().chain(&old).chain(&live)));
+    assert_eq!(
+        read(&[own, behind], &queue, &old[1], &[&live[1]]),
+        ("log2 r1 r2 log3 r1 r2".to_owned(), false)
+    );
 }
 
 #[test]
