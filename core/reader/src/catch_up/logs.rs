@@ -140,11 +140,10 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
         let mut logs = lists.max_by_key(Vec::len).unwrap_or_default();
         for queue in queues {
             let Some(index) = self.archives.index(queue).await else { continue };
-            let before_live =
-                || index.logs.iter().map(|(log, _)| *log).take_while(|log| *log != live).collect();
-            let mut queued = index.between(old, live).unwrap_or_else(before_live);
-            queued.retain(|log| !logs.contains(log));
-            logs.append(&mut queued);
+            let queued =
+                Vec::from_iter(index.logs.iter().map(|(log, _)| *log).take_while(|log| *log != live));
+            let later = queued.rsplit(|log| self.cursors.contains_key(log)).next().unwrap_or_default();
+            logs.extend(Vec::from_iter(later.iter().filter(|log| !logs.contains(log))));
         }
         logs.retain(|log| !self.cursors.contains_key(log));
         for ended in self.feed.trust(Trust::ended_logs) {
