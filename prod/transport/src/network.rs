@@ -445,9 +445,11 @@ mod tests {
         let theirs = crashing.block_on(other.accept()).unwrap();
         crashing.block_on(async { theirs.send(Channel::Control, vec![1].into()) }).unwrap();
         own.block_on(connection.receive()).unwrap();
+        // A dropped connection says goodbye in a task, which a runtime that has ended does not run.
+        let ended = crashing.handle().clone();
         drop(crashing);
+        ended.block_on(async { drop((theirs, other)) });
         own.block_on(async {
-            drop((theirs, other));
             let _restarted = link_at(2, &address.0);
             connection.send(Channel::Control, vec![1].into()).unwrap();
             let ended = timeout(IDLE_TIMEOUT - KEEP_ALIVE, connection.receive()).await;
