@@ -8,13 +8,12 @@ use zipnet_core::archive::{File, Flaw, Index};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::signatures::history::History;
 use zipnet_core::types::id::{LogId, PeerId, Round};
-use zipnet_core::types::instance::Instance;
 use zipnet_core::types::time::Time;
 use zipnet_link::config::descriptor::HISTORY_BYTES_MAX;
 
 use crate::layout::{
-    INDEX, NEWEST, PARTIAL, QUEUE, SEALED, file_name, history_name, parameters_name, parse_history_at,
-    parse_parameters,
+    INDEX, NEWEST, PARTIAL, QUEUE, SEALED, file_name, history_name, is_foreign_log, parameters_name,
+    parse_history_at, parse_parameters,
 };
 use crate::{FetchError, Io, Limits, Position, Settings};
 
@@ -134,7 +133,7 @@ impl<I: Io> Archives<I> {
     }
 
     pub(crate) fn is_foreign(&self, log: LogId) -> bool {
-        Instance::new(&self.instance).is_ok_and(|instance| instance.is_foreign(log))
+        is_foreign_log(&self.instance, log)
     }
 
     /// The sources in the order in which they are tried.

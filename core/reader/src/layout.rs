@@ -6,6 +6,7 @@ use zipnet_core::archive::HEADER;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::signatures::history::History;
 use zipnet_core::types::id::{LogId, PeerId};
+use zipnet_core::types::instance::Instance;
 use zipnet_link::config::descriptor::parse_history;
 use zipnet_link::config::{parameter_settings, parse_peer, read_parameters};
 
@@ -54,6 +55,11 @@ pub(crate) fn parse_history_at(name: &str, bytes: &[u8], instance: &str) -> Resu
     } else {
         Err(format!("{name}: it must be named {}", history_name(history.operator)))
     }
+}
+
+/// Whether this log belongs to another instance than the one of this name.
+pub(crate) fn is_foreign_log(instance: &str, log: LogId) -> bool {
+    Instance::new(instance).is_ok_and(|instance| instance.is_foreign(log))
 }
 
 pub(crate) fn parameters_name(log: LogId) -> String {

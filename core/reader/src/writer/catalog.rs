@@ -8,12 +8,11 @@ use std::io;
 use zipnet_core::archive::{Entry, File, HEADER, Index};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::LogId;
-use zipnet_core::types::instance::Instance;
 
 use super::Store;
 use crate::layout::{
-    FileSize, HISTORIES, INDEX, PARTIAL, SEALED, file_name, order_name, parameters_name, parse_history_at,
-    parse_log, parse_order, parse_parameters,
+    FileSize, HISTORIES, INDEX, PARTIAL, SEALED, file_name, is_foreign_log, order_name, parameters_name,
+    parse_history_at, parse_log, parse_order, parse_parameters,
 };
 use crate::{Position, Positions};
 
@@ -196,7 +195,7 @@ impl Catalog {
     }
 
     pub(crate) fn is_foreign(&self, log: LogId) -> bool {
-        Instance::new(&self.instance).is_ok_and(|instance| instance.is_foreign(log))
+        is_foreign_log(&self.instance, log)
     }
 
     pub(crate) const fn stored_index(&self) -> Option<&Index> {
