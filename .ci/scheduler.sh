@@ -110,6 +110,13 @@ conclude() {
   set +e
   trap '' HUP INT TERM PIPE
   stop_stages
+  # After a signal, such as that of a time limit, this shows where a stage hung.
+  for name in "${plan[@]}"; do
+    if ((code > 128)) && [ "${state[$name]}" = stopped ] && ! is_streamed; then
+      printf '\n== %s was stopped; its log ends with\n' "$name"
+      tail --lines 30 "$logs/$name.txt"
+    fi
+  done
   printf '\n%-14s%7s%7s%7s  %s\n' stage start time CPU result
   for name in "${plan[@]}"; do
     if [ "${state[$name]}" = waiting ]; then

@@ -12,6 +12,9 @@ from . import ROOT, Failure, pages, pauses, scenarios, staging
 from .execute import execute
 from .pages import Page
 
+# This only ends a hang.
+PAGE_SECONDS = 900
+
 
 async def execute_all(chosen: list[Page], binaries: Path, results: Path, jobs: int, has_default_timing: bool) -> int:
     """Returns the number of pages that failed."""
@@ -25,9 +28,11 @@ async def execute_all(chosen: list[Page], binaries: Path, results: Path, jobs: i
             began = time.monotonic()
             shutil.rmtree(results / page.name, ignore_errors=True)
             try:
-                summary = await execute(page, binaries, results / page.name, has_default_timing)
-            except Failure as failure:
-                print(f"FAIL {page.name}: {failure}\nsee {results / page.name}", flush=True)
+                async with asyncio.timeout(PAGE_SECONDS):
+                    summary = await execute(page, binaries, results / page.name, has_default_timing)
+            except (Failure, TimeoutError) as failure:
+                reason = str(failure) or f"it did not end within {PAGE_SECONDS} s"
+                print(f"FAIL {page.name}: {reason}\nsee {results / page.name}", flush=True)
                 return False
             print(f"PASS {page.name} ({time.monotonic() - began:.0f} s{summary})", flush=True)
             return True

@@ -46,7 +46,8 @@ class Host:
             start_new_session=True,
         )
         try:
-            output, _ = await asyncio.wait_for(shell.communicate(), COMMAND_SECONDS)
+            async with asyncio.timeout(COMMAND_SECONDS):
+                output, _ = await shell.communicate()
         except TimeoutError:
             raise Failure(f"{layout.host}$ {command}\ndid not end within {COMMAND_SECONDS} s") from None
         finally:

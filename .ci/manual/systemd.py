@@ -107,7 +107,8 @@ class Systemd:
         unit, process = units.load(name), self.processes[name]
         process.send_signal(signal.Signals[unit.one("KillSignal")])
         try:
-            await asyncio.wait_for(process.wait(), int(unit.one("TimeoutStopSec").removesuffix("s")))
+            async with asyncio.timeout(int(unit.one("TimeoutStopSec").removesuffix("s"))):
+                await process.wait()
         except TimeoutError:
             raise Failure(f"{name} did not stop within TimeoutStopSec") from None
 

@@ -1,14 +1,18 @@
 """Shows that the checks fail for pages that are wrong. These tests start no node."""
 
+import asyncio
 import json
 import unittest
 from pathlib import Path
+from unittest import mock
 
 from . import Failure, output, pages, pauses, protections, scenarios
 from .execute import count_commands
+from .hosts import Host
 from .layout import Layout, Network, reserve_network
 from .scenarios import Scenario
 from .staging import Staging
+from .systemd import Systemd
 from .traffic import Traffic
 
 PAGE = """
@@ -116,6 +120,23 @@ class Networks(unittest.TestCase):
     def test_concurrent_pages_get_different_addresses(self) -> None:
         with reserve_network() as one, reserve_network() as other:
             self.assertNotEqual(one.address("server1"), other.address("server1"))
+
+
+class Commands(unittest.IsolatedAsyncioTestCase):
+    async def test_a_cancellation_at_the_end_of_a_command_is_not_lost(self) -> None:
+        """The clients publish until they are cancelled, so the page would never end."""
+        layout = Layout("client1", Path("/h"), Path("/b"), Network("127.1.0"))
+        host, communicate = Host(layout, Systemd(layout, Path("/j"), {}), ""), asyncio.subprocess.Process.communicate
+
+        async def cancel_at_the_end(shell: asyncio.subprocess.Process) -> tuple[bytes, bytes]:
+            printed = await communicate(shell)
+            task.cancel()
+            return printed
+
+        with mock.patch.object(asyncio.subprocess.Process, "communicate", cancel_at_the_end):
+            task = asyncio.create_task(host.run("true", {}, Path("/")))
+            await asyncio.wait([task])
+        self.assertTrue(task.cancelled())
 
 
 class Paths(unittest.TestCase):
