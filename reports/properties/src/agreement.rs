@@ -32,7 +32,7 @@ impl Property for Agreement {
     }
 
     fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        if self.majority.may_have_forged(subject, seen) || subject.liar {
+        if self.majority.has_forged(subject, seen) || subject.liar {
             return Ok(());
         }
         let (log, round, record) = match seen.fact() {
@@ -135,6 +135,8 @@ mod tests {
         for (server, is_majority) in [("server-1", false), ("server-2", true)] {
             judge.see(server, Seen::Deviates).expect("it is Byzantine");
             let provisional = Fact::RecordSeen { log, round, record, participants: 0, confirmed: false };
+            judge.fact("client-1", provisional.clone()).expect_err("no majority has forged it");
+            judge.see(server, Seen::ForgesRecord(record)).expect("it is Byzantine");
             assert_eq!(judge.fact("client-1", provisional).is_ok(), is_majority);
         }
         judge.fact("client-1", forged.seen()).expect_err("it is confirmed");

@@ -41,23 +41,17 @@ pub struct ChainOfRecords {
 
 impl ChainOfRecords {
     /// Checks the order in which a reader shows records. It may show a record again when that is confirmed.
-    fn shown(
-        &mut self,
-        subject: &Subject,
-        log: LogId,
-        round: Round,
-        may_be_forged: bool,
-    ) -> Result<(), String> {
+    fn shown(&mut self, subject: &Subject, log: LogId, round: Round, is_forged: bool) -> Result<(), String> {
         let Some((of, shown)) = self.shown.get_mut(&subject.node) else { return Ok(()) };
         if *of != log {
             (*of, *shown) = (log, BTreeMap::new());
         }
-        match shown.iter().rfind(|(_, may_be_forged)| !**may_be_forged) {
+        match shown.iter().rfind(|(_, is_forged)| !**is_forged) {
             Some((last, _)) if *last > round && !shown.contains_key(&round) => {
                 Err(format!("{} shows the record of {round} after that of {last}", subject.name))
             }
             Some(_) | None => {
-                shown.insert(round, may_be_forged);
+                shown.insert(round, is_forged);
                 Ok(())
             }
         }
@@ -112,7 +106,7 @@ impl Property for ChainOfRecords {
     }
 
     fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        let may_be_forged = self.majority.may_have_forged(subject, seen);
+        let is_forged = self.majority.has_forged(subject, seen);
         if let Seen::Started(start) = seen {
             self.started.insert(subject.node);
             self.shown.remove(&subject.node);
@@ -130,7 +124,7 @@ impl Property for ChainOfRecords {
                 self.missing = true;
             }
             Some(Fact::RecordSeen { log, round, .. }) => {
-                return self.shown(subject, *log, *round, may_be_forged);
+                return self.shown(subject, *log, *round, is_forged);
             }
             // After these, the node skips records without reporting them.
             Some(Fact::Restored { .. } | Fact::SnapshotInstalled { .. } | Fact::LogYielded { .. }) => {

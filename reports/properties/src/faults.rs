@@ -4,7 +4,7 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 
 use litemap::LiteMap;
-use zipnet_core::types::id::{PeerId, Role};
+use zipnet_core::types::id::{Digest, PeerId, Role};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
@@ -89,15 +89,20 @@ pub(super) struct Majority {
     byzantine: BTreeSet<PeerId>,
     roster: Vec<PeerId>,
     is_byzantine: bool,
+    /// The records that the adversary has sent since then.
+    forged: BTreeSet<Digest>,
 }
 
 impl Majority {
-    /// Returns whether this is the report of a provisional record that may be forged.
-    pub(super) fn may_have_forged(&mut self, subject: &Subject, seen: Seen<'_>) -> bool {
+    /// Returns whether this is the report of a provisional record that such a majority has forged.
+    pub(super) fn has_forged(&mut self, subject: &Subject, seen: Seen<'_>) -> bool {
         match seen {
             Seen::Deviates | Seen::LeaksKey => _ = self.byzantine.insert(subject.peer),
             Seen::Fact(Fact::RoundFinalized { end }) => self.roster.clone_from(&end.servers),
-            Seen::Fact(Fact::RecordSeen { confirmed: false, .. }) => return self.is_byzantine,
+            Seen::ForgesRecord(record) if self.is_byzantine => _ = self.forged.insert(record),
+            Seen::Fact(Fact::RecordSeen { record, confirmed: false, .. }) => {
+                return self.forged.contains(record);
+            }
             _ => return false,
         }
         self.is_byzantine |=

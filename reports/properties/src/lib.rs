@@ -184,6 +184,8 @@ pub enum Seen<'a> {
     Cramped,
     /// Byzantine nodes have the identity key of this server, which itself stays honest.
     LeaksKey,
+    /// The adversary makes the node send the record with this digest.
+    ForgesRecord(Digest),
     /// The node has exceeded this peer's limit on bytes per second.
     Throttled(PeerId),
     /// A process that has just started lets peers read without attestation evidence.
@@ -353,6 +355,7 @@ impl<'a> Seen<'a> {
             | Self::AllowsClients(_)
             | Self::Cramped
             | Self::LeaksKey
+            | Self::ForgesRecord(_)
             | Self::Throttled(_)
             | Self::ExemptsReaders
             | Self::Expires(_)

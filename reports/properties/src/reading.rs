@@ -4,7 +4,7 @@
 //!
 //! | rule | what holds |
 //! | --- | --- |
-//! | `confirmed` | each confirmed record is signed by the pins, or by those of a statement that was not yet superseded at its round, and readers that pin an honest one agree on it |
+//! | `confirmed` | each confirmed record is signed by the pins, or by those of the superseded statement that was in force at its round, and readers that pin an honest one agree on it |
 //! | `order` | each record comes once and follows the last one, unless a gap was reported |
 //! | `position` | a restart continues after a delivered record, and not before a saved one |
 //! | `ended-log` | a log with a declared end is read up to that end, and is not entered again while any operator declares it |
@@ -204,7 +204,8 @@ impl Reading {
 
     fn judge(&mut self, reader: &mut Reader, now: Time, read: &Read<'_>) -> Verdict {
         self.judge_stream(reader, now, read)?;
-        let pins = self.pins(reader);
+        let needs_pins = reader.durability.is_some() || matches!(read, Read::Served(_));
+        let pins = if needs_pins { self.pins(reader) } else { Vec::new() };
         reader.durability.iter_mut().try_for_each(|archive| archive.follow(read, &pins))?;
         let Some(owed) = &mut reader.owed else { return Ok(()) };
         match *read {
@@ -299,12 +300,14 @@ impl Reading {
         let is_vouched = |current: &Statement| {
             let own = |count| self.statements.iter().take(count).filter(|it| it.operator == current.operator);
             let of_its_time = own(signed_by_then).map(|it| it.declares.sequence).max().unwrap_or_default();
-            // A live record was checked on its arrival, and may have waited since.
+            // An operator's history names a statement once another has replaced it.
+            let has_history = own(usize::MAX).any(|it| it.declares.sequence > of_its_time);
+            // A record was checked on its arrival, and may have waited since.
             let counts = |it: &&Statement| {
                 let sequence = it.declares.sequence;
                 sequence == current.declares.sequence
-                    || sequence >= of_its_time
-                    || is_live && reader.held.contains(&(it.operator, sequence))
+                    || sequence == of_its_time && has_history
+                    || (is_live || sequence >= of_its_time) && reader.held.contains(&(it.operator, sequence))
             };
             own(usize::MAX).filter(counts).any(|it| it.declares.servers.iter().all(has_signed))
         };

@@ -1,9 +1,12 @@
-//! Counts what a node sends, and shows the properties what passes its control channel once a node of the run forges.
+//! Counts what a node sends, and shows the properties its forged records, and what passes its control channel once a
+//! node of the run forges.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use zipnet_core::types::id::PeerId;
+use zipnet_core::wire;
+use zipnet_core::wire::message::Message;
 use zipnet_node::frame::Frame;
 use zipnet_node::world::Channel;
 use zipnet_properties::Seen;
@@ -45,7 +48,16 @@ impl Tap for Observed {
             };
             newest.into_iter().for_each(|sequence| self.show(Traffic::Announces(sequence)));
         }
-        self.inner.sends(to, channel, message)
+        let sent = self.inner.sends(to, channel, message.clone());
+        for (_, other) in sent.iter().filter(|(channel, it)| *channel == Channel::Protocol && *it != message)
+        {
+            if self.liar.is_lying()
+                && let Ok(Message::Record { record, .. }) = wire::decode(other)
+            {
+                self.collector.look(self.node, now(), Seen::ForgesRecord(record.digest()));
+            }
+        }
+        sent
     }
 
     fn throttled(&self, by: PeerId) {
