@@ -350,7 +350,7 @@ impl Exit {
 pub trait Consumer: Debug + Send + Sync {
     /// Takes each report of the machine, in order.
     fn report(&self, report: &Report);
-    /// Takes the statements that are in force. `former` is empty, because superseded statements confirm nothing.
+    /// Takes the statements that are in force. `former` is deprecated and empty: superseded statements confirm nothing.
     fn statements(&self, current: &Operators, former: &[Statement]);
     /// Takes `Reader::lacking` after each step.
     fn lacks(&self, log: Option<LogId>);

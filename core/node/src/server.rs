@@ -64,7 +64,7 @@ use crate::frame::{Farewell, Frame, Refusal};
 use crate::host::{Node, NodeHost};
 use crate::services::survey::{self, Survey};
 use crate::services::witness;
-use crate::world::{Channel, Connection};
+use crate::world::Channel;
 
 /// How long the status page shows a server with another log. The operator has to choose between the logs.
 const OTHER_LOG_SHOWN: Duration = Duration::from_secs(10 * 60);
@@ -189,6 +189,8 @@ struct ServerDriver<W: Observer, C: Checks> {
     unlisted: BTreeSet<PeerId>,
     /// The last server that had records in another log: its id, that log, and when it connected.
     other_log: Option<(PeerId, LogId, Time)>,
+    /// The committee's aggregator at the end of the last step.
+    last_aggregator: Option<PeerId>,
     survey: Survey,
     heartbeats: Heartbeats,
 }
@@ -264,8 +266,9 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
 
     fn effects_done(&mut self, node: &mut Node<W, C>) {
         // An aggregator sends its first batch as soon as it learns of its approval.
-        if let Some(link) = self.aggregator().and_then(|aggregator| node.links.link(&aggregator)) {
-            link.connection.trust();
+        let aggregator = self.aggregator();
+        if core::mem::replace(&mut self.last_aggregator, aggregator) != aggregator {
+            node.lift_limits(self);
         }
         if lock(&self.member).barred && !node.stopping {
             node.exit(ExitCode::Refused, node.explain_refusal(self, Refusal::Retired));

@@ -57,6 +57,7 @@ pub trait Driver<H: Host>: Handshake<H> + Peers<H> + Counterparts<H> + Status<H>
     fn statements_changed(&mut self, _: &H, _: &Operators) {}
 
     /// Called after [`Self::statements_changed`]. The list is empty, because no node keeps superseded statements.
+    #[deprecated(note = "use `statements_changed`")]
     fn statements_replaced(&mut self, _: &Operators, _: &[Statement]) {}
 
     /// Handles one event of the driver's [`Mailbox`](crate::endpoint::Mailbox).
@@ -116,7 +117,7 @@ pub trait Handshake<H: Host> {
     }
 
     /// Whether this peer sends the bundles of many clients at once, which exceeds the transport's limits for a client.
-    /// Asked during the handshake, and then twice a second.
+    /// Asked during the handshake, twice a second, and by [`Endpoint::lift_limits`].
     fn sends_batches(&self, _: &Endpoint<H>, _: &PeerId, _: Role) -> bool {
         false
     }

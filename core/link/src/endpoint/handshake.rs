@@ -69,6 +69,11 @@ impl<H: Host> Endpoint<H> {
     /// Moves peers that have become members or clients out of the quota and the limits for unregistered peers.
     pub(super) fn promote_connections(&mut self, driver: &dyn Driver<H>) {
         self.links.limits.promote(|peer| standing(driver, &self.members, peer));
+        self.lift_limits(driver);
+    }
+
+    /// Asks [`Driver::sends_batches`] again for each linked server and aggregator.
+    pub fn lift_limits(&self, driver: &dyn Driver<H>) {
         for role in [Role::Server, Role::Aggregator] {
             let unlimited = self.links.peers(role).filter(|peer| self.is_unlimited(driver, peer, role));
             unlimited.filter_map(|peer| self.links.link(&peer)).for_each(|link| link.connection.trust());

@@ -149,6 +149,7 @@ pub(super) async fn start<W: Observer, C: Checks>(
         restored: false,
         unlisted: BTreeSet::new(),
         other_log: None,
+        last_aggregator: None,
         survey: Survey::default(),
         heartbeats: Heartbeats::default(),
     };
