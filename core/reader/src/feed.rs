@@ -186,10 +186,14 @@ impl Feed {
 impl Event {
     fn confirmed(&self, params: RoundParams) -> Option<Delivered> {
         let Self::Report(report) = self else { return None };
-        let Report::RecordSeen { record, digest, confirmed: true, note } = (**report).clone() else {
-            return None;
-        };
-        Some(Delivered { record, digest, confirmed: true, note, params })
+        let Report::RecordSeen { record, digest, confirmed: true, note } = &**report else { return None };
+        Some(Delivered {
+            record: record.clone(),
+            digest: *digest,
+            confirmed: true,
+            note: note.clone(),
+            params,
+        })
     }
 
     fn is_record(&self) -> bool {

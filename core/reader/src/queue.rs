@@ -11,7 +11,7 @@ use zipnet_core::checks::Strict;
 use zipnet_core::types::id::{LogId, Round};
 
 use crate::layout::{INDEX, NEWEST};
-use crate::{Catalog, Delivered, Feed, Position, Store, Writer};
+use crate::{Catalog, Delivered, Feed, Position, Retention, Store, Writer};
 
 /// The confirmed live records that an archive has not stored yet. Its folder exists only while there are some.
 #[derive(Debug)]
@@ -89,11 +89,24 @@ impl Queue {
         self.writer.catalog().store.replace(NEWEST, format!("{}\n", live.position()).as_bytes())
     }
 
-    /// Takes a record that the archive has durably stored, and deletes the logs that it has caught up with.
+    /// Makes the record that was just added to the archive durable. Only then does it delete what that record makes
+    /// needless, in the queue and beyond the archive's retention.
     ///
     /// # Errors
     /// If either store fails.
-    pub fn release(&mut self, stored: &Delivered, archive: &mut Writer) -> io::Result<()> {
+    pub fn commit(
+        &mut self,
+        added: &Delivered,
+        archive: &mut Writer,
+        retention: Retention,
+    ) -> io::Result<()> {
+        archive.sync()?;
+        self.release(added, archive)?;
+        archive.prune(retention)
+    }
+
+    /// Takes a record that the archive has durably stored, and deletes the logs that it has caught up with.
+    pub(crate) fn release(&mut self, stored: &Delivered, archive: &mut Writer) -> io::Result<()> {
         if stored.confirmed {
             raise(&mut self.stored, stored.record.log, stored.record.round);
         }

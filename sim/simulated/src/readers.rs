@@ -308,9 +308,11 @@ impl Process {
             archive.expect(&entry);
             writer.add(entry.clone(), params)?;
             SimRuntime::sleep(SAVE).await;
-            writer.sync()?;
-            lock(&self.queue).iter_mut().try_for_each(|queue| queue.release(delivered, writer))?;
-            writer.prune(application.sizes.retention)?;
+            let retention = application.sizes.retention;
+            lock(&self.queue)
+                .as_mut()
+                .expect("an archive has a queue")
+                .commit(delivered, writer, retention)?;
             if let Err(mistake) = archive.audit(&entry) {
                 application.show(&Read::Mishandles(&mistake));
             }

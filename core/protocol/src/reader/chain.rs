@@ -87,11 +87,7 @@ impl Chain {
         if self.kept.len() >= kept_max {
             // Earlier records take priority. An evicted one is requested again.
             match self.kept.last_key_value() {
-                Some((last, held)) if round < *last && held.stage == Stage::Held => {
-                    let last = *last;
-                    self.kept.remove(&last);
-                    self.seen.remove(&last);
-                }
+                Some((last, held)) if round < *last && held.stage == Stage::Held => self.discard(*last),
                 Some(_) | None => return false,
             }
         }

@@ -20,6 +20,18 @@ pub struct Term {
     pub until: BTreeMap<LogId, Round>,
 }
 
+impl Term {
+    /// Sets its last round in a log. That round never changes, because a later one would give the former servers the
+    /// rounds of their successors.
+    ///
+    /// # Errors
+    /// The other round at which it already ends.
+    pub fn end(&mut self, log: LogId, last: Round) -> Result<(), Round> {
+        let known = *self.until.entry(log).or_insert(last);
+        if known == last { Ok(()) } else { Err(known) }
+    }
+}
+
 /// The terms of an operator's superseded statements.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct History {

@@ -64,9 +64,7 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
         bail!("{} has other servers for statement {sequence}", path.display());
     }
     for (log, last) in until {
-        // Repeating the command with a newer list would give the former servers the rounds of their successors.
-        let known = *term.until.entry(log).or_insert(last);
-        if known != last {
+        if let Err(known) = term.end(log, last) {
             bail!(
                 "statement {sequence} already ends at {known} of log {}, not at {last}. To correct that, move {} away and \
                  sign all terms again; copies of that file stay valid",

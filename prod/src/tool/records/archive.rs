@@ -157,9 +157,7 @@ struct Files<'a> {
 impl Files<'_> {
     fn store(&mut self, delivered: &Delivered) -> io::Result<()> {
         self.writer.add(Entry::new(&delivered.record, &delivered.note), &delivered.params)?;
-        self.writer.sync()?;
-        self.queue.release(delivered, &mut self.writer)?;
-        self.writer.prune(self.retention)
+        self.queue.commit(delivered, &mut self.writer, self.retention)
     }
 }
 

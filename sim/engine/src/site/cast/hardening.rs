@@ -242,7 +242,10 @@ impl Cast {
         let first = open(own.flat_map(|(_, servers)| servers).collect());
         let hardening = self.hardening.as_mut().expect("only then is there an operator");
         let terms = hardening.terms.entry(operator).or_insert_with(|| [(1, first)].into());
-        terms.values_mut().next_back().expect("it has the first statement").until = until;
+        let replaced = terms.values_mut().next_back().expect("it has the first statement");
+        for (log, last) in until {
+            replaced.end(log, last).expect("a statement is replaced only once");
+        }
         let history = History::sign(next.declares.instance.clone(), terms.clone(), &key);
         terms.insert(next.declares.sequence, open(next.declares.servers.clone()));
         history
