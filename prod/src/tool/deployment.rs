@@ -1,39 +1,57 @@
-//! `zipnet init` and `zipnet deployment`: creating and changing a deployment folder.
+//! `zipnet init` and `zipnet deployment`: creating, changing and installing a deployment.
 //!
-//! The folder has a descriptor and one subfolder per node, and no other record of the deployment. A command reads what
-//! is there, so edits by hand are kept, and secrets or other operators' nodes may be absent.
+//! A command edits the description. The planner compares it with the one that was last applied, the nodes' files are
+//! derived from it, and all files are written with one commit point.
 //!
-//! - `init`, `add`, `remove`, `rotate`, `apply`, `set`: the commands
-//! - `folder`: the deployment in memory; `node`: one node in it; `env_file`: a node's settings
-//! - `new_node`: the folder of a new node; `lists`: the settings that name other nodes; `statements`: the operators'
-//!   statements; `anonymity`: the participant floors and the send delay
-//! - `writes`: changed files, written all or not at all; `steps`: what remains to be done; `report`: the output
+//! - The commands: `init`, `request`, `create`, `add`, `remove`, `rotate`, `set`, `apply`, `cancel`, `check` and `install`.
+//!   They share `founding`, `select`, `settings` and `new_node`.
+//! - The decisions, without I/O: `description` with its `node`s, `plan`, `derive` and `adopt`. They see a node's files as a
+//!   `configuration` with an `env_file`.
+//! - The files: `folder`, `node_folder`, `statements`, `member_names` and `writes`.
+//! - The output: `steps` and `report`.
 
 mod add;
-mod anonymity;
+mod adopt;
 mod apply;
+mod cancel;
+mod check;
+mod configuration;
+mod create;
+mod derive;
+mod description;
 mod env_file;
 mod folder;
+mod founding;
 pub(super) mod init;
-mod lists;
+mod install;
+mod member_names;
 mod new_node;
 mod node;
+mod node_folder;
+mod plan;
 mod remove;
 mod report;
+mod request;
 mod rotate;
+mod select;
 mod set;
+mod settings;
 mod statements;
 mod steps;
 mod writes;
 
-use std::path::PathBuf;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgMatches, Command};
 
-use self::folder::Deployment;
-use super::descriptor::changes;
-use super::parameters;
-use crate::error::Outcome;
+use self::description::file;
+use self::folder::{APPLIED, Deployment};
+use self::plan::{Step, review};
+use self::writes::Files;
+use super::descriptor::show::{announcement, floors};
+use super::descriptor::{self, changes};
+use crate::error::{CliError, Outcome, bail};
 use crate::{flags, terminal};
 
 pub(super) fn command() -> Command {
@@ -43,39 +61,136 @@ pub(super) fn command() -> Command {
                 flags::switch("dry-run").help("Print the changes and the remaining steps, and write nothing"),
             )
             .arg(changes::force_flag())
+            .arg(
+                flags::switch("install")
+                    .conflicts_with("dry-run")
+                    .help("Then install or update the nodes of this machine"),
+            )
+            .arg(install::start_flag().conflicts_with("dry-run"))
     };
+    let changes = [
+        create::command(),
+        add::command(),
+        remove::command(),
+        rotate::command(),
+        set::command(),
+        apply::command(),
+        cancel::command(),
+    ];
     Command::new("deployment")
-        .about("Change a folder that zipnet init created, and print the remaining steps")
+        .about("Set up, change, check and install the nodes that a deployment.toml describes")
         .subcommand_required(true)
         .arg_required_else_help(true)
-        .subcommands(
-            [add::command(), remove::command(), rotate::command(), apply::command(), set::command()]
-                .map(changing),
-        )
+        .subcommand(request::command())
+        .subcommands(changes.map(changing))
+        .subcommands([check::command(), install::command()])
+        .subcommand(Command::new("schema").about("Print the JSON schema of deployment.toml"))
 }
 
-/// Applies a subcommand to the deployment in memory, and saves it unless the change is refused or a dry run.
-pub(super) fn run(matches: &ArgMatches) -> Outcome {
-    let (name, matches) = matches.subcommand().expect("clap requires it");
-    let mut deployment = Deployment::open(matches.get_one::<PathBuf>("folder").expect("clap requires it"))?;
-    match name {
-        "add" => add::run(&mut deployment, matches)?,
-        "rotate" => rotate::run(&mut deployment, matches)?,
-        "remove" => remove::run(&mut deployment, matches)?,
-        "apply" => apply::run(&mut deployment, matches)?,
-        "set" => {
-            let params = parameters::edit(matches, &deployment.descriptor.params)?;
-            set::run(&mut deployment, params, matches)?;
+pub(super) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
+    match matches.subcommand().expect("clap requires it") {
+        ("schema", _) => {
+            terminal::to_stdout(&file::schema());
+            Ok(0)
         }
-        _ => unreachable!("clap requires one of the commands"),
+        ("request", matches) => request::run(matches),
+        ("install", matches) => install::run(matches),
+        ("check", matches) => check::run(Files::lock(root(matches))?),
+        (name, matches) => change(name, matches, environment),
     }
+}
+
+/// Makes a change in memory, and saves it unless it is refused or a dry run.
+fn change(name: &str, matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
+    let (mut deployment, last_step) = edit(name, matches, environment)?;
+    let mut steps = deployment.plan()?;
+    steps.extend(last_step);
+    if name == "apply" && matches.contains_id("file") {
+        steps.retain(|step| *step != Step::Share);
+    }
+    let installs = matches.get_flag("install") || matches.get_flag("start");
+    let is_start = deployment.is_first && steps.is_empty();
+    let summary = if is_start { summarize(&mut deployment, installs)? } else { String::new() };
     changes::accept(&deployment.risks, matches)?;
+    deployment.describe(&steps);
     let is_dry = matches.get_flag("dry-run");
     if !is_dry {
         deployment.save()?;
     }
-    terminal::to_stdout(&terminal::escape(&deployment.report.text(deployment.files.root(), is_dry)));
-    Ok(0)
+    terminal::to_stdout(&terminal::escape(
+        &(summary + &deployment.report.text(deployment.files.root(), is_dry)),
+    ));
+    if installs { install::all(&deployment, matches) } else { Ok(0) }
+}
+
+/// Also returns a step that the planner cannot know.
+fn edit(
+    name: &str,
+    matches: &ArgMatches,
+    environment: &BTreeMap<String, String>,
+) -> Result<(Deployment, Option<Step>), CliError> {
+    let mut files = Files::lock(root(matches))?;
+    let command = match name {
+        "create" => return Ok((create::run(files, matches, environment)?, None)),
+        "apply" => return Ok((apply::run(files, matches)?, None)),
+        "cancel" if matches.get_flag("edits") => {
+            let restored = cancel::restore(&mut files)?;
+            let mut deployment = Deployment::open(files)?;
+            restored.iter().for_each(|name| deployment.report.changed(name, "restored".to_owned()));
+            return Ok((deployment, None));
+        }
+        "rotate" => {
+            let mut deployment = Deployment::open(files)?;
+            return rotate::run(&mut deployment, matches).map(|step| (deployment, step));
+        }
+        "add" => add::run,
+        "remove" => remove::run,
+        "set" => set::run,
+        "cancel" => cancel::run,
+        _ => unreachable!("clap requires one of the commands"),
+    };
+    let mut deployment = Deployment::open(files)?;
+    command(&mut deployment, matches).map(|()| (deployment, None))
+}
+
+/// What an operator or member agrees to with a folder's first description.
+fn summarize(deployment: &mut Deployment, installs: bool) -> Result<String, CliError> {
+    if let Some(folder) = deployment
+        .folders
+        .first()
+        .filter(|_| deployment.folders.iter().all(|it| it.next.descriptor.is_none()))
+    {
+        bail!(
+            "the description does not list the {} in this folder: give its request to an operator",
+            folder.kind.name()
+        );
+    }
+    deployment.describe_start(installs);
+    let Deployment { next, report, risks, .. } = deployment;
+    report.changed(file::NAME, "new".to_owned());
+    risks.extend(review::first(next));
+    review::below_defaults(next).iter().for_each(|note| report.note(file::NAME, note));
+    founding::warn_of_stalls(next);
+    let (instance, counts, promise) = (next.instance(), founding::counts(next), founding::promise(next));
+    Ok(format!(
+        "instance: {instance}\n{counts}\nfloors: {}\n{}\n\n{promise}\n\n",
+        floors(&next.descriptor),
+        announcement(&next.descriptor)
+    ))
+}
+
+/// Keeps these commands from changing a descriptor, if it is in a deployment folder, until the result is dropped.
+pub(super) fn lock_folder_of(descriptor: &Path) -> Result<Option<impl Sized + use<>>, CliError> {
+    let folder = descriptor.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    folder.join(file::NAME).exists().then(|| Files::lock(folder)).transpose()
+}
+
+fn is_described(files: &Files) -> bool {
+    [file::NAME, APPLIED, descriptor::FILE].iter().any(|name| files.exists(name))
+}
+
+fn root(matches: &ArgMatches) -> &Path {
+    matches.get_one::<PathBuf>("folder").expect("clap requires it")
 }
 
 fn subcommand(name: &'static str, about: &'static str) -> Command {
@@ -91,8 +206,7 @@ fn folder_argument(help: &'static str) -> Arg {
 }
 
 fn node_argument() -> Arg {
-    Arg::new("node")
-        .required(true)
-        .value_name("NODE")
-        .help("Name of the node's folder, such as server-3, or at least six digits of its peer id")
+    Arg::new("node").required(true).value_name("NODE").help(
+        "Name of the node, its folder or its member, such as server-3, or at least six digits of its peer id",
+    )
 }

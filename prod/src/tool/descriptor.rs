@@ -10,7 +10,7 @@ mod keygen;
 mod publish;
 pub(super) mod show;
 pub(super) mod sign;
-mod verify;
+pub(super) mod verify;
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;

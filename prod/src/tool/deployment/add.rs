@@ -1,34 +1,29 @@
-//! `zipnet deployment add`: adds a node to every list, and writes its folder.
+//! `zipnet deployment add`: adds a node or members, and creates a folder unless they have their own secrets.
 
-use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use clap::builder::PossibleValuesParser;
-use clap::{Arg, ArgMatches, Command};
+use clap::{Arg, ArgAction, ArgMatches, Command};
 use zipnet_core::types::id::PeerId;
-use zipnet_facts::variable::MANIFEST;
-use zipnet_node::config::{PeerAddress, parse_peer};
+use zipnet_node::config::parse_peer;
 use zipnet_node::descriptor::Descriptor;
 
 use super::folder::Deployment;
-use super::new_node::{Neighbors, NewNode};
-use super::node::{self, Kind};
+use super::new_node::{fresh_identity, inherit};
+use super::node::{self, Kind, Node};
+use super::node_folder::NodeFolder;
+use super::request::Request;
 use super::statements::key_flag;
-use super::{remove, set, subcommand};
-use crate::error::{CliError, bail};
+use super::{member_names, subcommand};
+use crate::error::{CliError, Context as _, bail};
 use crate::flags;
 
 pub(super) fn command() -> Command {
     subcommand("add", "Add a server, client, standby aggregator, relay or archive")
-        .arg(
-            Arg::new("kind")
-                .required(true)
-                .value_name("KIND")
-                .value_parser(PossibleValuesParser::new(["server", "client", "standby", "relay", "archive"]))
-                .help("What to add"),
-        )
+        .arg(kind_argument(&["server", "client", "standby", "relay", "archive"]))
         .arg(address_argument("Its UDP address as HOST:PORT, or an archive's URL. A client has none"))
         .arg(key_flag())
+        .arg(request_flag().num_args(1..).action(ArgAction::Append).conflicts_with("id"))
         .arg(
             flags::option("id", "PEER")
                 .value_parser(|text: &str| parse_peer(text.trim()).ok_or("expected 64 hexadecimal digits"))
@@ -36,165 +31,192 @@ pub(super) fn command() -> Command {
         )
 }
 
+pub(super) fn kind_argument(kinds: &'static [&'static str]) -> Arg {
+    Arg::new("kind")
+        .required(true)
+        .value_name("KIND")
+        .value_parser(PossibleValuesParser::new(kinds))
+        .help("The kind of node")
+}
+
+pub(super) fn kind(matches: &ArgMatches) -> Option<Kind> {
+    Kind::named(matches.get_one::<String>("kind")?)
+}
+
 pub(super) fn address_argument(help: &'static str) -> Arg {
     Arg::new("address").value_name("ADDRESS").help(help)
 }
 
-pub(super) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {
-    let kind =
-        Kind::named(matches.get_one::<String>("kind").expect("clap requires it")).unwrap_or(Kind::Aggregator);
-    add(deployment, kind, matches.get_one("id").copied(), None, matches)
+/// The UDP address in the argument ADDRESS, which only a client lacks.
+pub(super) fn address(kind: Kind, matches: &ArgMatches) -> Result<Option<String>, CliError> {
+    match (kind, matches.get_one::<String>("address")) {
+        (Kind::Client, None) => Ok(None),
+        (Kind::Client, Some(_)) => bail!("a client has no address: leave it out"),
+        (_, None) => bail!("pass the new {}'s UDP address, as HOST:PORT", kind.name()),
+        (_, Some(address)) => Ok(Some(node::address(address)?)),
+    }
 }
 
+pub(super) fn request_flag() -> Arg {
+    flags::option("request", "FILE")
+        .value_parser(clap::value_parser!(PathBuf))
+        .conflicts_with("address")
+        .help("What zipnet deployment request has written for a node that keeps its own secret")
+}
+
+pub(super) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {
+    match (kind(matches).expect("clap requires it"), matches.get_one::<PeerId>("id")) {
+        (Kind::Archive, _) => add_archive(deployment, matches),
+        (kind, Some(peer)) => enlist(deployment, Node::new(kind, *peer, address(kind, matches)?), matches),
+        (kind, None) => add(deployment, kind, None, matches),
+    }
+}
+
+/// Adds the nodes of `--request`, or else one with a new folder.
 pub(super) fn add(
     deployment: &mut Deployment,
     kind: Kind,
-    id: Option<PeerId>,
-    replaced: Option<PeerId>,
+    replaces: Option<PeerId>,
     matches: &ArgMatches,
 ) -> Result<(), CliError> {
-    let mut new =
-        NewNode::new(kind, next_number(deployment, kind)?, checked_address(deployment, kind, matches)?);
-    if let Some(peer) = id {
-        (new.peer, new.name) = (peer, peer.short());
-        if kind == Kind::Archive || remove::all(deployment)?.iter().any(|it| it.peer == id && it.kind != kind)
-        {
-            bail!("--id {} cannot be that of a new {}", new.name, kind.name());
-        }
-    }
-    let neighbors = Neighbors {
-        servers: deployment.bootstrap(None),
-        aggregators: deployment.members(Kind::Aggregator)?,
-        relays: deployment.members(Kind::Relay)?,
+    let name = next_name(deployment, kind)?;
+    let Some(paths) = matches.get_many::<PathBuf>("request") else {
+        let (identity, address) = (fresh_identity(), address(kind, matches)?);
+        enlist(
+            deployment,
+            Node { name: name.clone(), replaces, ..Node::new(kind, identity.0, address.clone()) },
+            matches,
+        )?;
+        return create(deployment, &name, address.as_deref(), identity, replaces);
     };
-    if let (Kind::Archive, Some(url)) = (kind, &new.address) {
-        let archives = deployment.descriptor.archives.iter().chain([url]).cloned().collect();
-        let descriptor = Descriptor { archives, ..deployment.descriptor.clone() };
-        deployment.replace_descriptor(descriptor, &[Kind::Client, Kind::Archive])?;
-    } else {
-        deployment.enlist(kind, &new.entry())?;
+    if paths.len() > 1 && kind != Kind::Client {
+        bail!("add one {} at a time", kind.name());
     }
-    if id.is_none() {
-        create(deployment, &new, replaced, &neighbors)?;
-    }
-    let statement = sign(deployment, &new, replaced, matches)?;
-    if kind == Kind::Client {
-        deployment.note_absences("a new client counts as absent until it runs")?;
-        for server in deployment.removed.iter().filter(|name| name.starts_with(Kind::Server.name())) {
-            deployment
-                .report
-                .note(server, "is removed and gets no update: it refuses new clients until it has left");
+    let mut members = Vec::new();
+    for path in paths {
+        let node = Request::read(path)?.node(&deployment.next, kind).path_context("failed to use", path)?;
+        if replaces.is_some() && deployment.next.kind_of(node.peer).is_some() {
+            bail!(
+                "{} is in the deployment already, and a successor needs a new key",
+                deployment.name(node.peer)
+            );
+        } else if deployment.next.is_removed(node.peer) {
+            deployment.risks.push(format!("this admits {} again, which was removed", path.display()));
         }
+        members.extend((kind == Kind::Client).then_some((node.peer, path.as_path())));
+        enlist(deployment, Node { name: name.clone(), replaces, ..node }, matches)?;
     }
-    deployment.steps_to_add(&new, id.is_none(), statement.as_deref())
+    member_names::record(&mut deployment.files, &members)
 }
 
-/// The number of a new node. It exceeds that of every folder, including removed ones, and the count of known nodes.
-fn next_number(deployment: &Deployment, kind: Kind) -> Result<usize, CliError> {
-    let names = deployment.files.names(Path::new(""))?;
-    let number =
-        |name: &Path| name.to_str()?.strip_prefix(kind.name())?.strip_prefix('-')?.parse::<u32>().ok();
-    let highest = names.iter().filter_map(|name| number(name)).max().unwrap_or(0);
-    Ok(deployment.members(kind)?.len().max(highest as usize) + 1)
-}
-
-fn checked_address(
-    deployment: &Deployment,
-    kind: Kind,
-    matches: &ArgMatches,
-) -> Result<Option<String>, CliError> {
-    let (address, taken) = match (kind, matches.get_one::<String>("address")) {
-        (Kind::Client, None) => return Ok(None),
-        (Kind::Client, Some(_)) => bail!("a client has no address: leave it out"),
-        (Kind::Archive, None) => {
-            bail!("pass the URL at which a web server will serve the archive");
-        }
-        (_, None) => bail!("pass the new {}'s UDP address, as HOST:PORT", kind.name()),
-        (Kind::Archive, Some(url)) => (url.clone(), deployment.descriptor.archives.clone()),
-        (_, Some(address)) => {
-            let id = matches.try_get_one::<PeerId>("id").ok().flatten();
-            let mut taken = Vec::new();
-            for kind in [Kind::Server, Kind::Aggregator, Kind::Relay] {
-                let others = deployment.members(kind)?.into_iter().filter(|it| Some(&it.peer) != id);
-                taken.extend(others.filter_map(|it| Some(it.address?.0)));
-            }
-            (node::address(address)?, taken)
-        }
-    };
-    if taken
-        .iter()
-        .any(|other| other.trim_end_matches('/').eq_ignore_ascii_case(address.trim_end_matches('/')))
-    {
-        bail!("another node has this address: choose another port, or remove that node first");
+fn add_archive(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {
+    if matches.contains_id("id") || matches.contains_id("request") {
+        bail!("an archive has no peer id: pass only its URL");
     }
-    Ok(Some(address))
+    let url = matches
+        .get_one::<String>("address")
+        .ok_or("pass the URL at which a web server will serve the archive")?;
+    check_unused(url, deployment.next.descriptor.archives.iter())?;
+    let name = next_name(deployment, Kind::Archive)?;
+    deployment.next.descriptor.archives.push(url.clone());
+    Descriptor::parse(&deployment.next.descriptor.text())?;
+    create(deployment, &name, Some(url), fresh_identity(), None)
 }
 
 fn create(
     deployment: &mut Deployment,
-    new: &NewNode,
-    replaced: Option<PeerId>,
-    neighbors: &Neighbors,
+    name: &str,
+    address: Option<&str>,
+    identity: (PeerId, String),
+    replaces: Option<PeerId>,
 ) -> Result<(), CliError> {
-    let template = replaced.and_then(|peer| deployment.node(peer)).or_else(|| deployment.template(new.kind));
-    let template = template.cloned().ok_or(
-        "a new node inherits its settings, but no server's folder is here: copy one into the deployment folder. Its \
-         secrets and state are not needed",
-    )?;
-    let is_located = |peers: &[PeerAddress]| !peers.is_empty() && peers.iter().all(|it| it.address.is_some());
-    if new.kind == Kind::Relay && !is_located(&neighbors.aggregators) {
-        bail!(
-            "a relay needs the addresses of all aggregators: copy their folders into the deployment folder"
-        );
-    }
-    let is_reader = matches!(new.kind, Kind::Client | Kind::Archive);
-    if is_reader && deployment.descriptor.attestation.is_some() && template.settings.get(MANIFEST).is_none() {
-        deployment.risks.push(format!(
-            "{} cannot start: {}, but {} has no {MANIFEST}",
-            new.name,
-            set::ATTESTED,
-            template.name
-        ));
-    }
-    deployment.create(new, &template, neighbors)?;
-    let id =
-        if new.kind == Kind::Archive { String::new() } else { format!(", peer id {}", new.peer.short()) };
-    deployment.report.changed(&new.name, format!("new{id}, with the settings of {}", template.name));
+    let mut folder =
+        NodeFolder::create(&mut deployment.files, name, deployment.next.instance(), address, identity);
+    inherit(deployment, &mut folder, replaces)?;
+    deployment.folders.push(folder);
     Ok(())
 }
 
-/// Signs the statement that names a server. An aggregator's address is only a hint, so its statement is optional.
-fn sign(
-    deployment: &mut Deployment,
-    new: &NewNode,
-    replaced: Option<PeerId>,
-    matches: &ArgMatches,
-) -> Result<Option<String>, CliError> {
-    let is_server = new.kind == Kind::Server;
-    let (Some(address), Kind::Server | Kind::Aggregator) = (&new.address, new.kind) else { return Ok(None) };
-    if deployment.planned.statements().any(|it| it.declares.addresses.contains_key(&new.peer)) {
-        return Ok(None);
+/// Its number exceeds that of every folder and node, including removed ones, and the count of nodes.
+fn next_name(deployment: &Deployment, kind: Kind) -> Result<String, CliError> {
+    let (description, folders) = (&deployment.next, deployment.files.names(Path::new(""))?);
+    let described = description.nodes.iter().map(|it| it.name.as_str());
+    let removed = description.removals.values().filter_map(|it| it.name.as_deref());
+    let names = folders.iter().filter_map(|it| it.to_str()).chain(described).chain(removed);
+    let highest = names.filter_map(|name| node::number(kind, name)).max().unwrap_or(0);
+    let first = description.entries(kind).len().max(highest as usize) + 1;
+    let mut free = (first..).map(|number| format!("{}-{number}", kind.name()));
+    Ok(free.find(|name| !deployment.files.exists(name)).expect("there are fewer folders than numbers"))
+}
+
+fn check_unused<'a>(address: &str, mut taken: impl Iterator<Item = &'a String>) -> Result<(), CliError> {
+    if taken.any(|other| other.trim_end_matches('/').eq_ignore_ascii_case(address.trim_end_matches('/'))) {
+        bail!("another node has this address: choose another port, or remove that node first");
     }
-    let replaced = replaced.filter(|_| is_server);
+    Ok(())
+}
+
+fn enlist(deployment: &mut Deployment, mut node: Node, matches: &ArgMatches) -> Result<(), CliError> {
+    let (description, kind) = (&deployment.next, node.kind);
+    if description.kind_of(node.peer).is_some_and(|known| known != kind) {
+        bail!("{} cannot be the id of a new {}", node.peer.short(), kind.name());
+    } else if let Some(address) = &node.address {
+        check_unused(
+            address,
+            description.nodes.iter().filter(|it| it.peer != node.peer).filter_map(|it| it.address.as_ref()),
+        )?;
+    }
+    let is_located = |all: Vec<&Node>| !all.is_empty() && all.iter().all(|it| it.address.is_some());
+    if kind == Kind::Relay
+        && !matches.try_contains_id("id").unwrap_or(false)
+        && !is_located(description.of_kind(Kind::Aggregator).collect())
+    {
+        bail!("a relay needs the addresses of all aggregators: add them to deployment.toml");
+    }
+    let word = if kind == Kind::Aggregator { "standby" } else { kind.name() };
+    let address = node.address.as_ref().map(|address| format!(" {address}")).unwrap_or_default();
+    deployment.report.equivalent = Some(format!("add FOLDER {word}{address} \\\n  --id {}", node.peer));
+    sign(deployment, &mut node, matches)?;
+    deployment.overrides.peers.insert(node.peer);
+    deployment.next.admit(node)
+}
+
+/// Signs the statement that names a server. An aggregator's address is only a hint, so its statement is optional.
+fn sign(deployment: &mut Deployment, node: &mut Node, matches: &ArgMatches) -> Result<(), CliError> {
+    let (Some(address), Kind::Server | Kind::Aggregator) = (&node.address, node.kind) else { return Ok(()) };
+    let (is_server, pins) = (node.kind == Kind::Server, deployment.next.pins());
+    let is_hinted =
+        deployment.next.planned.statements().any(|it| it.declares.addresses.contains_key(&node.peer));
+    if if is_server { pins.contains(&node.peer) } else { is_hinted } {
+        return Ok(());
+    }
+    let replaced = node.replaces.filter(|_| is_server);
     let key = match replaced {
-        Some(old) if !deployment.planned.pins(&BTreeSet::new()).servers.contains(&old) => {
-            bail!("{} has a successor already: remove it", deployment.name(old));
-        }
+        Some(old) if !pins.contains(&old) => bail!(
+            "{} has a successor already. To choose another one, run zipnet deployment cancel first",
+            deployment.name(old)
+        ),
         Some(old) => deployment.key_of(matches, old)?,
-        None => deployment.key(matches, |declares| is_server || !declares.servers.is_empty())?,
+        None => deployment.keys(matches, |it| is_server || !it.resigns())?.into_iter().next(),
     };
     let Some(key) = key else {
         return if is_server {
             Err("pass the offline key of the new server's operator as --key".into())
         } else {
-            Ok(None)
+            Ok(())
         };
     };
-    let signed = deployment.sign(&key, &format!("add-{}", new.name), |declares| {
+    let name =
+        if matches.try_contains_id("id").unwrap_or(false) { node.peer.short() } else { node.name.clone() };
+    let path = deployment.sign(&key, &format!("add-{name}"), |declares| {
         declares.servers.retain(|server| Some(*server) != replaced);
         declares.addresses.retain(|peer, _| Some(*peer) != replaced);
-        declares.servers.extend(is_server.then_some(new.peer));
-        declares.addresses.insert(new.peer, address.clone());
-    });
-    signed.map(Some)
+        declares.servers.extend(is_server.then_some(node.peer));
+        declares.addresses.insert(node.peer, address.clone());
+    })?;
+    if is_server {
+        deployment.report.equivalent = Some(format!("apply FOLDER {}", path.display()));
+    }
+    node.operator = Some(key.identity.peer());
+    Ok(())
 }

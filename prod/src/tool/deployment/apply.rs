@@ -1,57 +1,93 @@
-//! `zipnet deployment apply`: follows a change that another operator has signed.
+//! `zipnet deployment apply`: follows an edit of the description, another operator's copy of it, or a statement.
 
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::{Arg, ArgMatches, Command};
+use zipnet_core::signatures::descriptor::Statement;
+use zipnet_core::types::id::Digest;
+use zipnet_input::FILE_BYTES_MAX;
 use zipnet_node::descriptor::parse_statement;
 
+use super::description::{Description, file};
 use super::folder::Deployment;
-use super::node::Kind;
-use super::{remove, subcommand};
-use crate::error::CliError;
-use crate::tool::descriptor;
+use super::node::{Kind, Node};
+use super::writes::{Files, Mode};
+use super::{is_described, subcommand};
+use crate::error::{CliError, Context as _, bail};
+use crate::flags;
+use crate::tool::descriptor::create::adopt;
+use crate::tool::descriptor::verify::fingerprint_flag;
 
 pub(super) fn command() -> Command {
-    subcommand("apply", "Make the server lists follow another operator's statement; needs no key").arg(
-        Arg::new("statement")
-            .required(true)
-            .value_name("STATEMENT")
+    subcommand(
+        "apply",
+        "Make the nodes here follow the description, or another operator's change; needs no key",
+    )
+    .arg(
+        Arg::new("file")
+            .value_name("FILE")
             .value_parser(clap::value_parser!(PathBuf))
-            .help("The operator's signed statement"),
+            .help("Another operator's deployment.toml, which is merged into this one, or a signed statement"),
+    )
+    .arg(fingerprint_flag())
+    .arg(
+        flags::switch("overwrite")
+            .help("Also replace the floors, lists and descriptors that were edited in nodes' folders"),
     )
 }
 
-pub(super) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {
-    let path = matches.get_one::<PathBuf>("statement").expect("clap requires it");
-    let statement = descriptor::read(path, parse_statement)?;
-    let pins =
-        |deployment: &Deployment| BTreeSet::from_iter(deployment.planned.pins(&BTreeSet::new()).servers);
-    let before = pins(deployment);
-    let name = format!("{}-{}", statement.operator.short(), statement.declares.sequence);
-    let stored = deployment.plan(&statement, &name)?;
-    let after = pins(deployment);
-    for server in &statement.declares.servers {
-        deployment.enlist(Kind::Server, &deployment.locate(*server))?;
-    }
-    if after.is_subset(&before) && after != before {
-        before.difference(&after).try_for_each(|server| remove::remove_server(deployment, *server))?;
-        before.difference(&after).take(1).for_each(|server| deployment.steps_to_delist(*server));
-    } else {
-        deployment.report.update_step(&[Kind::Server], "No restart is needed.");
-        for server in before.difference(&after) {
-            let command = format!("zipnet deployment remove . {}", server.short());
-            deployment
-                .report
-                .step("Once the replaced server has left, remove it from the lists:", &[&command]);
+pub(super) fn run(mut files: Files, matches: &ArgMatches) -> Result<Deployment, CliError> {
+    let (mut statement, mut other) = (None, None);
+    if let Some(path) = matches.get_one::<PathBuf>("file") {
+        let text = zipnet_input::text(path, FILE_BYTES_MAX).path_context("failed to read", path)?;
+        if text.trim_start().starts_with('{') {
+            statement = Some(parse_statement(&text).path_context("failed to read", path)?);
+        } else {
+            other = Some((path, Description::parse(&text).path_context("failed to read", path)?));
+            if !is_described(&files) {
+                files.write(file::NAME, text, Mode::Public);
+            }
         }
     }
-    if after != before {
-        let command =
-            format!("zipnet descriptor create {stored} \\\n  --refresh {0} --to {0}", descriptor::FILE);
+    let mut deployment = Deployment::open(files)?;
+    if let Some(statement) = statement {
+        follow(&mut deployment.next, &statement)?;
+    } else if let Some((path, other)) = other {
+        merge(&mut deployment, &other).path_context("failed to use", path)?;
+    }
+    let actual = deployment.next.descriptor.fingerprint();
+    if matches.get_one::<Digest>("fingerprint").is_some_and(|expected| *expected != actual) {
+        bail!("the description has a different fingerprint, so do not use it:\n  {actual}");
+    }
+    deployment.overrides.everything = matches.get_flag("overwrite");
+    Ok(deployment)
+}
+
+fn merge(deployment: &mut Deployment, other: &Description) -> Result<(), CliError> {
+    let mut merged = deployment.next.clone();
+    merged.merge(other)?;
+    if merged.has_other_settings(other) {
         deployment
             .report
-            .step("Once its operator has published the statement, refresh the descriptor:", &[&command]);
+            .note(file::NAME, "keeps its settings, because those of the other copy have a lower revision");
+    }
+    deployment.accept(merged)
+}
+
+fn follow(description: &mut Description, statement: &Statement) -> Result<(), CliError> {
+    let before = description.pins();
+    if let Some(newer) = adopt(&mut description.planned, statement)? {
+        let sequence = statement.declares.sequence;
+        bail!("statement {sequence} is outdated: the folder has statement {newer} of that operator");
+    }
+    let after = description.pins();
+    let has_successor = after.difference(&before).any(|server| description.node(*server).is_none());
+    after
+        .difference(&before)
+        .try_for_each(|server| description.admit(Node::new(Kind::Server, *server, None)))?;
+    // A replaced server stays listed until its successor has joined.
+    for server in before.difference(&after).filter(|_| !has_successor) {
+        description.remove(*server, &description.name(*server));
     }
     Ok(())
 }

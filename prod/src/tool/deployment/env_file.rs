@@ -44,6 +44,18 @@ impl EnvFile {
         self.0.iter().map(|entry| entry.text.as_str()).collect()
     }
 
+    /// The same comments and values, with one plain line for each, however the file was saved.
+    pub(super) fn for_systemd(&self) -> Self {
+        let mut plain = Self::default();
+        for Entry { text, setting } in self.0.iter().filter(|entry| !entry.text.trim().is_empty()) {
+            match setting {
+                Some(setting) => plain.set(&setting.name, &setting.value),
+                None => plain.put(None, text.trim(), None),
+            }
+        }
+        plain
+    }
+
     /// The value in effect. An empty one counts as unset.
     pub(super) fn get(&self, name: &str) -> Option<&str> {
         let last = self.0.iter().rfind(|entry| entry.sets(name))?;

@@ -1,28 +1,28 @@
-//! The folder of a new node. It inherits the settings of an existing one, so that it is as protected as the others.
+//! The folder of a new node: its secret, its own settings, and the edits that it inherits from its operator's nodes.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
     ADVERTISE, AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, ATTESTATION, BOOTSTRAP, COLLATERAL,
-    COMMITTEE_SECRET_FILE, DESCRIPTOR, GATED_CLIENTS, INSTANCE, LISTEN, MANIFEST, MAX_ABSENT, MESSAGE,
-    METRICS, MIN_SERVERS, NEW_LOG, RELAY_OF, RELAYS, RELEASE_KEY, REQUIRE_COUNTERSIGNATURES, SECRET,
-    SECRET_DERIVATION, SECRET_FILE, SEND_DELAY, SERVERS, STATE_DIR,
+    COMMITTEE_SECRET, COMMITTEE_SECRET_FILE, DESCRIPTOR, GATED_CLIENTS, INSTANCE, LISTEN, MANIFEST, MESSAGE,
+    METRICS, MIN_SERVERS, NEW_LOG, RELAY_OF, RELAYS, RELEASE_KEY, SECRET, SECRET_DERIVATION, SECRET_FILE,
+    SERVERS, STATE_DIR,
 };
-use zipnet_node::config::{PeerAddress, is_path};
 
-use super::env_file::EnvFile;
+use super::configuration::Configuration;
 use super::folder::Deployment;
-use super::node::{Kind, Node, list_value};
-use super::writes::Mode;
+use super::node::Kind;
+use super::node_folder::{self, NodeFolder};
+use super::plan::protections::weakens;
+use super::writes::{Files, Mode};
 use crate::error::CliError;
-use crate::tool::descriptor;
 use crate::tool::secret::{fresh_secret, identity};
 
-/// The settings that belong to one node, and are never inherited.
+/// The settings that belong to one node or are derived, and are never inherited.
 const OWN: [&str; 14] = [
     INSTANCE,
     DESCRIPTOR,
@@ -39,192 +39,170 @@ const OWN: [&str; 14] = [
     NEW_LOG,
     MESSAGE,
 ];
+const ALLOW_LISTS: [&str; 3] = [ALLOWED_CLIENTS, ALLOWED_SERVERS, AGGREGATOR];
 /// These mean something else on another kind of node.
 const OF_KIND: [&str; 3] = [ATTESTATION, MIN_SERVERS, SERVERS];
-/// What an archive needs to verify servers.
-const OF_ARCHIVE: [&str; 3] = [MANIFEST, RELEASE_KEY, COLLATERAL];
-/// The node with the most of these is the best one to inherit from.
-const PROTECTIONS: [&str; 10] = [
-    MAX_ABSENT,
-    SEND_DELAY,
-    ALLOWED_SERVERS,
-    ALLOWED_CLIENTS,
-    AGGREGATOR,
-    ATTESTATION,
-    MANIFEST,
-    GATED_CLIENTS,
-    REQUIRE_COUNTERSIGNATURES,
-    MIN_SERVERS,
-];
+/// What a node needs to take part in an attested instance. Nothing else is inherited from another operator.
+const OF_ATTESTATION: [&str; 5] = [MANIFEST, RELEASE_KEY, COLLATERAL, ATTESTATION, GATED_CLIENTS];
 
-/// The flags that the systemd unit passes to an archive.
-const OPTIONS: &str = "OPTIONS";
-
-/// A node that is being added.
-pub(super) struct NewNode {
-    pub(super) kind: Kind,
-    pub(super) name: String,
-    pub(super) peer: PeerId,
-    secret: String,
-    /// Its UDP address, or an archive's URL. A client has none.
-    pub(super) address: Option<String>,
+/// A fresh secret and its peer id.
+pub(super) fn fresh_identity() -> (PeerId, String) {
+    let secret = fresh_secret();
+    (identity(&secret).expect("a fresh secret has 64 hexadecimal digits").peer(), secret)
 }
 
-/// The other nodes that a new node's settings name.
-pub(super) struct Neighbors {
-    pub(super) servers: Vec<PeerAddress>,
-    pub(super) aggregators: Vec<PeerAddress>,
-    pub(super) relays: Vec<PeerAddress>,
-}
-
-impl NewNode {
-    /// A node with a fresh secret.
-    pub(super) fn new(kind: Kind, number: usize, address: Option<String>) -> Self {
-        let secret = fresh_secret();
-        let peer = identity(&secret).expect("a fresh secret has 64 hexadecimal digits").peer();
-        Self { kind, name: format!("{}-{number}", kind.name()), peer, secret, address }
-    }
-
-    pub(super) fn entry(&self) -> PeerAddress {
-        PeerAddress { peer: self.peer, address: self.address.clone().map(zipnet_node::world::Address) }
-    }
-}
-
-impl Deployment {
-    /// The most protected node of this kind, or else of any kind that has the settings that this kind needs.
-    pub(super) fn template(&self, kind: Kind) -> Option<&Node> {
-        let protection = |node: &&Node| {
-            (
-                PROTECTIONS.iter().filter(|variable| node.settings.get(variable).is_some()).count(),
-                node.floor(),
-            )
-        };
-        let kinds = match kind {
-            Kind::Server => vec![kind],
-            Kind::Aggregator | Kind::Relay => vec![kind, Kind::Aggregator, Kind::Server],
-            Kind::Client | Kind::Archive => vec![kind, Kind::Client, Kind::Server],
-        };
-        // `max_by_key` returns the last of equals, so reversing picks the first node, which operators know best.
-        kinds
-            .into_iter()
-            .find_map(|kind| self.nodes.iter().rev().filter(|it| it.kind == kind).max_by_key(protection))
-    }
-
-    /// Writes the folder of a new node, with the settings of `template` and the files that they name.
+impl NodeFolder {
+    /// A folder with a secret, the heading by which commands recognize the node, and its own settings. `address` is its
+    /// UDP address, or an archive's URL.
     pub(super) fn create(
-        &mut self,
-        new: &NewNode,
-        template: &Node,
-        neighbors: &Neighbors,
-    ) -> Result<(), CliError> {
-        let (kind, folder) = (new.kind, Path::new(&new.name));
-        let mut settings = self.own_settings(new);
-        for variable in template.settings.names().filter(|name| !OWN.contains(name)) {
-            let is_read = Variable::named(variable).is_none_or(|known| known.roles.contains(&kind.role()));
-            let is_inherited = match kind {
-                _ if template.kind == kind => true,
-                Kind::Archive => OF_ARCHIVE.contains(&variable),
-                _ => is_read && !(OF_KIND.contains(&variable) && template.kind.role() != kind.role()),
-            };
-            let Some(value) = template.settings.get(variable).filter(|_| is_inherited) else { continue };
-            settings.set(variable, value);
-            let names_file = [ALLOWED_CLIENTS, COMMITTEE_SECRET_FILE, MANIFEST, COLLATERAL]
-                .contains(&variable)
-                || variable == ALLOWED_SERVERS && is_path(value);
-            if let Some(path) = template.file(variable).filter(|_| names_file) {
-                self.inherit_file(
-                    variable,
-                    &path,
-                    &folder.join(path.strip_prefix(&template.name).unwrap_or(&path)),
-                )?;
-            }
+        files: &mut Files,
+        name: &str,
+        instance: &str,
+        address: Option<&str>,
+        (peer, secret): (PeerId, String),
+    ) -> Self {
+        let (kind, mut next) =
+            (Kind::named(name).expect("a new name begins with its kind"), Configuration::default());
+        let (settings, url) = (&mut next.settings, address.filter(|_| kind == Kind::Archive));
+        settings.comment(&format!(
+            "{name} of {instance}, {}",
+            if url.is_some() { "served at" } else { "with the peer id" }
+        ));
+        settings.comment(url.unwrap_or(&peer.to_string()));
+        settings.set(INSTANCE, instance);
+        if url.is_some() {
+            // The systemd unit passes these flags.
+            settings.set("OPTIONS", "--metrics=127.0.0.1:9110");
+        } else {
+            settings.set(STATE_DIR, "./state");
+            settings.set(SECRET_FILE, "./secret");
+            files.write(Path::new(name).join("secret"), secret, Mode::Secret);
         }
-        let others = |all: &[PeerAddress]| {
-            list_value(all.iter().filter(|it| it.peer != new.peer && it.address.is_some()))
-        };
-        match kind {
-            Kind::Server => settings.set(BOOTSTRAP, &others(&neighbors.servers)),
-            Kind::Aggregator => {
-                settings.set(BOOTSTRAP, &others(&neighbors.servers));
-                let relays = neighbors.relays.iter().map(|relay| relay.peer.to_string());
-                settings.set(RELAYS, &Vec::from_iter(relays).join(","));
-            }
-            Kind::Relay => settings.set(RELAY_OF, &others(&neighbors.aggregators)),
-            Kind::Client => settings.set(RELAYS, &others(&neighbors.relays)),
-            Kind::Archive if settings.get(OPTIONS).is_none() => {
-                settings.set(OPTIONS, "--metrics=127.0.0.1:9110")
-            }
-            Kind::Archive => {}
+        if kind == Kind::Server {
+            settings.set(COMMITTEE_SECRET_FILE, "./committee-secret");
         }
-        self.files.write(folder.join(descriptor::FILE), self.descriptor.text(), Mode::Public);
-        let peer = (kind != Kind::Archive).then_some(new.peer);
-        if peer.is_some() {
-            self.files.write(folder.join("secret"), new.secret.clone(), Mode::Secret);
-        }
-        let mut node = Node { name: new.name.clone(), kind, peer, settings, is_edited: true };
-        if let Some(rounds) = template.send_delay() {
-            node.set_send_delay(rounds);
-        }
-        self.nodes.push(node);
-        Ok(())
-    }
-
-    /// The heading, by which this command and the install script recognize the node, and the settings in [`OWN`].
-    fn own_settings(&self, new: &NewNode) -> EnvFile {
-        let mut settings = EnvFile::default();
-        let (what, id) = match (new.kind, &new.address) {
-            (Kind::Archive, Some(url)) => ("served at", url.clone()),
-            _ => ("with the peer id", new.peer.to_string()),
-        };
-        settings.comment(&format!("{} of {}, {what}", new.name, self.instance()));
-        settings.comment(&id);
-        settings.set(INSTANCE, self.instance());
-        settings.set(DESCRIPTOR, &format!("./{}", descriptor::FILE));
-        if new.kind == Kind::Archive {
-            return settings;
-        }
-        settings.set(STATE_DIR, "./state");
-        settings.set(SECRET_FILE, "./secret");
-        if let Some(address) = &new.address {
+        if let Some(address) = address.filter(|_| url.is_none()) {
             let port = address.rsplit(':').next().unwrap_or_default();
             // The advertised address may belong to a NAT, so the node listens on every interface, unless it is private.
             let is_private = address.parse().is_ok_and(|address: SocketAddr| address.ip().is_loopback());
-            let local = |host: &str| if is_private { address.clone() } else { format!("{host}:{port}") };
+            let local = |host: &str| if is_private { address.to_owned() } else { format!("{host}:{port}") };
             settings.set(LISTEN, &local("[::]"));
             settings.set(ADVERTISE, address);
             // The number of the UDP port is unique on the machine.
             settings.set(METRICS, &local("127.0.0.1"));
         }
-        settings
+        let (peer, stored) = (url.is_none().then_some(peer), Configuration::default());
+        Self { name: name.to_owned(), kind, peer, is_removed: false, is_new: true, stored, next }
     }
 
-    /// Copies a file, or the files of a folder.
-    fn inherit_file(&mut self, variable: &str, from: &Path, to: &Path) -> Result<(), CliError> {
-        if variable == COMMITTEE_SECRET_FILE {
-            return self.inherit_committee_secret(from, to);
-        }
-        let mut copies = vec![(from.to_owned(), to.to_owned())];
-        if self.files.root().join(from).is_dir() {
-            copies = self.files.names(from)?.iter().map(|name| (from.join(name), to.join(name))).collect();
-        }
-        for (from, to) in copies {
-            let content =
-                self.files.read(&from)?.ok_or_else(|| self.files.unreadable(&from, "it does not exist"))?;
-            self.files.write(to, content, Mode::Public);
-        }
-        Ok(())
+    /// Makes this the server that starts the log.
+    pub(super) fn start_the_log(&mut self) {
+        let settings = &mut self.next.settings;
+        settings.comment("This server starts the log. Uncomment the next line after the first round,");
+        settings.comment("or it would start a second log if it lost its disk.");
+        settings.set_disabled(BOOTSTRAP, "");
     }
+}
 
-    /// Copies the committee secret only if all copies here agree. Otherwise some are from before a rotation.
-    fn inherit_committee_secret(&mut self, from: &Path, to: &Path) -> Result<(), CliError> {
-        let paths = self.of_kind(Kind::Server).filter_map(|server| server.file(COMMITTEE_SECRET_FILE));
-        let mut secrets = BTreeSet::new();
-        for path in paths.chain([PathBuf::from(from)]) {
-            secrets.extend(self.files.text(&path)?.map(|secret| secret.trim().to_owned()));
+/// The nodes of the nearest kind that are here, with a predecessor first, and whether they are its own operator's.
+fn relatives<'a>(
+    deployment: &'a Deployment,
+    new: &NodeFolder,
+    replaced: Option<PeerId>,
+) -> (Vec<&'a NodeFolder>, bool) {
+    let nearest = if matches!(new.kind, Kind::Client | Kind::Archive) {
+        Kind::Client
+    } else {
+        new.kind.min(Kind::Aggregator)
+    };
+    let kinds = [new.kind, nearest, Kind::Server].into_iter();
+    let mut all = kinds
+        .map(|kind| Vec::from_iter(deployment.active(kind)))
+        .find(|all| !all.is_empty())
+        .unwrap_or_default();
+    all.sort_by_key(|it| it.peer != replaced);
+    let operator = |folder: &NodeFolder| deployment.next.node(folder.peer?)?.operator;
+    let is_own = |it: &&NodeFolder| {
+        it.peer == replaced || operator(it).zip(operator(new)).is_none_or(|(one, other)| one == other)
+    };
+    let own = Vec::from_iter(all.iter().copied().filter(is_own));
+    if own.is_empty() { (all, false) } else { (own, true) }
+}
+
+/// Gives a new node the settings of its first relative and any stricter ones of the others, with the files that they name.
+pub(super) fn inherit(
+    deployment: &mut Deployment,
+    new: &mut NodeFolder,
+    replaced: Option<PeerId>,
+) -> Result<(), CliError> {
+    let ((relatives, is_own), kind, mut copies) =
+        (relatives(deployment, new, replaced), new.kind, Vec::new());
+    let mut taken = BTreeSet::new();
+    for (index, relative) in relatives.iter().enumerate() {
+        let settings = &relative.stored.settings;
+        for variable in settings.names().filter(|it| !OWN.contains(it) && !ALLOW_LISTS.contains(it)) {
+            let is_read = Variable::named(variable).is_none_or(|known| known.roles.contains(&kind.role()));
+            let is_alike = is_read && !(OF_KIND.contains(&variable) && relative.kind.role() != kind.role());
+            let is_inherited = match kind {
+                Kind::Archive if relative.kind != kind => OF_ATTESTATION[..3].contains(&variable),
+                _ => (is_alike || relative.kind == kind) && (is_own || OF_ATTESTATION.contains(&variable)),
+            };
+            let (value, own) = (settings.get(variable), new.next.settings.get(variable));
+            // A manifest, its key and its collateral come from one node.
+            let is_better = match OF_ATTESTATION[..3].contains(&variable) {
+                true => !taken.contains(variable),
+                false => {
+                    index == 0
+                        || value != own && weakens(kind, variable, value, own, deployment.next.listed())
+                }
+            };
+            let Some(value) = value.filter(|_| is_inherited && is_better) else { continue };
+            taken.insert(variable);
+            new.next.settings.set(variable, value);
+            if [MANIFEST, COLLATERAL].contains(&variable) {
+                copies.extend(relative.file(variable).zip(new.file(variable)));
+            }
         }
-        if let (Some(secret), true) = (secrets.pop_first(), secrets.is_empty()) {
-            self.files.write(to, format!("{secret}\n"), Mode::Secret);
+    }
+    if taken.contains(COMMITTEE_SECRET) {
+        new.next.settings.set(COMMITTEE_SECRET_FILE, "");
+    }
+    for (from, to) in copies {
+        for (path, content) in deployment.files.copies(&from, &to)? {
+            deployment.files.write(path, content, Mode::Public);
         }
-        Ok(())
+    }
+    // If the copies differ, some are from before a rotation.
+    let paths = deployment.active(Kind::Server).filter_map(|server| server.file(COMMITTEE_SECRET_FILE));
+    let mut secrets =
+        BTreeSet::from_iter(paths.filter_map(|path| node_folder::secret(&deployment.files, &path)));
+    if let (Some(path), Some(secret), true) =
+        (new.file(COMMITTEE_SECRET_FILE), secrets.pop_first(), secrets.is_empty())
+    {
+        deployment.files.write(path, format!("{secret}\n"), Mode::Secret);
+    }
+    Ok(())
+}
+
+/// Keeps a new node's allow-lists in line with its operator's other nodes. It omits a client that they have dropped by hand.
+/// If they all keep a list elsewhere or have none, the description may not know its entries, so the node does the same.
+pub(super) fn follow_lists(deployment: &Deployment, new: &NodeFolder, node: &mut Configuration) {
+    let lists = Vec::from_iter(ALLOW_LISTS.into_iter().filter(|it| node.settings.get(it).is_some()));
+    let Some((relatives, true)) = (!lists.is_empty()).then(|| relatives(deployment, new, None)) else {
+        return;
+    };
+    for variable in lists {
+        let theirs = Vec::from_iter(relatives.iter().filter_map(|it| it.stored.peers(variable)));
+        if deployment.active(relatives[0].kind).all(|it| it.stored.entries(variable).is_none()) {
+            node.settings.set(variable, relatives[0].stored.settings.get(variable).unwrap_or_default());
+            node.files.remove(variable);
+        } else if variable == ALLOWED_CLIENTS {
+            let mut entries = deployment.next.entries(Kind::Client);
+            entries.retain(|it| {
+                !deployment.applied.members.contains(&it.peer)
+                    || theirs.iter().all(|list| list.contains(&it.peer))
+            });
+            node.set_entries(variable, &entries);
+        }
     }
 }

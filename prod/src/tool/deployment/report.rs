@@ -1,30 +1,29 @@
-//! What a command has changed, and the steps that remain.
+//! What a command prints: its changes, what needs attention, and the steps that remain.
 
-use std::collections::BTreeSet;
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 use textwrap::{Options, WordSplitter};
-use zipnet_node::descriptor::Descriptor;
+use zipnet_core::types::id::PeerId;
 
-use super::node::{Kind, Node};
-use crate::tool::descriptor::FILE as DESCRIPTOR;
-use crate::tool::descriptor::show::announcement;
+use crate::terminal;
 use crate::tool::shell::quoted;
 
 const COLUMNS: usize = 80;
 /// Longer lists of nodes are abbreviated.
 const NAMES_MAX: usize = 8;
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(super) struct Report {
     /// Each change, with the nodes or files that it concerns.
     changes: Grouped,
-    /// What the command could not do, or what looks wrong.
+    /// The edits that were kept.
+    differences: Grouped,
     notes: Grouped,
-    changed_nodes: BTreeSet<(Kind, usize, String)>,
     steps: Vec<String>,
-    /// Whether a step has explained how to update a node.
-    has_update: bool,
+    /// The arguments with which a release without descriptions makes the same change in another folder.
+    pub(super) equivalent: Option<String>,
 }
 
 #[derive(Default)]
@@ -44,13 +43,8 @@ impl Report {
         self.changes.add(name, change);
     }
 
-    pub(super) fn node_changed(&mut self, node: &Node, change: String) {
-        self.changed_nodes.insert(key(node));
-        self.changed(&node.name, change);
-    }
-
-    pub(super) fn has_changed(&self, node: &Node) -> bool {
-        self.changed_nodes.contains(&key(node))
+    pub(super) fn differs(&mut self, name: &str, difference: &str) {
+        self.differences.add(name, difference.to_owned());
     }
 
     /// Tells the operator something about a node that needs their attention.
@@ -66,61 +60,37 @@ impl Report {
         self.steps.push(text + &String::from_iter(commands));
     }
 
-    /// The step that takes the changes to the nodes of these kinds, if any of them has changed. `then` says what
-    /// follows.
-    pub(super) fn update_step(&mut self, kinds: &[Kind], then: &str) {
-        let changed = self.changed_nodes.iter().filter(|(kind, ..)| kinds.contains(kind));
-        let changed = Vec::from_iter(changed.map(|(.., name)| name.clone()));
-        if !changed.is_empty() {
-            let how = if std::mem::replace(&mut self.has_update, true) {
-                " in the same way."
-            } else {
-                ": copy the folder to its machine, and run ./install in it. A node that runs from its folder here has the \
-                 files already."
-            };
-            let text = format!("Update {}{how} {then}", names(&changed));
-            self.step(text.trim_end(), &[]);
-        }
+    pub(super) fn append(&mut self, other: Self) {
+        self.changes.0.extend(other.changes.0);
+        self.differences.0.extend(other.differences.0);
+        self.notes.0.extend(other.notes.0);
     }
 
-    /// The step that follows a change of the fingerprint.
-    pub(super) fn announce_step(&mut self, descriptor: &Descriptor) {
-        let text = format!("Give users the new {DESCRIPTOR}, and these values over another channel:");
-        self.step(&text, &[&announcement(descriptor).replace(": ", ":\n  ")]);
+    pub(super) const fn has_changes(&self) -> bool {
+        !self.changes.0.is_empty()
     }
 
-    /// The step that keeps the archived rounds from before a new server confirmed.
-    pub(super) fn history_step(&mut self) {
-        let text = "Once the server takes part in rounds, sign your history, or readers get the rounds before it as \
-                    provisional. ARCHIVE is an archive's folder, and KEY is the key that signed the statement. Copy \
-                    ARCHIVE/history to any other archive. If the list has earlier logs, readers also need their ends, \
-                    which every operator signs with zipnet descriptor sign --ended-log:";
-        let sign = format!(
-            "zipnet descriptor history --key KEY --to ARCHIVE \\\n  --previous {DESCRIPTOR} --until rounds.txt"
-        );
-        self.step(text, &["zipnet archive ARCHIVE --list > rounds.txt", &sign]);
-    }
-
-    /// The step that publishes a statement.
-    pub(super) fn publish_step(&mut self, text: &str, statement: &str) {
-        let command =
-            format!("zipnet descriptor publish {statement} \\\n  --descriptor {DESCRIPTOR} --refresh");
-        self.step(text, &[&command]);
+    /// Whether it has at most notes.
+    pub(super) const fn is_settled(&self) -> bool {
+        !self.has_changes() && self.differences.0.is_empty() && self.steps.is_empty()
     }
 
     pub(super) fn text(&self, root: &Path, is_dry: bool) -> String {
-        if self.changes.0.is_empty() && self.notes.0.is_empty() {
-            return "Nothing needs to change.\n".to_owned();
-        }
-        let mut lines =
-            vec![format!("{} in {}:", if is_dry { "Would change" } else { "Changed" }, quoted(root))];
-        let entry = |(text, concerned): &(String, Vec<String>)| {
-            fill(&format!("{}: {text}", names(concerned)), "  ", "    ")
-        };
-        lines.extend(self.changes.0.iter().map(entry));
-        if !self.notes.0.is_empty() {
-            lines.push("\nCheck by hand:".to_owned());
-            lines.extend(self.notes.0.iter().map(entry));
+        let mut lines = Vec::from_iter((!self.has_changes()).then(|| "Nothing needs to change.".to_owned()));
+        for (heading, Grouped(entries)) in [
+            (
+                &*format!("{} in {}:", if is_dry { "Would change" } else { "Changed" }, quoted(root)),
+                &self.changes,
+            ),
+            ("\nDiffers from the description:", &self.differences),
+            ("\nCheck by hand:", &self.notes),
+        ] {
+            lines.extend((!entries.is_empty()).then(|| heading.to_owned()));
+            lines.extend(
+                entries
+                    .iter()
+                    .map(|(text, concerned)| fill(&format!("{}: {text}", names(concerned)), "  ", "    ")),
+            );
         }
         lines.join("\n") + "\n" + &self.steps()
     }
@@ -134,9 +104,20 @@ impl Report {
     }
 }
 
-/// Sorts `server-9` before `server-10`.
-fn key(node: &Node) -> (Kind, usize, String) {
-    (node.kind, node.name.len(), node.name.clone())
+/// Passes on the items, and says how far it has come while that takes long.
+pub(super) fn progress<T>(what: &str, items: impl ExactSizeIterator<Item = T>) -> impl Iterator<Item = T> {
+    let (all, mut last) = (items.len(), Instant::now());
+    items.enumerate().map(move |(done, item)| {
+        if last.elapsed() >= PROGRESS_INTERVAL {
+            terminal::to_stderr(&format!("{what}: {done} of {all}"));
+            last = Instant::now();
+        }
+        item
+    })
+}
+
+pub(super) fn short_ids<'a>(peers: impl IntoIterator<Item = &'a PeerId>) -> String {
+    names(&Vec::from_iter(peers.into_iter().map(PeerId::short)))
 }
 
 pub(super) fn names(all: &[String]) -> String {

@@ -2,12 +2,12 @@
 
 use clap::{ArgMatches, Command};
 
-use super::add::{add, address_argument};
+use super::add::{add, address_argument, request_flag};
 use super::folder::Deployment;
 use super::node::Kind;
-use super::remove::{self, Member};
+use super::plan::Step;
 use super::statements::key_flag;
-use super::{node_argument, subcommand};
+use super::{node_argument, select, subcommand};
 use crate::error::CliError;
 
 pub(super) fn command() -> Command {
@@ -17,16 +17,13 @@ pub(super) fn command() -> Command {
             "The successor's UDP address as HOST:PORT. Both run for a while, so it must be a new one",
         ))
         .arg(key_flag())
+        .arg(request_flag())
 }
 
-pub(super) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {
-    let old = remove::find(deployment, matches)?;
+/// Returns a client's last step. The planner cannot know it, because the description does not link a member's keys.
+pub(super) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<Option<Step>, CliError> {
+    let old = select::find(deployment, matches)?;
     let peer = old.peer.ok_or_else(|| format!("{} has no key", old.name))?;
-    add(deployment, old.kind, None, Some(peer), matches)?;
-    // The successor cannot join unless it admits the old server, which may be the leader. So the lists shrink last.
-    let Member { name, kind, .. } = &old;
-    let then = if *kind == Kind::Server { "" } else { ", once its successor takes part" };
-    let text = format!("Remove {name}{then}, and follow the steps that this prints:");
-    deployment.report.step(&text, &[&format!("zipnet deployment remove . {name}")]);
-    Ok(())
+    add(deployment, old.kind, Some(peer), matches)?;
+    Ok((old.kind == Kind::Client).then_some(Step::Remove(peer)))
 }

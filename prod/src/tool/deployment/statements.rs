@@ -1,5 +1,6 @@
-//! The operators' statements in a deployment folder. A signed one waits in `statements/` until it is published.
+//! The operators' keys, and their statements in `statements/`, from where they are published.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgMatches};
@@ -8,14 +9,14 @@ use zipnet_core::signatures::descriptor::{Declaration, Statement};
 use zipnet_core::types::id::PeerId;
 use zipnet_node::descriptor::{parse_statement, statement_text};
 
+use super::description::Description;
 use super::folder::Deployment;
-use super::writes::Mode;
+use super::writes::{Files, Mode};
 use crate::error::{CliError, bail};
-use crate::flags;
-use crate::tool::descriptor::changes::statement_risks;
 use crate::tool::descriptor::create::adopt;
 use crate::tool::descriptor::sign::{changes, read_key};
 use crate::tool::descriptor::{self, last_statement_path};
+use crate::{files, flags, terminal};
 
 const FOLDER: &str = "statements";
 /// Where `init` writes the operators' keys.
@@ -23,8 +24,7 @@ pub(super) const OFFLINE: &str = "offline";
 
 /// An operator's offline key.
 pub(super) struct Key {
-    identity: Identity,
-    /// The absolute path of the key file.
+    pub(super) identity: Identity,
     path: PathBuf,
 }
 
@@ -34,26 +34,41 @@ pub(super) fn key_flag() -> Arg {
         .help("The operator's offline key [default: one in FOLDER/offline]")
 }
 
-/// Adds the statements that wait in the folder to the planned ones.
-pub(super) fn read_planned(deployment: &mut Deployment) -> Result<(), CliError> {
-    for (path, statement) in stored(deployment)? {
-        adopt(&mut deployment.planned, &statement)
-            .map_err(|reason| deployment.files.unreadable(&path, reason))?;
+pub(super) fn stored(files: &Files) -> Result<BTreeMap<PathBuf, Statement>, CliError> {
+    let paths = files_in(files, FOLDER, "json")?.into_iter();
+    paths
+        .map(|path| Ok((path.clone(), descriptor::read(&files.root().join(path), parse_statement)?)))
+        .collect()
+}
+
+/// Plans the stored statements that are newer than the description's.
+pub(super) fn plan_stored(
+    description: &mut Description,
+    stored: &BTreeMap<PathBuf, Statement>,
+    files: &Files,
+) -> Result<(), CliError> {
+    for (path, statement) in stored {
+        if description.planned.get(&statement.operator).is_some() {
+            adopt(&mut description.planned, statement).map_err(|reason| files.unreadable(path, reason))?;
+        }
     }
     Ok(())
 }
 
-fn stored(deployment: &Deployment) -> Result<Vec<(PathBuf, Statement)>, CliError> {
-    let paths = files_in(deployment, FOLDER, "json")?.into_iter();
-    paths
-        .map(|path| {
-            Ok((path.clone(), descriptor::read(&deployment.files.root().join(path), parse_statement)?))
-        })
-        .collect()
+/// Keeps a copy beside each key, so that it never signs two statements with one number. A key may come from a pipe.
+pub(super) fn record_signed(signed: &BTreeMap<PathBuf, Statement>) {
+    for (path, statement) in signed {
+        if let Err(reason) = files::replace(path, statement_text(statement).as_bytes()) {
+            terminal::to_stderr(&format!(
+                "warning: failed to write {}: {reason}; sign this key's next statement in a folder that has this change",
+                path.display()
+            ));
+        }
+    }
 }
 
-fn files_in(deployment: &Deployment, folder: &str, extension: &str) -> Result<Vec<PathBuf>, CliError> {
-    let names = deployment.files.names(Path::new(folder))?.into_iter();
+fn files_in(files: &Files, folder: &str, extension: &str) -> Result<Vec<PathBuf>, CliError> {
+    let names = files.names(Path::new(folder))?.into_iter();
     Ok(names
         .filter(|name| name.extension() == Some(extension.as_ref()))
         .map(|name| Path::new(folder).join(name))
@@ -61,56 +76,56 @@ fn files_in(deployment: &Deployment, folder: &str, extension: &str) -> Result<Ve
 }
 
 impl Deployment {
-    /// The key of `--key` or of `offline/` whose statement `fits`. Of several, that of the operator with the fewest
-    /// servers.
-    pub(super) fn key(
+    /// The keys of `--key` or of `offline/` whose planned statement `fits`, beginning with the operator that has the fewest
+    /// servers. A command may call this only once, because a pipe can be read only once.
+    pub(super) fn keys(
         &self,
         matches: &ArgMatches,
-        fits: impl Fn(&Declaration) -> bool,
-    ) -> Result<Option<Key>, CliError> {
+        fits: impl Fn(&Statement) -> bool,
+    ) -> Result<Vec<Key>, CliError> {
         let paths = match matches.get_one::<PathBuf>("key") {
             Some(path) => vec![path.clone()],
-            None => files_in(self, OFFLINE, "key")?.iter().map(|path| self.files.root().join(path)).collect(),
+            None => files_in(&self.files, OFFLINE, "key")?
+                .iter()
+                .map(|path| self.files.root().join(path))
+                .collect(),
         };
         let mut keys = Vec::new();
         for path in paths {
             let identity = read_key(&path)?;
-            let Some(statement) = self.planned.get(&identity.peer()) else {
+            let Some(statement) = self.next.planned.get(&identity.peer()) else {
                 bail!("{} is not the key of an operator in the descriptor", path.display());
             };
-            let path = std::path::absolute(&path).map_err(|reason| self.files.unreadable(&path, reason))?;
-            keys.extend(
-                fits(&statement.declares).then(|| (statement.declares.servers.len(), Key { identity, path })),
-            );
+            keys.extend(fits(statement).then_some(Key { identity, path }));
         }
-        Ok(keys.into_iter().min_by_key(|(servers, _)| *servers).map(|(_, key)| key))
+        keys.sort_by_key(|key| self.next.planned.servers_of(&key.identity.peer()).len());
+        Ok(keys)
     }
 
     /// The key of the operator that names this server, or `None` if no operator does.
     pub(super) fn key_of(&self, matches: &ArgMatches, server: PeerId) -> Result<Option<Key>, CliError> {
-        let is_its = |declares: &Declaration| declares.servers.contains(&server);
-        let Some(statement) = self.planned.statements().find(|it| is_its(&it.declares)) else {
-            return Ok(None);
-        };
+        let is_its = |statement: &Statement| statement.declares.servers.contains(&server);
+        let Some(statement) = self.next.planned.statements().find(|it| is_its(it)) else { return Ok(None) };
         let missing = || {
             format!(
-                "{} belongs to operator {}: pass that operator's --key, or give its statement to zipnet deployment apply",
+                "{} belongs to operator {}: pass that operator's --key, or give its change to zipnet deployment apply",
                 self.name(server),
                 statement.operator.short()
             )
         };
-        Ok(Some(self.key(matches, is_its)?.ok_or_else(missing)?))
+        Ok(Some(self.keys(matches, is_its)?.into_iter().next().ok_or_else(missing)?))
     }
 
-    /// Signs an operator's next statement, and returns the file that it waits in.
+    /// Signs and plans an operator's next statement. `name` is that of its file.
     pub(super) fn sign(
         &mut self,
         key: &Key,
         name: &str,
         edit: impl FnOnce(&mut Declaration),
-    ) -> Result<String, CliError> {
+    ) -> Result<PathBuf, CliError> {
         let operator = key.identity.peer();
-        let mut declares = self.planned.get(&operator).expect("the key is an operator's").declares.clone();
+        let mut declares =
+            self.next.planned.get(&operator).expect("the key is an operator's").declares.clone();
         let copy = last_statement_path(&key.path);
         let last = copy.exists().then(|| descriptor::read(&copy, parse_statement)).transpose()?;
         if let Some(last) = last.filter(|last| last.declares.sequence > declares.sequence) {
@@ -131,44 +146,52 @@ impl Deployment {
             declares.sequence.checked_add(1).ok_or("this key has used its last sequence number")?;
         edit(&mut declares);
         let statement = declares.sign(&key.identity);
-        self.files.write(copy, statement_text(&statement), Mode::Public);
-        let path = self.plan(&statement, name)?;
+        adopt(&mut self.next.planned, &statement)?;
+        self.signed.insert(copy, statement.clone());
+        let path = self.store(statement, name);
         let file = key.path.file_name().unwrap_or_default().display();
-        self.report.changed(&path, format!("signed with {file}"));
+        self.report.changed(&path.to_string_lossy(), format!("signed with {file}"));
         Ok(path)
     }
 
-    /// Makes a statement its operator's newest, and returns the file that it waits in.
-    pub(super) fn plan(&mut self, statement: &Statement, name: &str) -> Result<String, CliError> {
-        let before = self.planned.clone();
-        if let Some(newer) = adopt(&mut self.planned, statement)? {
-            let sequence = statement.declares.sequence;
-            bail!("statement {sequence} is outdated: the folder has statement {newer} of that operator");
-        }
-        let advice = |risk| {
-            format!(
-                "this stops all rounds, because then {risk}. Add another server first, or lower that floor with zipnet deployment set \
-                 --force and --min-operators or --min-servers"
-            )
-        };
-        self.risks.extend(statement_risks(&self.descriptor, &before, &self.planned).into_iter().map(advice));
-        let path = format!("{FOLDER}/{name}.json");
-        let previous = before.get(&statement.operator).expect("it was adopted");
-        if previous != statement {
-            self.files.write(&path, statement_text(statement), Mode::Public);
-            for line in changes(&previous.declares, &statement.declares) {
-                self.report.changed(&path, line);
+    /// Gives each planned statement a file. A statement that names a server which is removed before it was ever pinned loses
+    /// its file, because publishing it would stop all rounds.
+    pub(super) fn store_statements(&mut self) {
+        for statement in Vec::from_iter(self.next.unpublished().cloned()) {
+            if self.statement_file(statement.operator).is_none() {
+                let name = format!("{}-{}", statement.operator.short(), statement.declares.sequence);
+                self.store(statement, &name);
             }
         }
-        Ok(path)
+        let next = &self.next;
+        let is_cancelled = |_: &PathBuf, it: &mut Statement| {
+            let [published, planned] =
+                [&next.descriptor.operators, &next.planned].map(|all| all.sequences().remove(&it.operator));
+            let is_gone = |server: &PeerId| next.is_removed(*server) && !next.is_published(*server);
+            let sequence = Some(it.declares.sequence);
+            published < sequence && sequence < planned && it.declares.servers.iter().any(is_gone)
+        };
+        for (path, _) in self.statements.extract_if(.., is_cancelled) {
+            self.report.changed(&path.to_string_lossy(), "deleted, because it is cancelled".to_owned());
+            self.files.delete(path);
+        }
     }
 
-    /// The file of a waiting statement that drops this server, if the published one still names it.
-    pub(super) fn unpublished_removal(&self, server: PeerId) -> Result<Option<String>, CliError> {
-        let published =
-            self.descriptor.operators.statements().find(|it| it.declares.servers.contains(&server));
-        let planned = published.and_then(|statement| self.planned.get(&statement.operator));
-        let found = stored(self)?.into_iter().find(|(_, statement)| Some(statement) == planned);
-        Ok(found.map(|(path, _)| path.display().to_string()))
+    fn store(&mut self, statement: Statement, name: &str) -> PathBuf {
+        let path = format!("{FOLDER}/{name}.json");
+        self.files.write(&path, statement_text(&statement), Mode::Public);
+        // Clients have the published one, whatever has been planned since.
+        let published = self.next.descriptor.operators.get(&statement.operator).expect("it is an operator's");
+        changes(&published.declares, &statement.declares)
+            .into_iter()
+            .for_each(|line| self.report.changed(&path, line));
+        self.statements.insert(path.clone().into(), statement);
+        path.into()
+    }
+
+    /// The file of an operator's newest statement.
+    pub(super) fn statement_file(&self, operator: PeerId) -> Option<&Path> {
+        let newest = self.next.planned.get(&operator)?;
+        self.statements.iter().find(|(_, it)| *it == newest).map(|(path, _)| path.as_path())
     }
 }

@@ -1,251 +1,224 @@
-//! The steps that remain after each change, in an order that keeps rounds running.
+//! Puts the planner's steps into words and commands.
+
+use std::collections::BTreeMap;
+use std::path::Path;
 
 use zipnet_core::types::id::PeerId;
-use zipnet_facts::variable::COMMITTEE_SECRET_FILE;
+use zipnet_facts::variable::{BOOTSTRAP, COMMITTEE_SECRET_FILE};
+use zipnet_transport::http::redacted;
 
+use super::description::file::NAME as DESCRIPTION;
 use super::folder::Deployment;
-use super::new_node::NewNode;
 use super::node::Kind;
-use super::remove::Member;
-use crate::error::CliError;
+use super::node_folder::{NodeFolder, REQUEST};
+use super::plan::{Effect, Step};
+use super::report::names;
+use crate::tool::descriptor::FILE as DESCRIPTOR;
+use crate::tool::descriptor::show::announcement;
+use crate::tool::shell::word;
 
-const RELOADED: &str = "The list is reloaded without a restart.";
-const ROLLING: &str = "In either case, restart one server at a time, each after `zipnet wait rounds` has succeeded on the one before.";
-/// The highest floor applies, so rounds that it has stalled cannot resume before the last restart.
-const ROLLING_FLOOR: &str = "If the old floor has stalled the rounds, use `zipnet wait leader` instead.";
-const AGGREGATORS: &str = "In either case, restart the standbys, then the aggregator.";
-const RESTART: &str = "In either case, a restart is needed.";
+/// A sentence, and the lines of its commands.
+type Words = (String, String);
 
-pub(super) const EVERY_KIND: [Kind; 5] =
-    [Kind::Server, Kind::Aggregator, Kind::Relay, Kind::Client, Kind::Archive];
+fn plain(text: impl Into<String>) -> Vec<Words> {
+    vec![(text.into(), String::new())]
+}
 
 impl Deployment {
-    /// After a node was added. `has_folder` is false if another operator has added it.
-    pub(super) fn steps_to_add(
-        &mut self,
-        new: &NewNode,
-        has_folder: bool,
-        statement: Option<&str>,
-    ) -> Result<(), CliError> {
-        let listing = match (new.kind, statement) {
-            (Kind::Server, Some(statement)) => format!("apply FOLDER {statement}"),
-            (kind, _) => {
-                let kind = if kind == Kind::Aggregator { "standby" } else { kind.name() };
-                let address = new.address.as_ref().map(|address| format!(" {address}")).unwrap_or_default();
-                format!("add FOLDER {kind}{address} \\\n  --id {}", new.peer)
-            }
-        };
-        let elsewhere = |this: &mut Self, order| {
-            if has_folder { this.other_folders_step(&listing, order) } else { Ok(()) }
-        };
-        let start = |this: &mut Self| if has_folder { this.start_step(new) } else { Ok(()) };
-        match new.kind {
-            Kind::Server | Kind::Client => {
-                // A server signs no round with many clients that it does not list, so the aggregators learn of them
-                // last.
-                self.report.update_step(&[Kind::Server], RELOADED);
-                elsewhere(
-                    self,
-                    if new.kind == Kind::Client { " Update all servers before any aggregator." } else { "" },
-                )?;
-                self.report.update_step(&[Kind::Aggregator, Kind::Relay], RELOADED);
-                start(self)?;
-            }
-            Kind::Aggregator => {
-                start(self)?;
-                self.report.update_step(&[Kind::Server], ROLLING);
-                self.report.update_step(&[Kind::Relay], RESTART);
-                elsewhere(self, "")?;
-            }
-            Kind::Relay => {
-                start(self)?;
-                self.report.update_step(&[Kind::Aggregator], AGGREGATORS);
-                elsewhere(self, "")?;
-                self.report.update_step(&[Kind::Client], "A client uses the relay after its next restart.");
-            }
-            Kind::Archive => {
-                start(self)?;
-                self.archive_steps()?;
+    /// Adds the steps to the report.
+    pub(super) fn describe(&mut self, steps: &[Step]) {
+        let first_update = steps.iter().find(|step| matches!(step, Step::Update { .. }));
+        for step in steps {
+            for (text, commands) in
+                self.words(step, first_update == Some(step), steps.contains(&Step::StopAll))
+            {
+                self.report.step(&text, &[&commands]);
             }
         }
-        if statement.is_some() && new.kind == Kind::Server && !self.descriptor.archives.is_empty() {
-            self.report.history_step();
-        }
-        match (statement, new.kind) {
-            (Some(statement), Kind::Server) => self.report.publish_step(
-                "Publish the statement. The command waits until the server takes part in rounds, and clients then pin it:",
-                statement,
-            ),
-            (Some(statement), _) => self.report.publish_step("Publish its address:", statement),
-            (None, _) => {}
-        }
-        Ok(())
     }
 
-    /// After one of this operator's servers was removed. `signed` is the statement that does only that, if there is
-    /// one.
-    pub(super) fn steps_to_retire(
-        &mut self,
-        server: &Member,
-        peer: PeerId,
-        signed: Option<&str>,
-    ) -> Result<(), CliError> {
-        let name = &server.name;
-        if let Some(statement) =
-            self.unpublished_removal(peer)?.as_deref().filter(|_| signed.is_none()).or(signed)
-        {
-            self.report.publish_step(
-                "Publish the statement, so that clients stop waiting for the server:",
-                statement,
-            );
-        }
-        let (state, disable, service) = if self.files.root().join(name).join("state").exists() {
-            (format!("{name}/state"), "", "")
-        } else {
-            let service = " NAME is the name that it was installed under.";
-            ("/var/lib/zipnet/NAME".to_owned(), "systemctl disable --now zipnet-server@NAME", service)
-        };
-        let text = format!(
-            "Retire {name} on its machine. If it is dead, run `zipnet retire --dead {}` on the other servers instead. \
-             Then destroy its secrets, and delete its folder.{service}",
-            peer.short()
-        );
-        let (leave, wipe) = (
-            format!("zipnet leave --wait --state-dir {state}"),
-            format!("zipnet wipe --yes --state-dir {state}"),
-        );
-        self.report.step(&text, &[&leave, disable, &wipe]);
-        self.report.update_step(&EVERY_KIND, "No restart is needed.");
-        let command = signed
-            .map_or_else(|| format!("remove FOLDER {}", peer.short()), |it| format!("apply FOLDER {it}"));
-        self.other_folders_step(&command, "")
-    }
-
-    /// After another operator's server was removed.
-    pub(super) fn steps_to_delist(&mut self, server: PeerId) {
-        self.report
-            .step(&format!("Wait until the operator of server {} has retired it.", server.short()), &[]);
-        self.report.update_step(&EVERY_KIND, "No restart is needed.");
-    }
-
-    /// After a node other than a server was removed.
-    pub(super) fn steps_to_remove(&mut self, node: &Member) -> Result<(), CliError> {
-        let stop = format!(
-            "Stop {} with `zipnet stop` or systemctl, wipe its state, and destroy its secret.",
-            node.name
-        );
-        let elsewhere = |this: &mut Self, order| {
-            node.peer.map_or(Ok(()), |peer| {
-                this.other_folders_step(&format!("remove FOLDER {}", peer.short()), order)
-            })
-        };
-        match node.kind {
-            Kind::Aggregator => {
-                if let Some(successor) = self.members(Kind::Aggregator)?.first() {
-                    let text = "If `zipnet status` on a server shows that it is in use, first run this on every server:";
-                    self.report.step(text, &[&format!("zipnet approve \\\n  {}", successor.peer)]);
-                }
-                self.report.update_step(&[Kind::Server], ROLLING);
-                self.report.update_step(&[Kind::Relay], RESTART);
-                elsewhere(self, "")?;
-                self.report.step(&stop, &[]);
-            }
-            Kind::Relay => {
-                self.report
-                    .step(&format!("{stop} Its clients move to another relay or to the aggregator."), &[]);
-                self.report.update_step(&[Kind::Aggregator], AGGREGATORS);
-                elsewhere(self, "")?;
-                self.report.update_step(
-                    &[Kind::Client],
-                    "A client warns of the missing relay until its next restart.",
+    /// The steps for a folder that has got its first description.
+    pub(super) fn describe_start(&mut self, is_installed: bool) {
+        let mut all = Vec::new();
+        for folder in self.folders.iter().filter(|it| it.next.descriptor.is_some()) {
+            let starts_log = folder.next.settings.disabled(BOOTSTRAP).is_some();
+            if let Some(secret) = folder.file(COMMITTEE_SECRET_FILE).filter(|_| starts_log) {
+                all.extend(plain(format!(
+                    "Give {} to the other servers' operators, over a secure channel.",
+                    secret.display()
+                )));
+                let text = format!(
+                    "Give {DESCRIPTION} to all operators and members, and the fingerprint over another channel. They run:"
                 );
+                all.push((
+                    text,
+                    format!("zipnet deployment apply FOLDER {DESCRIPTION} --fingerprint DIGITS"),
+                ));
             }
-            Kind::Server | Kind::Client => {
-                self.report.update_step(&[Kind::Aggregator, Kind::Relay], RELOADED);
-                elsewhere(self, " Update all aggregators before any server.")?;
-                self.report.update_step(&[Kind::Server], RELOADED);
-                self.report.step(&stop, &[]);
-            }
-            Kind::Archive => {
-                self.archive_steps()?;
-                self.report
-                    .step(&format!("Stop {}. Keep any records that no other archive has.", node.name), &[]);
+            all.extend(self.start(folder).into_iter().filter(|_| !is_installed));
+            if starts_log {
+                all.extend(plain(format!(
+                    "After the first round, uncomment {BOOTSTRAP} in {}/node.env, and install it again.",
+                    folder.name
+                )));
             }
         }
-        Ok(())
+        all.iter().for_each(|(text, commands)| self.report.step(text, &[commands]));
     }
 
-    /// After shared settings have changed. `flags` are those that the descriptor does not carry to other operators.
-    pub(super) fn steps_to_set(
-        &mut self,
-        is_new_log: bool,
-        is_announced: bool,
-        lowers_floor: bool,
-        flags: &str,
-    ) -> Result<(), CliError> {
-        let elsewhere = |this: &mut Self| {
-            if is_announced || !flags.is_empty() { this.descriptor_step(flags) } else { Ok(()) }
+    fn words(&self, step: &Step, is_first_update: bool, is_stopped: bool) -> Vec<Words> {
+        match step {
+            Step::Share => self.share(),
+            Step::StopAll => {
+                plain("Announce a maintenance window, and stop every node. The servers will start a new log.")
+            }
+            Step::StartAll => {
+                plain("Start the servers, then the aggregators and relays, then the clients and archives.")
+            }
+            Step::Update { kind, effect } => {
+                let how = match (is_first_update, self.is_independent()) {
+                    (false, _) => " in the same way.",
+                    (true, true) => ": apply the description with --install on the node's machine.",
+                    (true, false) => {
+                        ": copy the folder to its machine, and run ./install in it. A node that runs from its folder here \
+                         has the files already."
+                    }
+                };
+                let then = if is_stopped { String::new() } else { self.after_update(*kind, *effect) };
+                plain(format!("Update {}{how} {then}", self.running(*kind)).trim_end())
+            }
+            Step::Start(_, peers) => match peers[..] {
+                [peer] if let Some(folder) = self.folder(peer) => self.start(folder),
+                _ => {
+                    let text = format!(
+                        "Start {}. For a node from a request, its owner gets {DESCRIPTION}, and runs:",
+                        self.names(peers)
+                    );
+                    vec![(text, format!("zipnet deployment apply FOLDER {DESCRIPTION} --start"))]
+                }
+            },
+            Step::Stop(kind, peers) => {
+                let then = if *kind == Kind::Relay {
+                    " Its clients move to another relay or to the aggregator."
+                } else {
+                    ""
+                };
+                plain(format!(
+                    "Stop {} with `zipnet stop` or systemctl, wipe its state, and destroy its secret.{then}",
+                    self.names(peers)
+                ))
+            }
+            Step::StartArchive(url) => {
+                match self.folders.iter().find(|it| it.is_new && it.url() == Some(url)) {
+                    Some(folder) => self.start(folder),
+                    None => plain(format!("Wait until {} is served.", redacted(url))),
+                }
+            }
+            Step::StopArchive(url) => plain(format!(
+                "Stop the archive at {}. Keep any records that no other archive has.",
+                redacted(url)
+            )),
+            Step::SignHistory => {
+                let text = "Once the server takes part in rounds, its operator signs its history, or readers get the rounds \
+                            before it as provisional. ARCHIVE is an archive's folder, and KEY is the key that signed the \
+                            statement. Copy ARCHIVE/history to any other archive. If the list has earlier logs, readers also \
+                            need their ends, which every operator signs with zipnet descriptor sign --ended-log:";
+                let commands = format!(
+                    "zipnet archive ARCHIVE --list > rounds.txt\n\
+                     zipnet descriptor history --key KEY --to ARCHIVE \\\n  --previous {DESCRIPTOR} --until rounds.txt"
+                );
+                vec![(text.to_owned(), commands)]
+            }
+            Step::Publish(operator) => vec![self.publish(*operator)],
+            Step::Retire(server) => vec![self.retire(*server)],
+            Step::Approve(successor) => {
+                let text = "If `zipnet status` on a server shows that the removed aggregator is in use, run this on every server:";
+                vec![(text.to_owned(), format!("zipnet approve \\\n  {successor}"))]
+            }
+            Step::Remove(peer) => {
+                let name = self.name(*peer);
+                let text = format!(
+                    "Remove {name} once its successor takes part, and follow the steps that this prints:"
+                );
+                vec![(text, format!("zipnet deployment remove . {}", word(Path::new(&name))))]
+            }
+            Step::Announce => {
+                let text = format!("Give users the new {DESCRIPTOR}, and these values over another channel:");
+                vec![(text, announcement(&self.next.descriptor).replace(": ", ":\n  "))]
+            }
+        }
+    }
+
+    fn names(&self, peers: &[PeerId]) -> String {
+        let folders = BTreeMap::from_iter(self.folders.iter().filter_map(|it| Some((it.peer?, &it.name))));
+        let name = |peer: &PeerId| match (
+            self.next.node(*peer).or_else(|| self.applied.node(*peer)),
+            folders.get(peer),
+        ) {
+            (Some(node), _) => node.name.clone(),
+            (None, folder) => {
+                folder.map_or_else(|| format!("client {}", peer.short()), |name| (*name).clone())
+            }
         };
-        if is_new_log {
-            self.report.step(
-                "Announce a maintenance window, and stop every node. The servers will start a new log.",
-                &[],
-            );
-            self.report.update_step(&EVERY_KIND, "");
-            elsewhere(self)?;
-            self.report.step(
-                "Start the servers, then the aggregators and relays, then the clients and archives.",
-                &[],
-            );
+        names(&Vec::from_iter(peers.iter().map(name)))
+    }
+
+    /// The nodes of a kind that run before and after the change.
+    fn running(&self, kind: Kind) -> String {
+        let peers = Vec::from_iter(
+            self.next.of_kind(kind).map(|it| it.peer).filter(|it| self.applied.node(*it).is_some()),
+        );
+        if peers.is_empty() { format!("the {}s", kind.name()) } else { self.names(&peers) }
+    }
+
+    fn share(&self) -> Vec<Words> {
+        if self.next.nodes.iter().all(|node| self.folder(node.peer).is_some()) {
+            return Vec::new();
+        }
+        let text = format!(
+            "Give {DESCRIPTION} to the other operators. Each runs this when the steps reach its nodes:"
+        );
+        let mut commands = format!("zipnet deployment apply FOLDER {DESCRIPTION}");
+        if self.is_independent() {
+            commands += " --install";
         } else {
-            let order = if lowers_floor { &format!("{ROLLING} {ROLLING_FLOOR}") } else { ROLLING };
-            self.report.update_step(&[Kind::Server], order);
-            elsewhere(self)?;
-            self.report.update_step(&[Kind::Client], RESTART);
-            self.report.update_step(&[Kind::Aggregator, Kind::Relay, Kind::Archive], "No restart is needed.");
-        }
-        if is_announced {
-            self.report.announce_step(&self.descriptor);
-        }
-        Ok(())
-    }
-
-    fn archive_steps(&mut self) -> Result<(), CliError> {
-        let then = "Archives and programs that read need a restart; zipnet-client does not.";
-        self.report.update_step(&[Kind::Client, Kind::Archive], then);
-        self.descriptor_step("")?;
-        self.report.announce_step(&self.descriptor);
-        Ok(())
-    }
-
-    fn descriptor_step(&mut self, flags: &str) -> Result<(), CliError> {
-        self.other_folders_step(
-            &format!("set FOLDER{flags}"),
-            " Copy descriptor.json into each of those folders first.",
-        )
-    }
-
-    /// The step for the operators of the servers and aggregators that have no folder here, if there are any.
-    fn other_folders_step(&mut self, arguments: &str, detail: &str) -> Result<(), CliError> {
-        let members = [self.bootstrap(None), self.members(Kind::Aggregator)?].concat();
-        if members.iter().any(|member| self.node(member.peer).is_none()) {
-            let text = format!(
-                "Have the operators of the other deployment folders run this, and follow its steps.{detail}"
+            let has_new_descriptor =
+                self.next.descriptor.fingerprint() != self.applied.descriptor.fingerprint();
+            let copy = if has_new_descriptor { &format!(", after copying {DESCRIPTOR}") } else { "" };
+            let earlier = self.report.equivalent.as_deref().or(has_new_descriptor.then_some("set FOLDER"));
+            commands.extend(
+                earlier.map(|it| format!("\n# or, with release 0.1.1{copy}:\nzipnet deployment {it}")),
             );
-            self.report.step(&text, &[&format!("zipnet deployment {arguments}")]);
         }
-        Ok(())
+        vec![(text, commands)]
     }
 
-    fn start_step(&mut self, new: &NewNode) -> Result<(), CliError> {
-        let node = self.nodes.last().expect("it was just created");
-        if let Some(path) = node.file(COMMITTEE_SECRET_FILE)
-            && self.files.read(&path)?.is_none()
-        {
-            self.report
-                .step(&format!("Copy the committee secret of a running server to {}.", path.display()), &[]);
-        }
-        let (by_hand, then) = match new.kind {
+    fn after_update(&self, kind: Kind, effect: Effect) -> String {
+        let text = match (effect, kind) {
+            (Effect::None | Effect::Reload, _) => "No restart is needed.",
+            (_, Kind::Server) => {
+                "Then restart one server at a time, each after `zipnet wait rounds` has succeeded on the one before."
+            }
+            (_, Kind::Aggregator) => "Then restart the standbys, and the aggregator last.",
+            (_, Kind::Relay | Kind::Client | Kind::Archive) => "Each needs a restart.",
+        };
+        // The highest floor applies, so rounds that it has stalled cannot resume before the last restart.
+        let lowers_floor =
+            (effect, kind) == (Effect::Restart, Kind::Server) && self.next.floor() < self.applied.floor();
+        let stalled = if lowers_floor {
+            " If the old floor has stalled the rounds, use `zipnet wait leader` instead."
+        } else {
+            ""
+        };
+        format!("{text}{stalled}")
+    }
+
+    fn start(&self, folder: &NodeFolder) -> Vec<Words> {
+        let missing = folder.file(COMMITTEE_SECRET_FILE).filter(|path| !self.files.exists(path));
+        let mut words = missing.map_or_else(Vec::new, |it| {
+            plain(format!("Copy the committee secret of another server to {}.", it.display()))
+        });
+        let (by_hand, then) = match folder.kind {
             Kind::Archive => (
                 "zipnet archive public --descriptor descriptor.json".to_owned(),
                 "Serve its folder `public` at its URL.",
@@ -255,9 +228,62 @@ impl Deployment {
                 "Unless it runs here, delete its secrets here.",
             ),
         };
-        let text = format!("Copy {} to its machine, and start it from there. {then}", new.name);
-        let service = format!("{:<52} # as a service, or", "sudo ./install");
-        self.report.step(&text, &[&service, &format!("{by_hand:<52} # by hand")]);
-        Ok(())
+        let text = if self.files.exists(folder.path(REQUEST)) {
+            format!("Start the node, in the folder {}:", folder.name)
+        } else {
+            format!("Copy {} to its machine, and start it from there. {then}", folder.name)
+        };
+        words.push((
+            text,
+            format!("{:<52} # as a service, or\n{by_hand:<52} # by hand", "sudo ./install --start"),
+        ));
+        words
+    }
+
+    fn publish(&self, operator: PeerId) -> Words {
+        let [published, earlier, planned] =
+            [&self.next.descriptor.operators, &self.applied.planned, &self.next.planned]
+                .map(|it| it.servers_of(&operator));
+        let text = if !planned.is_subset(&published) {
+            "Publish the statement. The command waits until the server takes part in rounds, and clients then pin it:"
+        } else if planned != published {
+            "Publish the statement, so that clients stop waiting for the server:"
+        } else if planned != earlier {
+            "Publish the statement, so that no copy of the cancelled one can take effect:"
+        } else {
+            "Publish the statement, which changes no pins:"
+        };
+        let path = word(self.statement_file(operator).expect("every planned statement is stored"));
+        (
+            text.to_owned(),
+            format!("zipnet descriptor publish {path} \\\n  --descriptor {DESCRIPTOR} --refresh"),
+        )
+    }
+
+    fn retire(&self, server: PeerId) -> Words {
+        let (name, folder) = (self.name(server), self.folder(server));
+        if folder.is_none() && self.signed.is_empty() {
+            return (format!("Wait until the operator of {name} has retired it."), String::new());
+        }
+        let (state, disable, service) =
+            match folder.map(|it| it.path("state")).filter(|it| self.files.exists(it)) {
+                Some(state) => (word(&state), "", ""),
+                None => (
+                    "/var/lib/zipnet/NAME".to_owned(),
+                    "systemctl disable --now zipnet-server@NAME\n",
+                    " NAME is the name that it was installed under.",
+                ),
+            };
+        let text = format!(
+            "Retire {name} on its machine, if it was ever started. If it is dead, run `zipnet retire --dead {}` on the other \
+             servers instead. Then destroy its secrets, and delete its folder.{service}",
+            server.short()
+        );
+        (
+            text,
+            format!(
+                "zipnet leave --wait --state-dir {state}\n{disable}zipnet wipe --yes --state-dir {state}"
+            ),
+        )
     }
 }

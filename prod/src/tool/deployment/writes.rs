@@ -1,40 +1,56 @@
-//! The files of a deployment folder, with changes that are held in memory until they are written all or not at all.
+//! The files below a folder, with changes that are held in memory until they are written all or not at all.
+
+mod journal;
 
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder, OpenOptions};
-use std::io::{self, ErrorKind, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::fs::{self, File};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use zipnet_input::FILE_BYTES_MAX;
+use zipnet_transport::file_lock::FileLock;
 
+pub(super) use self::journal::is_half_written;
 use crate::error::{CliError, Context as _};
-use crate::files;
 
-/// The permissions of a new file, before the umask.
+/// The permissions of a new file, before the umask. A file that exists keeps its own.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Mode {
     Public = 0o666,
     Secret = 0o600,
     Script = 0o700,
+    /// A service must be able to read it and its new folders, whatever the umask is.
+    Service = 0o644,
 }
 
-/// Paths are relative to the deployment folder, or absolute.
+/// By path: the new content, or `None` to delete the file.
+type Changes = BTreeMap<PathBuf, Option<(Vec<u8>, Mode)>>;
+
+/// Paths are relative to the root.
 pub(super) struct Files {
     root: PathBuf,
-    changed: BTreeMap<PathBuf, (Vec<u8>, Mode)>,
-}
-
-/// How to take back one step of a commit.
-enum Undo {
-    RemoveFolder(PathBuf),
-    RemoveFile(PathBuf),
-    Restore(PathBuf, Vec<u8>),
+    changed: Changes,
+    _lock: Option<FileLock>,
 }
 
 impl Files {
+    /// A folder that is only read, or that no other command knows yet.
     pub(super) fn new(root: &Path) -> Self {
-        Self { root: root.to_owned(), changed: BTreeMap::new() }
+        Self { root: root.to_owned(), changed: BTreeMap::new(), _lock: None }
+    }
+
+    /// Locks a folder against other commands, and completes or undoes an interrupted change.
+    pub(super) fn lock(root: &Path) -> Result<Self, CliError> {
+        let folder = File::open(root).path_context("failed to open", root)?;
+        let lock = FileLock::exclusive(folder).with_context(|| {
+            format!("failed to lock {}, which another command may be changing", root.display())
+        })?;
+        journal::recover(root)?;
+        Ok(Self { _lock: Some(lock), ..Self::new(root) })
+    }
+
+    pub(super) fn exists(&self, path: impl AsRef<Path>) -> bool {
+        self.changed.get(path.as_ref()).map_or_else(|| self.root.join(path).exists(), Option::is_some)
     }
 
     pub(super) fn root(&self) -> &Path {
@@ -43,8 +59,8 @@ impl Files {
 
     /// A file's content after the changes so far, or `None` if it does not exist.
     pub(super) fn read(&self, path: &Path) -> Result<Option<Vec<u8>>, CliError> {
-        if let Some((content, _)) = self.changed.get(path) {
-            return Ok(Some(content.clone()));
+        if let Some(change) = self.changed.get(path) {
+            return Ok(change.as_ref().map(|(content, _)| content.clone()));
         }
         match zipnet_input::bytes(&self.root.join(path), FILE_BYTES_MAX) {
             Err(reason) if reason.kind() == ErrorKind::NotFound => Ok(None),
@@ -61,7 +77,7 @@ impl Files {
         reason.into().context(format!("failed to read {}", self.root.join(path).display()))
     }
 
-    /// The names in a folder on the disk, sorted. A missing folder has none.
+    /// The names in a folder on the disk, sorted, without hidden ones. A missing folder has none.
     pub(super) fn names(&self, folder: &Path) -> Result<Vec<PathBuf>, CliError> {
         let entries = match fs::read_dir(self.root.join(folder)) {
             Err(reason) if reason.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
@@ -70,75 +86,57 @@ impl Files {
             }
         };
         let mut names: Vec<PathBuf> = entries.map_err(|reason| self.unreadable(folder, reason))?;
+        names.retain(|name| !name.as_os_str().as_encoded_bytes().starts_with(b"."));
         names.sort();
         Ok(names)
     }
 
-    /// A file that exists keeps its permissions.
+    /// The content of a file, or of each file in a folder, with the path that it has in a copy at `to`. Links are followed.
+    pub(super) fn copies(&self, from: &Path, to: &Path) -> Result<Vec<(PathBuf, Vec<u8>)>, CliError> {
+        if !self.root.join(from).is_dir() {
+            let content =
+                self.read(from)?.ok_or_else(|| format!("{} is missing", self.root.join(from).display()))?;
+            return Ok(vec![(to.to_owned(), content)]);
+        }
+        let copies = self.names(from)?.into_iter().map(|name| self.copies(&from.join(&name), &to.join(name)));
+        Ok(copies.collect::<Result<Vec<_>, _>>()?.concat())
+    }
+
     pub(super) fn write(&mut self, path: impl Into<PathBuf>, content: impl Into<Vec<u8>>, mode: Mode) {
-        self.changed.insert(path.into(), (content.into(), mode));
+        self.changed.insert(path.into(), Some((content.into(), mode)));
     }
 
-    /// Writes the changes, and takes them back after an error. Absolute paths sort first, so an operator's key has its
-    /// copy of a statement before the statement exists anywhere else.
-    pub(super) fn commit(&mut self) -> Result<(), CliError> {
-        let mut undo = Vec::new();
-        for (path, (content, mode)) in std::mem::take(&mut self.changed) {
-            let path = self.root.join(path);
-            if let Err(reason) = put(&path, &content, mode, &mut undo) {
-                let is_undone = undo.into_iter().rev().filter(|step| step.run().is_err()).count() == 0;
-                let state =
-                    if is_undone { "nothing was changed" } else { "some other files have been changed" };
-                return Err(reason).path_context("failed to write", &path).advice(state);
-            }
+    /// Writes a file unless it has this content, and returns whether it did.
+    pub(super) fn update(&mut self, path: impl AsRef<Path>, content: impl AsRef<[u8]>, mode: Mode) -> bool {
+        let (path, content) = (path.as_ref(), content.as_ref());
+        let differs = !self.read(path).is_ok_and(|old| old.as_deref() == Some(content));
+        if differs {
+            self.write(path, content, mode);
         }
-        Ok(())
+        differs
     }
-}
 
-fn put(path: &Path, content: &[u8], mode: Mode, undo: &mut Vec<Undo>) -> io::Result<()> {
-    if path.exists() {
-        let old = zipnet_input::bytes(path, FILE_BYTES_MAX)?;
-        files::replace(path, content)?;
-        undo.push(Undo::Restore(path.to_owned(), old));
-        return Ok(());
+    pub(super) fn delete(&mut self, path: impl Into<PathBuf>) {
+        self.changed.insert(path.into(), None);
     }
-    let missing =
-        path.ancestors().skip(1).take_while(|folder| !folder.as_os_str().is_empty() && !folder.exists());
-    for folder in Vec::from_iter(missing).into_iter().rev() {
-        DirBuilder::new().mode(0o700).create(folder)?;
-        undo.push(Undo::RemoveFolder(folder.to_owned()));
-    }
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(mode as u32).open(path)?;
-    undo.push(Undo::RemoveFile(path.to_owned()));
-    file.write_all(content)?;
-    if mode == Mode::Secret { file.sync_all() } else { Ok(()) }
-}
 
-impl Undo {
-    fn run(&self) -> io::Result<()> {
-        match self {
-            Self::RemoveFolder(path) => fs::remove_dir(path),
-            Self::RemoveFile(path) => fs::remove_file(path),
-            Self::Restore(path, content) => files::replace(path, content),
+    /// The new content of this file, or of the files in this folder, each with the rest of its path.
+    pub(super) fn written_below(&self, path: &Path) -> impl Iterator<Item = (&Path, &[u8])> {
+        self.changed
+            .iter()
+            .filter_map(move |(file, it)| Some((file.strip_prefix(path).ok()?, &*it.as_ref()?.0)))
+    }
+
+    pub(super) fn discard(&mut self) {
+        self.changed.clear();
+    }
+
+    /// Writes the changes. `last` runs just before the commit point, when every new file is on the disk.
+    pub(super) fn commit(&mut self, last: impl FnOnce()) -> Result<(), CliError> {
+        if self.changed.is_empty() {
+            Ok(())
+        } else {
+            journal::commit(&self.root, &std::mem::take(&mut self.changed), last)
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_failed_commit_leaves_the_folder_as_it_was() {
-        let scratch = tempfile::tempdir().unwrap();
-        fs::write(scratch.path().join("a"), "old").unwrap();
-        let mut files = Files::new(scratch.path());
-        files.write("a", "new", Mode::Public);
-        files.write("b/secret", "new", Mode::Secret);
-        files.write("b/secret/below-a-file", "new", Mode::Public);
-        assert!(files.commit().unwrap_err().to_string().ends_with("nothing was changed"));
-        assert_eq!(files.names(Path::new("")).unwrap(), [Path::new("a")]);
-        assert_eq!(files.text(Path::new("a")).unwrap().unwrap(), "old");
     }
 }

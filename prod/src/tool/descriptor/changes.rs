@@ -42,17 +42,13 @@ pub(in crate::tool) fn risks(old: &Descriptor, new: &Descriptor) -> Vec<String> 
 }
 
 /// The reasons not to give a descriptor these statements.
-pub(in crate::tool) fn statement_risks(
-    descriptor: &Descriptor,
-    old: &Operators,
-    new: &Operators,
-) -> Vec<String> {
+pub(super) fn statement_risks(descriptor: &Descriptor, old: &Operators, new: &Operators) -> Vec<String> {
     let with = |operators: &Operators| Descriptor { operators: operators.clone(), ..descriptor.clone() };
     risks(&with(old), &with(new))
 }
 
 /// Why clients would accept no round.
-pub(super) fn stall(descriptor: &Descriptor) -> Option<String> {
+pub(in crate::tool) fn stall(descriptor: &Descriptor) -> Option<String> {
     let pins = descriptor.operators.pins(&BTreeSet::new()).servers.len();
     let floor = descriptor.min_servers.filter(|floor| *floor as usize > pins);
     show::unusable(descriptor).or_else(|| {
@@ -90,7 +86,7 @@ pub(in crate::tool) fn between(old: &Descriptor, new: &Descriptor) -> Vec<Change
     compare("attestation", &|it| show::attestation(it).to_owned(), level(new) < level(old));
     if old.attestation.is_some() && new.attestation.is_some() {
         let key =
-            |it: &Descriptor| String::from_iter(it.attestation.map(|it| PeerId(it.release_key).short()));
+            |it: &Descriptor| String::from_iter(it.attestation.map(|it| PeerId(it.release_key).to_string()));
         compare("release key", &key, true);
     }
     for operator in old.operators.statements().map(|statement| statement.operator) {
@@ -102,6 +98,10 @@ pub(in crate::tool) fn between(old: &Descriptor, new: &Descriptor) -> Vec<Change
             &shown,
             sequence(new) < sequence(old),
         );
+    }
+    // With enough keys of its own, one operator meets the operator floor alone.
+    for added in new.operators.statements().filter(|it| old.operators.get(&it.operator).is_none()) {
+        changes.push(Change { text: format!("+ operator {}", added.operator.short()), weakens: true });
     }
     for (sign, one, other) in [('-', old, new), ('+', new, old)] {
         let only = one.archives.iter().filter(|url| !other.archives.contains(url));

@@ -16,6 +16,7 @@ use zipnet_node::descriptor::{Descriptor, Required, parse_statement};
 
 use super::{Destination, Document, changes, file_argument, file_option, read, reused_sequence, show};
 use crate::error::{CliError, Outcome};
+use crate::tool::deployment::lock_folder_of;
 use crate::tool::parameters;
 use crate::{flags, terminal};
 
@@ -74,6 +75,7 @@ pub(in crate::tool) fn floor_arguments() -> [Arg; 3] {
 pub(super) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
     let paths = matches.get_many::<PathBuf>("statement").into_iter().flatten();
     let statements: Vec<_> = paths.map(|path| read(path, parse_statement)).collect::<Result<_, _>>()?;
+    let _lock = matches.get_one::<PathBuf>("to").map(|path| lock_folder_of(path)).transpose()?;
     let old = matches.get_one::<PathBuf>("refresh").map(|path| read(path, Descriptor::parse)).transpose()?;
     let params = match &old {
         Some(old) => parameters::edit(matches, &old.params),
@@ -196,4 +198,14 @@ pub(in crate::tool) fn adopt(
         }
         current => Ok(current.map(|current| current.declares.sequence)),
     }
+}
+
+/// Takes those statements of `other` that are newer, and belong to the same operators.
+pub(in crate::tool) fn adopt_all(operators: &mut Operators, other: &Operators) -> Result<(), CliError> {
+    for statement in other.statements() {
+        if operators.get(&statement.operator).is_some_and(|own| own != statement) {
+            adopt(operators, statement)?;
+        }
+    }
+    Ok(())
 }

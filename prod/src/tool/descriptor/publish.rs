@@ -20,9 +20,10 @@ use zipnet_node::node::{Distribution, Handle};
 use zipnet_transport::client::Embedded;
 
 use self::guard::Guard;
-use super::create::adopt;
+use super::create::{adopt, adopt_all};
 use super::{changes, file_argument, file_option, read, required_path, show};
 use crate::error::{CliError, Context as _, Outcome, bail};
+use crate::tool::deployment::lock_folder_of;
 use crate::{files, flags, terminal};
 
 const POLL: Duration = Duration::from_millis(50);
@@ -126,8 +127,12 @@ pub(super) async fn run(matches: &ArgMatches) -> Outcome {
         terminal::to_stderr(&format!("warning: {reason}"));
     }
     if matches.get_flag("refresh") {
-        files::replace(path, updated.text().as_bytes()).path_context("failed to write", path)?;
-        terminal::to_stderr(&format!("refreshed {}\n{}", path.display(), show::announcement(&updated)));
+        // Another command may have changed the file meanwhile.
+        let _lock = lock_folder_of(path)?;
+        let mut current = read(path, Descriptor::parse)?;
+        adopt_all(&mut current.operators, &updated.operators)?;
+        files::replace(path, current.text().as_bytes()).path_context("failed to write", path)?;
+        terminal::to_stderr(&format!("refreshed {}\n{}", path.display(), show::announcement(&current)));
     }
     Ok(0)
 }

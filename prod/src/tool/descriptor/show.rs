@@ -60,7 +60,7 @@ fn sequences(descriptor: &Descriptor) -> String {
     Vec::from_iter(descriptor.operators.sequences().values().map(u64::to_string)).join(".")
 }
 
-pub(super) fn floors(descriptor: &Descriptor) -> String {
+pub(in crate::tool) fn floors(descriptor: &Descriptor) -> String {
     let Descriptor { operators, min_participants, min_servers, .. } = descriptor;
     let servers =
         min_servers.map_or_else(|| "the pinned servers".to_owned(), |floor| format!("{floor} servers"));

@@ -15,9 +15,6 @@ use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::{flags, terminal};
 
 pub(super) fn command() -> Command {
-    let fingerprint = |text: &str| {
-        parse_peer(text.trim()).map(|bytes| Digest(bytes.0)).ok_or("expected all 64 hexadecimal digits")
-    };
     Command::new("verify")
         .about("Check a descriptor, and statements against it; works offline")
         .after_help(
@@ -29,11 +26,7 @@ pub(super) fn command() -> Command {
                 .action(ArgAction::Append)
                 .help("Statements of its operators"),
         )
-        .arg(
-            flags::option("fingerprint", "DIGITS")
-                .value_parser(fingerprint)
-                .help("The expected fingerprint, obtained from an operator over another channel"),
-        )
+        .arg(fingerprint_flag())
         .arg(
             flags::option("sequences", "N.N...")
                 .value_parser(|text: &str| {
@@ -44,6 +37,15 @@ pub(super) fn command() -> Command {
                 })
                 .help("Refuse statements older than these, as announced with the fingerprint"),
         )
+}
+
+pub(in crate::tool) fn fingerprint_flag() -> clap::Arg {
+    let fingerprint = |text: &str| {
+        parse_peer(text.trim()).map(|bytes| Digest(bytes.0)).ok_or("expected all 64 hexadecimal digits")
+    };
+    flags::option("fingerprint", "DIGITS")
+        .value_parser(fingerprint)
+        .help("The expected fingerprint, obtained from an operator over another channel")
 }
 
 pub(super) fn run(matches: &ArgMatches) -> Outcome {

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use super::{ADDRESSES, Folder};
-use crate::support::command;
+use crate::support::{binary, command};
 
 /// The exit code and the output.
 fn outcome(command: &mut Command) -> (i32, String) {
@@ -18,6 +18,7 @@ fn outcome(command: &mut Command) -> (i32, String) {
 fn install(folder: &Folder, node: &str, arguments: &[&str]) -> (i32, String) {
     outcome(
         Command::new("sh")
+            .env("ZIPNET", binary("zipnet"))
             .arg(folder.file(&format!("{node}/install")))
             .args(arguments)
             .env("DESTDIR", folder.file("root")),
@@ -86,8 +87,12 @@ fn an_outdated_or_weakened_folder_is_installed_only_with_force() {
     let outdated = Folder::copy_of(&folder.path.join("server-1"));
     folder.ok("deployment remove ./ ./client-4/");
     assert_eq!(install(&folder, "server-1", &[]).0, 0);
-    let (code, output) =
-        outcome(Command::new("sh").arg(outdated.file("install")).env("DESTDIR", folder.file("root")));
+    let (code, output) = outcome(
+        Command::new("sh")
+            .env("ZIPNET", binary("zipnet"))
+            .arg(outdated.file("install"))
+            .env("DESTDIR", folder.file("root")),
+    );
     assert!(code == 1 && output.contains("older than the one that was installed"), "{output}");
     for (old, new, cause) in [
         ("PARTICIPANTS=3", "PARTICIPANTS=2", "lowers ZIPNET_MIN_PARTICIPANTS from 3 to 2"),

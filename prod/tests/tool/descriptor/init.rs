@@ -58,7 +58,12 @@ fn every_node_passes_its_check_by_hand_and_as_a_service() {
         check(by_hand.args(["--config", "node.env"]).current_dir(folder.join(name)), &BTreeMap::new());
 
         let install = || {
-            Command::new("sh").arg(folder.join(name).join("install")).arg(name).env("DESTDIR", &root).output()
+            Command::new("sh")
+                .env("ZIPNET", binary("zipnet"))
+                .arg(folder.join(name).join("install"))
+                .arg(name)
+                .env("DESTDIR", &root)
+                .output()
         };
         assert!(install().unwrap().status.success());
         assert!(String::from_utf8(install().unwrap().stdout).unwrap().contains("is up to date"));

@@ -1,0 +1,53 @@
+//! `zipnet deployment check`: says what differs from the description, and what is left to do.
+
+use clap::Command;
+use zipnet_facts::variable::BOOTSTRAP;
+
+use super::description::file;
+use super::folder::Deployment;
+use super::node::Kind;
+use super::plan::{self, order};
+use super::writes::Files;
+use super::{install, subcommand};
+use crate::error::Outcome;
+use crate::terminal;
+
+pub(super) fn command() -> Command {
+    subcommand("check", "Say what differs from the description, and what is left to do; changes nothing")
+        .after_help(
+            "Run it as root to include the nodes that are installed on this machine.\n\n\
+         Exit codes: 0 nothing differs and no step is left, 1 otherwise.",
+        )
+}
+
+pub(super) fn run(files: Files) -> Outcome {
+    let mut deployment = Deployment::open(files)?;
+    deployment.plan()?;
+    let (outdated, steps) = (install::outdated(&deployment), order::remaining(&deployment.next));
+    let Deployment { report, risks, applied, folders, .. } = &mut deployment;
+    risks.iter().chain(&plan::flaws(applied)).for_each(|risk| report.differs(file::NAME, risk));
+    outdated.iter().for_each(|(name, text)| report.differs(name, text));
+    if report.has_changes() {
+        report.step(
+            "Make these changes, and follow the steps that this prints:",
+            &["zipnet deployment apply ."],
+        );
+    }
+    for folder in folders.iter() {
+        if folder.is_removed {
+            report.note(&folder.name, "is removed: once it has left and is wiped, delete its folder");
+        } else if folder.kind == Kind::Server
+            && !folder.is_new
+            && folder.next.settings.get(BOOTSTRAP).is_none()
+        {
+            report.note(
+                &folder.name,
+                &format!("set {BOOTSTRAP} after the first round, or it could start a second log"),
+            );
+        }
+    }
+    deployment.describe(&steps);
+    let report = &deployment.report;
+    terminal::to_stdout(&terminal::escape(&report.text(deployment.files.root(), true)));
+    Ok(u8::from(!report.is_settled()))
+}

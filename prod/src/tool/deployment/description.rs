@@ -1,0 +1,261 @@
+//! The description of a deployment, which its operators share. It has no secret, and no member's name.
+
+pub(super) mod file;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use zipnet_core::server::MaxAbsent;
+use zipnet_core::signatures::descriptor::{Operators, Statement};
+use zipnet_core::types::id::PeerId;
+use zipnet_core::wire::SERVERS_MAX;
+use zipnet_core::wire::registry::CLIENTS_MAX;
+use zipnet_facts::variable::MAX_ABSENT;
+use zipnet_node::config::PeerAddress;
+use zipnet_node::descriptor::Descriptor;
+
+use super::node::{self, Kind, Node};
+use crate::error::{CliError, bail};
+use crate::tool::descriptor::create::adopt_all;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Description {
+    /// It has only published statements, because a node passes on those of its descriptor as soon as it starts.
+    pub(super) descriptor: Descriptor,
+    /// The newest statements, including those that are not published yet.
+    pub(super) planned: Operators,
+    /// The values of the [shared settings](super::settings::SHARED), by variable.
+    pub(super) settings: BTreeMap<&'static str, String>,
+    /// Counts the changes to the settings, the descriptor's fingerprint and the nodes' addresses.
+    pub(super) revision: u32,
+    /// The aggregator comes before its standbys.
+    pub(super) nodes: Vec<Node>,
+    pub(super) members: BTreeSet<PeerId>,
+    /// Every identity that was ever removed, so that no outdated copy brings it back.
+    pub(super) removals: BTreeMap<PeerId, Removal>,
+}
+
+/// Of two records of one identity, the greater one is the later one.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Removal {
+    /// How often it was removed or admitted again. It is out while this is odd.
+    pub(super) changes: u32,
+    /// The name that it had, which no other node gets.
+    pub(super) name: Option<String>,
+}
+
+impl Description {
+    /// A description without nodes, members or settings.
+    pub(super) fn new(descriptor: Descriptor) -> Self {
+        let (planned, (settings, revision, nodes, members, removals)) =
+            (descriptor.operators.clone(), Default::default());
+        Self { descriptor, planned, settings, revision, nodes, members, removals }
+    }
+
+    pub(super) fn instance(&self) -> &str {
+        self.planned.instance().name()
+    }
+
+    pub(super) fn of_kind(&self, kind: Kind) -> impl Iterator<Item = &Node> {
+        self.nodes.iter().filter(move |node| node.kind == kind)
+    }
+
+    pub(super) fn node(&self, peer: PeerId) -> Option<&Node> {
+        self.nodes.iter().find(|node| node.peer == peer)
+    }
+
+    pub(super) fn kind_of(&self, peer: PeerId) -> Option<Kind> {
+        if self.members.contains(&peer) { Some(Kind::Client) } else { self.node(peer).map(|node| node.kind) }
+    }
+
+    /// A node's name, or else the beginning of its peer id.
+    pub(super) fn name(&self, peer: PeerId) -> String {
+        self.node(peer).map_or_else(|| peer.short(), |node| node.name.clone())
+    }
+
+    /// The nodes or members of a kind.
+    pub(super) fn entries(&self, kind: Kind) -> Vec<PeerAddress> {
+        if kind == Kind::Client {
+            self.members.iter().map(|peer| PeerAddress { peer: *peer, address: None }).collect()
+        } else {
+            self.of_kind(kind).map(Node::entry).collect()
+        }
+    }
+
+    /// The nodes or members of a kind that `other` lacks.
+    pub(super) fn beyond(&self, other: &Self, kind: Kind) -> Vec<PeerId> {
+        let peers = self.entries(kind).into_iter().map(|entry| entry.peer);
+        peers.filter(|peer| other.kind_of(*peer) != Some(kind)).collect()
+    }
+
+    /// The servers that clients pin once every statement is published.
+    pub(super) fn pins(&self) -> BTreeSet<PeerId> {
+        self.planned.statements().flat_map(|it| &it.declares.servers).copied().collect()
+    }
+
+    /// Whether a published statement names this server.
+    pub(super) fn is_published(&self, server: PeerId) -> bool {
+        self.descriptor.operators.statements().any(|it| it.declares.servers.contains(&server))
+    }
+
+    pub(super) fn unpublished(&self) -> impl Iterator<Item = &Statement> {
+        self.planned.statements().filter(|it| self.descriptor.operators.get(&it.operator) != Some(it))
+    }
+
+    pub(super) fn listed(&self) -> u32 {
+        u32::try_from(self.members.len()).unwrap_or(u32::MAX)
+    }
+
+    /// How many members every round needs.
+    pub(super) fn floor(&self) -> u32 {
+        let max_absent = self.settings.get(MAX_ABSENT).and_then(|it| it.parse::<MaxAbsent>().ok());
+        max_absent.map_or(0, |it| it.floor(self.listed())).max(self.descriptor.min_participants)
+    }
+
+    pub(super) fn is_removed(&self, peer: PeerId) -> bool {
+        self.removals.get(&peer).is_some_and(|removal| removal.changes % 2 == 1)
+    }
+
+    /// Adds a node or a member, even if it was removed before.
+    pub(super) fn admit(&mut self, node: Node) -> Result<(), CliError> {
+        if self.is_removed(node.peer) {
+            self.count_change(node.peer);
+        }
+        self.include(node)
+    }
+
+    /// Adds a node or a member, unless it is known or was removed.
+    pub(super) fn include(&mut self, node: Node) -> Result<(), CliError> {
+        match self.kind_of(node.peer) {
+            Some(kind) if kind != node.kind => {
+                bail!("{} cannot be both {} and {}", node.peer.short(), kind.name(), node.kind.name())
+            }
+            Some(_) => {}
+            None if self.is_removed(node.peer) => {}
+            None if node.kind == Kind::Client => _ = self.members.insert(node.peer),
+            None => self.nodes.push(node),
+        }
+        Ok(())
+    }
+
+    /// Removes a node or a member. Its name is recorded only if it is a numbered one, which reveals nothing.
+    pub(super) fn remove(&mut self, peer: PeerId, name: &str) {
+        if !self.is_removed(peer) {
+            let is_numbered = Kind::named(name).and_then(|kind| node::number(kind, name)).is_some();
+            self.count_change(peer).name = is_numbered.then(|| name.to_owned());
+        }
+        self.forget(peer);
+    }
+
+    /// Records what an edit of `earlier` has removed or admitted again, and restores the records that it has lost.
+    pub(super) fn continue_removals(&mut self, earlier: &Self) {
+        for (peer, removal) in &earlier.removals {
+            let known = self.removals.entry(*peer).or_default();
+            *known = removal.clone().max(known.clone());
+            if self.is_removed(*peer) && self.kind_of(*peer).is_some() {
+                self.count_change(*peer);
+            }
+        }
+        for peer in Kind::ALL.map(|kind| earlier.beyond(self, kind)).concat() {
+            self.remove(peer, &earlier.name(peer));
+        }
+    }
+
+    fn count_change(&mut self, peer: PeerId) -> &mut Removal {
+        let removal = self.removals.entry(peer).or_default();
+        removal.changes = removal.changes.saturating_add(1);
+        removal
+    }
+
+    fn forget(&mut self, peer: PeerId) {
+        self.members.remove(&peer);
+        self.nodes.retain(|node| node.peer != peer);
+        self.nodes.iter_mut().for_each(|node| _ = node.replaces.take_if(|old| *old == peer));
+    }
+
+    fn merge_removal(&mut self, peer: PeerId, removal: Removal) {
+        let known = self.removals.entry(peer).or_default();
+        *known = removal.max(known.clone());
+        if self.is_removed(peer) {
+            self.forget(peer);
+        }
+    }
+
+    /// Takes the settings and operators of a descriptor, and keeps the newest statement of each operator.
+    pub(super) fn set_descriptor(&mut self, descriptor: Descriptor) -> Result<(), CliError> {
+        self.check_instance(descriptor.operators.instance().name())?;
+        let planned = std::mem::replace(&mut self.planned, descriptor.operators.clone());
+        let published = std::mem::replace(&mut self.descriptor, descriptor).operators;
+        self.merge_statements(&published, &planned)
+    }
+
+    pub(super) fn check_instance(&self, other: &str) -> Result<(), CliError> {
+        if other != self.instance() {
+            bail!("it belongs to the instance {other}, not to {}", self.instance());
+        }
+        Ok(())
+    }
+
+    pub(super) fn merge_statements(
+        &mut self,
+        published: &Operators,
+        planned: &Operators,
+    ) -> Result<(), CliError> {
+        adopt_all(&mut self.descriptor.operators, published)?;
+        adopt_all(&mut self.planned, planned)
+    }
+
+    /// Adds the servers that the statements name. Only a statement proves whose a server is.
+    pub(super) fn follow_statements(&mut self) -> Result<(), CliError> {
+        for statement in self.planned.clone().statements() {
+            let stated = |peer| node::address(statement.declares.addresses.get(&peer)?).ok();
+            for server in &statement.declares.servers {
+                self.include(Node::new(Kind::Server, *server, None))?;
+            }
+            for node in &mut self.nodes {
+                node.address = node.address.take().or_else(|| stated(node.peer));
+                let is_owned =
+                    node.operator.is_some_and(|it| self.planned.servers_of(&it).contains(&node.peer));
+                if !is_owned && statement.declares.servers.contains(&node.peer) {
+                    node.operator = Some(statement.operator);
+                }
+            }
+        }
+        let (servers, members) = (self.of_kind(Kind::Server).count(), self.listed());
+        if servers > SERVERS_MAX {
+            bail!("there would be {servers} servers, but a committee has at most {SERVERS_MAX} servers");
+        } else if members > CLIENTS_MAX {
+            bail!("there would be {members} clients, but an instance has at most {CLIENTS_MAX}");
+        }
+        Ok(())
+    }
+
+    /// Whether anything differs that [`Self::revision`] counts.
+    pub(super) fn has_other_settings(&self, other: &Self) -> bool {
+        let has_moved = |node: &Node| {
+            let theirs = other.node(node.peer).and_then(|it| it.address.as_ref());
+            node.address.as_ref().zip(theirs).is_some_and(|(own, theirs)| own != theirs)
+        };
+        self.settings != other.settings
+            || self.descriptor.fingerprint() != other.descriptor.fingerprint()
+            || self.nodes.iter().any(has_moved)
+    }
+
+    /// Merges another operator's copy. Admissions, removals and statements of both are kept, in any order of merges. Its
+    /// settings are taken unless they have a lower revision.
+    pub(super) fn merge(&mut self, other: &Self) -> Result<(), CliError> {
+        self.check_instance(other.instance())?;
+        let takes_settings = other.revision >= self.revision;
+        if takes_settings {
+            (self.settings, self.revision) = (other.settings.clone(), other.revision);
+            self.set_descriptor(other.descriptor.clone())?;
+        }
+        self.merge_statements(&other.descriptor.operators, &other.planned)?;
+        other.removals.iter().for_each(|(peer, removal)| self.merge_removal(*peer, removal.clone()));
+        for node in self.nodes.iter_mut().filter(|node| takes_settings || node.address.is_none()) {
+            node.address = other.node(node.peer).and_then(|it| it.address.clone()).or(node.address.take());
+        }
+        let members =
+            other.beyond(self, Kind::Client).into_iter().map(|peer| Node::new(Kind::Client, peer, None));
+        other.nodes.iter().cloned().chain(members).try_for_each(|node| self.include(node))
+    }
+}

@@ -1,0 +1,214 @@
+//! Plans the change of a folder, derives the nodes' files, and saves them.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use zipnet_facts::variable::{
+    ALLOWED_CLIENTS, BOOTSTRAP, DESCRIPTOR, MANIFEST, MAX_ABSENT, MIN_SERVERS, SEND_DELAY,
+};
+use zipnet_node::descriptor::Descriptor;
+
+use super::{APPLIED, Deployment};
+use crate::error::{CliError, Context as _};
+use crate::tool::deployment::configuration::Configuration;
+use crate::tool::deployment::derive::Derivation;
+use crate::tool::deployment::description::file;
+use crate::tool::deployment::node::Kind;
+use crate::tool::deployment::node_folder::NodeFolder;
+use crate::tool::deployment::plan::{self, Difference, Effect, Plan, Step};
+use crate::tool::deployment::report::{Report, progress, short_ids};
+use crate::tool::deployment::writes::Mode;
+use crate::tool::deployment::{new_node, statements};
+use crate::tool::descriptor;
+
+/// What git ignores in a folder that is shared whole.
+const PRIVATE: &[&str] =
+    &["*secret", "*.key", "*.key.last", "/offline/", "/member-names", "state/", ".zipnet-*"];
+/// The same, if only the description is shared.
+const ALL_BUT_THE_DESCRIPTION: &[&str] = &["/*", "!/deployment.toml", "!/.gitignore", "!/.gitattributes"];
+/// These files stay valid if a merge keeps the lines of both sides.
+const ATTRIBUTES: &[&str] = &[
+    "deployment.toml merge=union",
+    ".applied.toml merge=union",
+    "allowed-clients merge=union",
+    "changes merge=union",
+    "revision merge=union",
+    "install -text",
+];
+
+impl Deployment {
+    /// Derives the nodes' files in memory, records the changes and risks, and returns the steps.
+    pub(crate) fn plan(&mut self) -> Result<Vec<Step>, CliError> {
+        self.next.follow_statements()?;
+        let least = self.applied.revision.saturating_add(self.next.has_other_settings(&self.applied).into());
+        self.next.revision = self.next.revision.max(least);
+        self.store_statements();
+        self.mark_folders();
+        let (mut risks, mut report) = (Vec::new(), Report::default());
+        let effects = self.derive(&mut risks, &mut report)?;
+        let plan = Plan::new(&self.applied, &self.next, effects);
+        plan.changes.into_iter().for_each(|change| self.report.changed(file::NAME, change));
+        plan.notes.iter().for_each(|note| self.report.note(file::NAME, note));
+        self.report.append(report);
+        // One example is enough for a thousand clients.
+        let example = risks.into_iter().find(|risk| !plan.risks.iter().any(|known| risk.ends_with(known)));
+        self.risks.extend(plan.risks.into_iter().chain(example));
+        Ok(plan.steps)
+    }
+
+    fn mark_folders(&mut self) {
+        let archives = [&self.applied, &self.next].map(|it| &it.descriptor.archives);
+        for folder in &mut self.folders {
+            let is_removed = match (folder.peer, folder.url()) {
+                (Some(peer), _) => {
+                    self.next.is_removed(peer) || folder.is_removed && self.next.kind_of(peer).is_none()
+                }
+                (None, Some(url)) => {
+                    folder.is_removed || archives.map(|all| all.iter().any(|it| it == url)) == [true, false]
+                }
+                (None, None) => folder.is_removed,
+            };
+            if is_removed != folder.is_removed {
+                folder.mark(&mut self.files, is_removed);
+                self.report.changed(
+                    &folder.name,
+                    if is_removed { "marked as removed" } else { "in use again" }.to_owned(),
+                );
+            }
+        }
+    }
+
+    /// Returns what the running nodes of each kind need.
+    fn derive(
+        &mut self,
+        risks: &mut Vec<String>,
+        report: &mut Report,
+    ) -> Result<BTreeMap<Kind, Effect>, CliError> {
+        let Self { applied, next, overrides, .. } = &*self;
+        let (derivation, mut effects) = (Derivation::new(applied, next, overrides), BTreeMap::new());
+        let (mut derived, pins, pins_before) = (Vec::new(), next.pins().len(), applied.pins().len());
+        let admits_clients = !next.members.is_subset(&applied.members);
+        for (index, folder) in progress("planning nodes", self.folders.iter().enumerate()) {
+            let NodeFolder { name, kind, peer, .. } = folder;
+            let is_described = peer.is_none_or(|peer| next.kind_of(peer) == Some(*kind));
+            if folder.is_removed && *kind == Kind::Server && admits_clients {
+                report.note(name, "is removed and gets no update: it refuses new clients until it has left");
+            } else if !folder.is_removed && !is_described {
+                report.differs(name, "is not in the description");
+            }
+            if folder.is_removed || folder.is_new && !is_described {
+                continue;
+            }
+            let mut node = folder.next.clone();
+            if folder.is_new {
+                derivation.create(*kind, *peer, &mut node);
+                new_node::follow_lists(self, folder, &mut node);
+                report.changed(name, "new".to_owned());
+            } else {
+                derivation.update(*kind, *peer, &mut node).context(name)?;
+                let effect: &mut Effect = effects.entry(*kind).or_default();
+                *effect = compare(folder, &node, risks, report).max(*effect);
+            }
+            let flaw = why_it_cannot_start(*kind, &node)
+                .filter(|_| why_it_cannot_start(*kind, &folder.stored).is_none());
+            risks.extend(flaw.map(|flaw| format!("{name} cannot start: {flaw}")));
+            let floor = node.settings.get(MIN_SERVERS).and_then(|it| it.parse().ok());
+            risks.extend(
+                floor
+                    .filter(|floor| pins < pins_before.min(*floor))
+                    .map(|it| plan::too_few("server", pins, it)),
+            );
+            derivation.differences(*kind, &node).iter().for_each(|text| report.differs(name, text));
+            derived.push((index, node));
+        }
+        derived.into_iter().for_each(|(index, node)| self.folders[index].next = node);
+        Ok(effects)
+    }
+
+    /// Writes all changes, or none.
+    pub(crate) fn save(&mut self) -> Result<(), CliError> {
+        if !self.files.exists(APPLIED) {
+            self.add_lines(
+                ".gitignore",
+                if self.is_independent() { ALL_BUT_THE_DESCRIPTION } else { PRIVATE },
+            )?;
+            self.add_lines(".gitattributes", ATTRIBUTES)?;
+        }
+        let (description, descriptor) = (self.next.text(), self.next.descriptor.text());
+        // What is written must be readable.
+        Descriptor::parse(&descriptor)?;
+        for (name, text) in
+            [(file::NAME, &description), (APPLIED, &description), (descriptor::FILE, &descriptor)]
+        {
+            self.files.update(name, text, Mode::Public);
+        }
+        let change = hex::encode(&zipnet_world::world::random()[..8]);
+        for folder in self.folders.iter().filter(|it| it.is_active() || it.next != it.stored) {
+            folder.save(&mut self.files, &descriptor, &change)?;
+        }
+        self.files.commit(|| statements::record_signed(&self.signed))
+    }
+
+    fn add_lines(&mut self, name: &str, lines: &[&str]) -> Result<(), CliError> {
+        let text = self.files.text(Path::new(name))?.unwrap_or_default();
+        let missing = lines.iter().copied().filter(|line| !text.lines().any(|it| it == *line));
+        self.files.update(name, Vec::from_iter(text.lines().chain(missing)).join("\n") + "\n", Mode::Public);
+        Ok(())
+    }
+}
+
+/// Reports how a node's files change, and returns what the running node then needs.
+fn compare(
+    folder: &NodeFolder,
+    next: &Configuration,
+    risks: &mut Vec<String>,
+    report: &mut Report,
+) -> Effect {
+    if folder.stored == *next {
+        return Effect::None;
+    }
+    let (name, difference) = (&folder.name, Difference::new(folder.kind, &folder.stored, next));
+    for list in &difference.lists {
+        for (sign, peers) in
+            [('+', &list.admitted), ('-', &list.dropped)].into_iter().filter(|it| !it.1.is_empty())
+        {
+            report.changed(name, format!("{} {sign} {}", list.variable, short_ids(peers)));
+        }
+    }
+    for setting in difference
+        .settings
+        .iter()
+        .filter(|it| difference.lists.iter().all(|list| list.variable != it.variable))
+    {
+        let (variable, [old, new]) = (
+            setting.variable.as_str(),
+            [&setting.old, &setting.new].map(|it| it.as_deref().unwrap_or("unset")),
+        );
+        let names_peers = variable == BOOTSTRAP || next.entries(variable).is_some();
+        report.changed(
+            name,
+            if names_peers { format!("new {variable}") } else { format!("{variable} {old} -> {new}") },
+        );
+        risks.extend(setting.weakens.then(|| format!("this weakens {name}: {variable}: {old} -> {new}")));
+        if setting.old.is_none() && [MAX_ABSENT, SEND_DELAY].contains(&variable) {
+            report.note(name, &format!("upgrade first, because 0.1.1 does not start with {variable}"));
+        }
+    }
+    if difference.has_new_descriptor {
+        report.changed(name, "new descriptor".to_owned());
+    }
+    let path = folder.file(DESCRIPTOR).unwrap_or_default();
+    let differs = |risk| format!("{} differs from the deployment's descriptor, and {risk}", path.display());
+    risks.extend(difference.descriptor_risks.iter().map(differs));
+    difference.effect
+}
+
+fn why_it_cannot_start(kind: Kind, node: &Configuration) -> Option<String> {
+    let has = |variable| node.settings.get(variable).is_some();
+    let is_attested = node.descriptor.as_ref().is_some_and(|it| it.attestation.is_some());
+    if matches!(kind, Kind::Client | Kind::Archive) && is_attested && !has(MANIFEST) {
+        Some(format!("the descriptor requires attested servers, but it has no {MANIFEST}"))
+    } else {
+        (has(MAX_ABSENT) && !has(ALLOWED_CLIENTS)).then(|| format!("{MAX_ABSENT} needs {ALLOWED_CLIENTS}"))
+    }
+}

@@ -1,0 +1,184 @@
+//! `zipnet deployment install`: installs or updates a node as a systemd service.
+//!
+//! - `source` reads the node's folder, and `machine` what is installed
+//! - `decision` merges and compares the two, without I/O
+//! - `probe` asks the installed binary whether it accepts the result
+
+mod decision;
+mod machine;
+mod probe;
+mod source;
+
+use std::process;
+
+use clap::{Arg, ArgMatches, Command};
+use zipnet_facts::ExitCode;
+
+use self::decision::Decision;
+use self::machine::{Machine, Service};
+use self::source::Source;
+use super::folder::Deployment;
+use super::node::{self, Kind};
+use super::node_folder::NodeFolder;
+use super::plan::Effect;
+use super::{add, folder_argument, root};
+use crate::error::{CliError, Context as _, Outcome, bail};
+use crate::tool::descriptor::changes;
+use crate::{flags, terminal};
+
+pub(super) fn command() -> Command {
+    Command::new("install")
+        .about("Install or update a node as a systemd service; run it as root")
+        .after_help(
+            "An update needs no secrets. It installs the lists, the descriptor and the settings that have changed in node.env, \
+             and keeps the other settings of this machine. DESTDIR names another root folder.",
+        )
+        .arg(folder_argument("The node's folder"))
+        .arg(Arg::new("name").value_name("NAME").help(
+            "The service is zipnet-ROLE@NAME. Each node on a machine needs its own [default: the instance's name]",
+        ))
+        .arg(
+            add::kind_argument(&["server", "aggregator", "relay", "client", "archive"])
+                .long("kind")
+                .required(false)
+                .help("The kind of node [default: as in the heading of node.env]"),
+        )
+        .arg(flags::switch("force").help("Install even an outdated copy, a weaker setting, or a peer that was dropped"))
+        .arg(flags::switch("dry-run").help("Check and print the changes, and write nothing"))
+        .arg(start_flag().conflicts_with("dry-run"))
+}
+
+pub(super) fn start_flag() -> Arg {
+    flags::switch("start")
+        .help("Install, and also enable and start the service. A running one is not restarted")
+}
+
+pub(super) fn run(matches: &ArgMatches) -> Outcome {
+    let name = matches.get_one::<String>("name").map(String::as_str);
+    if name.is_some_and(|name| !node::is_plain(name)) {
+        return Err("NAME may contain only letters, digits, '.', '_' and '-'")
+            .exit_code(ExitCode::Usage.number());
+    }
+    install(&Source::read(root(matches), add::kind(matches))?, name, matches).map(|()| 0)
+}
+
+/// Updates those nodes of a deployment that are installed on this machine, or installs its only node.
+pub(super) fn all(deployment: &Deployment, matches: &ArgMatches) -> Outcome {
+    let run = || -> Result<(), CliError> {
+        let (installed, mut others) = partition(deployment)?;
+        let chosen =
+            if installed.is_empty() && others.len() == 1 { std::mem::take(&mut others) } else { installed };
+        if chosen.is_empty() && others.is_empty() {
+            bail!("the folder has no node that is in use");
+        }
+        for folder in &chosen {
+            terminal::to_stdout(&terminal::escape(&format!("\nInstalling {}:\n", folder.name)));
+            install(&source(deployment, folder)?, None, matches)?;
+        }
+        match others.iter().find(|it| it.is_new).or(others.first()) {
+            Some(other) if chosen.is_empty() || matches.get_flag("start") => {
+                bail!(
+                    "several nodes are here, so install each new one with its own name: {}/install NAME",
+                    other.name
+                )
+            }
+            Some(_) | None => Ok(()),
+        }
+    };
+    run().context("the folder is saved, but installing has failed").map(|()| 0)
+}
+
+/// The folders that differ from what this machine has installed, each with the difference.
+pub(super) fn outdated(deployment: &Deployment) -> Vec<(String, String)> {
+    let compare = |folder: &NodeFolder| -> Result<Option<&str>, CliError> {
+        let (source, mut machine) = (source(deployment, folder)?, Machine::read());
+        let service = machine.service(&source, None)?;
+        let decision = machine.prepare(&source, &service, service.has_inline_servers())?;
+        Ok(if decision.difference.effect != Effect::None {
+            Some("this machine has other files: install it")
+        } else {
+            machine
+                .awaits_restart(&service)
+                .then_some("it is installed, but may not have been restarted since")
+        })
+    };
+    let (installed, _) = partition(deployment).unwrap_or_else(|reason| {
+        terminal::to_stderr(&format!("warning: the installed nodes are not checked: {reason}"));
+        Default::default()
+    });
+    let text =
+        |folder| compare(folder).map_or_else(|reason| Some(reason.to_string()), |it| it.map(str::to_owned));
+    installed.into_iter().filter_map(|folder| Some((folder.name.clone(), text(folder)?))).collect()
+}
+
+/// The nodes in use that are installed on this machine, and the others.
+fn partition(deployment: &Deployment) -> Result<(Vec<&NodeFolder>, Vec<&NodeFolder>), CliError> {
+    let installed = Machine::read().identities()?;
+    let in_use = deployment.folders.iter().filter(|it| it.is_active() || it.next != it.stored);
+    Ok(in_use.partition(|it| {
+        source::identity(it.peer, &it.next.settings).is_some_and(|it| installed.contains_key(&it))
+    }))
+}
+
+fn source(deployment: &Deployment, folder: &NodeFolder) -> Result<Source, CliError> {
+    Source::read(&deployment.files.root().join(&folder.name), Some(folder.kind))
+}
+
+fn install(source: &Source, name: Option<&str>, matches: &ArgMatches) -> Result<(), CliError> {
+    let is_dry = matches.get_flag("dry-run");
+    let mut machine = if is_dry { Machine::read() } else { Machine::lock()? };
+    let service = machine.service(source, name)?;
+    let mut decision = machine.prepare(source, &service, false)?;
+    if let Err(refusal) = probe::ask(&machine, &service, &decision.settings) {
+        // Release 07d5a64b takes the server list only as a value.
+        decision = machine.prepare(source, &service, true)?;
+        probe::ask(&machine, &service, &decision.settings).map_err(|_| refusal)?;
+    }
+    changes::accept(&decision.risks, matches)?;
+    let needs_restart = decision.difference.effect == Effect::Restart || machine.awaits_restart(&service);
+    let mut lines = decision.lines(service.is_installed(), if is_dry { "would update" } else { "updated" });
+    if is_dry {
+        lines.push("nothing was changed, because this is a dry run".to_owned());
+    } else {
+        machine.commit(&service, &decision)?;
+        lines.extend(next_steps(&service, &decision, needs_restart, matches.get_flag("start")));
+    }
+    terminal::to_stdout(&terminal::escape(&(lines.join("\n") + "\n")));
+    if matches.get_flag("start") { start(&service) } else { Ok(()) }
+}
+
+fn next_steps(service: &Service, decision: &Decision, needs_restart: bool, starts: bool) -> Vec<String> {
+    let unit = service.unit();
+    let restart = format!("  systemctl restart {unit}");
+    match (service.is_installed(), needs_restart) {
+        (false, _) if starts => vec![format!("installed {unit}")],
+        (false, _) => {
+            let user = if service.kind == Kind::Archive { "  useradd --system zipnet-archive\n" } else { "" };
+            vec![format!(
+                "installed; start it with:\n{user}  systemctl daemon-reload\n  systemctl enable --now {unit}"
+            )]
+        }
+        (true, false) => vec![format!("{unit} is up to date, and needs no restart")],
+        _ if decision.difference.effect == Effect::Restart => {
+            vec!["this takes effect at the next start:".to_owned(), restart]
+        }
+        _ => vec!["an earlier update needs a restart, unless there has been one since:".to_owned(), restart],
+    }
+}
+
+fn start(service: &Service) -> Result<(), CliError> {
+    let unit = service.unit();
+    for arguments in [&["daemon-reload"][..], &["enable", "--now", &unit]] {
+        let command = format!("systemctl {}", arguments.join(" "));
+        if !process::Command::new("systemctl")
+            .args(arguments)
+            .status()
+            .context(format!("failed to run {command}"))?
+            .success()
+        {
+            bail!("{command} has failed; see journalctl -u {unit}");
+        }
+    }
+    terminal::to_stdout(&format!("started {unit}\n"));
+    Ok(())
+}

@@ -1,0 +1,193 @@
+//! The planner. It compares two descriptions, and does no I/O.
+//!
+//! - `protections` compares two configurations of one node, and is the only definition of a weakening
+//! - `order` puts the steps in an order that keeps rounds running
+//! - `review` has the further checks for a description that another operator may have edited
+
+pub(super) mod order;
+pub(super) mod protections;
+pub(super) mod review;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use zipnet_core::types::id::PeerId;
+use zipnet_node::descriptor::Descriptor;
+
+pub(super) use self::order::Step;
+pub(super) use self::protections::{Difference, Effect};
+use super::derive;
+use super::description::Description;
+use super::node::Kind;
+use super::report::{names, short_ids};
+use super::settings::SHARED;
+use crate::tool::descriptor::changes;
+
+pub(super) struct Plan {
+    pub(super) changes: Vec<String>,
+    /// How the change weakens or stops the instance.
+    pub(super) risks: Vec<String>,
+    /// Consequences that need the operator's attention, but no `--force`.
+    pub(super) notes: Vec<String>,
+    pub(super) steps: Vec<Step>,
+}
+
+impl Plan {
+    /// `effects` is what the nodes of each kind need for other reasons, such as a replaced edit.
+    pub(super) fn new(
+        before: &Description,
+        after: &Description,
+        mut effects: BTreeMap<Kind, Effect>,
+    ) -> Self {
+        for kind in Kind::ALL {
+            let needed =
+                Difference::new(kind, &derive::common(before, kind), &derive::common(after, kind)).effect;
+            let effect = effects.entry(kind).or_default();
+            *effect = needed.max(*effect);
+        }
+        let steps = order::steps(before, after, effects);
+        let mut plan = Self { changes: Vec::new(), risks: Vec::new(), notes: Vec::new(), steps };
+        plan.compare_settings(before, after);
+        plan.compare_nodes(before, after);
+        plan.compare_floors(before, after);
+        // A change is not refused for a flaw that it did not cause.
+        let known = flaws(before);
+        plan.risks.extend(flaws(after).into_iter().filter(|flaw| !known.contains(flaw)));
+        plan
+    }
+
+    fn compare_settings(&mut self, before: &Description, after: &Description) {
+        self.changes
+            .extend(changes::between(&before.descriptor, &after.descriptor).into_iter().map(|it| it.text));
+        self.risks.extend(changes::risks(&before.descriptor, &after.descriptor));
+        let planned = |it: &Description| {
+            changes::stall(&Descriptor { operators: it.planned.clone(), ..it.descriptor.clone() })
+        };
+        if let Some(stall) = planned(after).filter(|it| planned(before).is_none() && !self.risks.contains(it))
+        {
+            self.risks.push(format!(
+                "this stops all rounds, because then {stall}. Add another server first, or lower that floor with zipnet \
+                 deployment set --force and --min-operators or --min-servers"
+            ));
+        }
+        for shared in SHARED {
+            let [old, new] = [before, after].map(|it| it.settings.get(shared.variable).map(String::as_str));
+            let change =
+                format!("{}: {} -> {}", shared.key(), old.unwrap_or("unset"), new.unwrap_or("unset"));
+            if protections::weakens(shared.kinds[0], shared.variable, old, new, after.listed()) {
+                self.risks.push(format!("this weakens the instance: {change}"));
+            }
+            self.changes.extend((old != new).then_some(change));
+        }
+    }
+
+    fn compare_nodes(&mut self, before: &Description, after: &Description) {
+        for (sign, one, other) in [('+', after, before), ('-', before, after)] {
+            for node in one.nodes.iter().filter(|it| other.kind_of(it.peer) != Some(it.kind)) {
+                self.changes.push(format!("{sign} {}, peer id {}", node.name, node.peer.short()));
+            }
+            let members = one.beyond(other, Kind::Client);
+            self.changes
+                .extend((!members.is_empty()).then(|| format!("{sign} client {}", short_ids(&members))));
+        }
+        for node in &after.nodes {
+            let old = before.node(node.peer).and_then(|it| it.address.as_ref());
+            if let Some((old, new)) = old.zip(node.address.as_ref()).filter(|(old, new)| old != new) {
+                self.changes.push(format!("address of {}: {old} -> {new}", node.name));
+            }
+        }
+        let pins = after.pins();
+        let is_signed = |peer: &PeerId| pins.contains(peer) || after.is_published(*peer);
+        for server in after.beyond(before, Kind::Server).iter().filter(|it| !is_signed(it)) {
+            self.risks.push(format!(
+                "this gives a vote to {}, which no operator's statement names",
+                after.name(*server)
+            ));
+        }
+        for statement in after.planned.statements().filter(|it| it.resigns()) {
+            if before.planned.get(&statement.operator).is_some_and(|it| !it.resigns()) {
+                self.notes.push(format!(
+                    "operator {} resigns with this statement: clients will require none of its servers",
+                    statement.operator.short()
+                ));
+            }
+        }
+        let returning = Vec::from_iter(
+            before.removals.keys().filter(|it| before.is_removed(**it) && after.kind_of(**it).is_some()),
+        );
+        if !returning.is_empty() {
+            self.notes.push(format!(
+                "a machine that has dropped {} admits it again only with install --force",
+                short_ids(returning)
+            ));
+        }
+    }
+
+    fn compare_floors(&mut self, before: &Description, after: &Description) {
+        // Neither of two servers can leave, because the other is no majority.
+        let counts = |it: &Description| {
+            [
+                (it.pins().len(), 2),
+                (it.of_kind(Kind::Aggregator).count(), 1),
+                (it.members.len(), it.floor() as usize),
+            ]
+        };
+        let kinds = [Kind::Server, Kind::Aggregator, Kind::Client].map(Kind::name);
+        for ((kind, (had, needed)), (count, floor)) in
+            kinds.into_iter().zip(counts(before)).zip(counts(after))
+        {
+            if count < floor && count < had {
+                self.risks.push(too_few(kind, count, floor));
+            } else if count < floor && floor > needed {
+                self.risks.push(format!(
+                    "this stops all rounds: the floor is {floor}, but there are only {count} {kind}s"
+                ));
+            }
+        }
+        let (listed, floor) = (after.listed(), after.floor());
+        if floor < before.floor() && listed < before.listed() {
+            self.notes.push(format!(
+                "a message then hides among {floor} clients instead of {}, so ask a member who only looks absent first",
+                before.floor()
+            ));
+        }
+        if before.members != after.members || floor != before.floor() {
+            let stall = match listed.saturating_sub(floor) {
+                0 => format!("unless all {listed} listed clients take part"),
+                most => format!("if more than {most} of the {listed} listed clients are absent"),
+            };
+            self.notes.push(format!(
+                "a client counts as absent while a server lists it and it does not run. Rounds stall {stall}."
+            ));
+        }
+    }
+}
+
+pub(super) fn too_few(kind: &str, count: usize, floor: usize) -> String {
+    format!(
+        "this stops all rounds: the number of {kind}s would be {count}, and {floor} are needed. Add another one first"
+    )
+}
+
+/// Contradictions that only an edit or a merge can cause.
+pub(super) fn flaws(description: &Description) -> Vec<String> {
+    let unlisted = description.pins().into_iter().filter(|server| description.node(*server).is_none());
+    let mut flaws = Vec::from_iter(unlisted.map(|server| {
+        format!(
+            "this stops all rounds: server {} is removed, but its operator's statement names it",
+            server.short()
+        )
+    }));
+    let addresses = BTreeSet::from_iter(
+        description.nodes.iter().filter_map(|node| Some(node.address.as_ref()?.to_lowercase())),
+    );
+    for address in addresses {
+        let there = description
+            .nodes
+            .iter()
+            .filter(|it| it.address.as_ref().is_some_and(|it| it.eq_ignore_ascii_case(&address)));
+        let there = Vec::from_iter(there.map(|node| node.name.clone()));
+        flaws
+            .extend((there.len() > 1).then(|| format!("{} have the same address, {address}", names(&there))));
+    }
+    flaws
+}

@@ -1,0 +1,97 @@
+//! Checks a description that did not come from a command in this folder: an edit, a merge or another operator's copy.
+
+use std::collections::BTreeSet;
+
+use zipnet_core::types::id::PeerId;
+
+use super::protections::weakens;
+use crate::tool::deployment::description::Description;
+use crate::tool::deployment::node::Kind;
+use crate::tool::deployment::report::{names, short_ids};
+use crate::tool::deployment::settings::SHARED;
+
+/// One change may admit this share of the members, and remove as many. It is that of the default `--max-absent`.
+const TURNOVER_DIVISOR: usize = 5;
+/// In a small group, it may admit and remove this many.
+const TURNOVER_MIN: usize = 2;
+
+/// The reasons not to accept it, besides those of its plan. `own` are the nodes whose folders are here.
+pub(crate) fn risks(accepted: &Description, received: &Description, own: &BTreeSet<PeerId>) -> Vec<String> {
+    let mut risks = Vec::new();
+    let gone = Vec::from_iter(Kind::ALL.into_iter().flat_map(|kind| accepted.beyond(received, kind)));
+    let named =
+        |peers: Vec<&PeerId>| names(&Vec::from_iter(peers.into_iter().map(|peer| accepted.name(*peer))));
+    let lost = Vec::from_iter(gone.iter().filter(|peer| !received.is_removed(**peer)));
+    if !lost.is_empty() {
+        risks.push(format!(
+            "the description lacks {}, without an entry under `removed`, so it may be an outdated copy",
+            named(lost)
+        ));
+    }
+    let back = Vec::from_iter(
+        accepted.removals.keys().filter(|it| accepted.is_removed(**it) && received.kind_of(**it).is_some()),
+    );
+    // A server returns only with its operator's signature, which the plan checks.
+    let back = Vec::from_iter(back.into_iter().filter(|it| !received.pins().contains(it)));
+    if !back.is_empty() {
+        risks.push(format!("the description admits {} again, which was removed", short_ids(back)));
+    }
+    if received.revision < accepted.revision && received.has_other_settings(accepted) {
+        risks.push("the description has older settings than those that were applied here".to_owned());
+    }
+    for node in accepted.nodes.iter().filter(|node| own.contains(&node.peer)) {
+        match received.node(node.peer) {
+            None if node.kind != Kind::Server => {
+                risks.push(format!("the description removes {}, whose folder is here", node.name))
+            }
+            Some(other) if node.address.is_some() && other.address != node.address => {
+                risks.push(format!(
+                    "the description changes the address of {}, whose folder is here",
+                    node.name
+                ));
+            }
+            Some(_) | None => {}
+        }
+    }
+    let (listed, most) =
+        (accepted.members.len(), (accepted.members.len() / TURNOVER_DIVISOR).max(TURNOVER_MIN));
+    for (verb, peers) in [
+        ("admits", received.beyond(accepted, Kind::Client)),
+        ("removes", accepted.beyond(received, Kind::Client)),
+    ] {
+        if peers.len() > most {
+            risks.push(format!(
+                "the description {verb} {} clients at once, and there were {listed}. Messages hide only among honest \
+                 clients, so check them: {}",
+                peers.len(),
+                short_ids(&peers)
+            ));
+        }
+    }
+    risks
+}
+
+/// How a folder's first description is weaker than the defaults. There is nothing else to compare it with.
+pub(crate) fn below_defaults(description: &Description) -> Vec<String> {
+    let weaker = SHARED.iter().filter_map(|shared| {
+        let value = description.settings.get(shared.variable).map(String::as_str);
+        let is_weaker =
+            weakens(shared.kinds[0], shared.variable, Some(shared.default), value, description.listed());
+        is_weaker.then(|| {
+            format!(
+                "{} is {}, which is weaker than the default of {}",
+                shared.key(),
+                value.unwrap_or("unset"),
+                shared.default
+            )
+        })
+    });
+    weaker.collect()
+}
+
+/// The reasons not to accept a folder's first description.
+pub(crate) fn first(description: &Description) -> Vec<String> {
+    let mut risks = super::flaws(description);
+    risks.extend((description.floor() < 2).then(|| "a participant floor of 1 gives no anonymity".to_owned()));
+    risks
+}
