@@ -9,13 +9,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TextIO
 
-from . import Failure, hosts, output, pages, protections, staging, traffic
+from . import Failure, effort, hosts, output, pages, protections, staging, traffic
 from .layout import Layout, Network, reserve_network
 from .pages import Command, Follow, Page, Session
 
 FIRST_PAGE = "start-an-instance"
-GROUPS = {f"{kind}s": [f"{kind}{number}" for number in (1, 2, 3)] for kind in ("server", "client", "operator")}
-HOST = re.compile(r"(new)?(server|aggregator|relay|client|operator)(\d)|releaser")
+HOST = re.compile(r"(new)?(server|aggregator|relay|client|operator)(\d+)|releaser")
 # These commands change nothing, so they are repeated until they show what the page expects.
 QUERY = re.compile(r"journalctl |curl |zipnet (status|members|nodes|plan|health)\b")
 QUERY_SECONDS = 90
@@ -91,7 +90,7 @@ class Rehearsal:
         return {name: systemd.processes[unit].pid for name, systemd in systems.items() for unit in systemd.running()}
 
     async def _session(self, session: Session, prefix: str) -> None:
-        for name in (name for group in session.hosts for name in GROUPS.get(group, [group])):
+        for name in pages.machines(session):
             for command in session.commands:
                 text = HOST.sub(lambda found: prefix + found[0], command.text)
                 await self._command(prefix + name, Command(text, command.expected))
@@ -134,9 +133,8 @@ def count_commands(page: Page) -> int:
     """How many commands the operators run, on all machines together, besides copying files."""
     sessions = [action for step in page.steps for action in step.actions if isinstance(action, Session)]
     return sum(
-        len(GROUPS.get(group, [group]))
+        len(pages.machines(session))
         for session in sessions
-        for group in session.hosts
         for command in session.commands
         if not COPYING.match(command.text)
     )
@@ -154,4 +152,8 @@ async def execute(page: Page, binaries: Path, results: Path, has_default_timing:
         is_start = page.name.startswith("start-")
         await rehearsal.page(page if is_start else pages.load(FIRST_PAGE))
         await rehearsal.check_rounds()
+        if limits := staging.load(page.name).limits:
+            problems = [*(text for limit in limits for text in effort.excess(page, limit)), *effort.leaks(folder)]
+            if problems:
+                raise Failure("\n".join(problems))
         return "" if is_start else await rehearsal.procedure(page)

@@ -27,12 +27,10 @@ class Host:
     async def run(self, command: str, variables: dict[str, str], folder: Path) -> tuple[int, str]:
         """Runs a command in a new shell, and returns its exit code and output."""
         layout = self.layout
-        relay = [sys.executable, "-IS", str(Path(__file__).with_name("relay.py")), layout.paths("/run/systemd")]
-        stand_ins = [f'{tool}() {{ {shlex.join(relay)} {tool} "$@"; }}' for tool in ("systemctl", "journalctl")]
-        script = "\n".join([*stand_ins, layout.paths(self.definitions), layout.addresses(layout.paths(command))])
+        script = "\n".join([layout.paths(self.definitions), layout.addresses(layout.paths(command))])
         environment = {
-            "PATH": f"{layout.binaries}:{os.defpath}",
-            "HOSTNAME": f"{layout.host}.example",
+            "PATH": f"{layout.root}/bin:{layout.binaries}:{os.defpath}",
+            "HOSTNAME": layout.network.address(layout.host),
             "DESTDIR": str(layout.root),
             "HOME": str(layout.path("/root/")),
         }
@@ -62,6 +60,12 @@ class Host:
 async def boot(layout: Layout, definitions: str, journals: Path, has_default_timing: bool) -> AsyncIterator[Host]:
     for folder in ("/etc/zipnet", "/var/lib", "/run/", "/root/"):
         layout.path(folder).mkdir(0o700, parents=True)
+    relay = [sys.executable, "-IS", str(Path(__file__).with_name("relay.py")), layout.paths("/run/systemd")]
+    (layout.root / "bin").mkdir()
+    for tool in ("systemctl", "journalctl"):
+        stand_in = layout.root / "bin" / tool
+        stand_in.write_text(f'#!/bin/sh\nexec {shlex.join(relay)} {tool} "$@"\n')
+        stand_in.chmod(0o700)
     systemd = Systemd(layout, journals, {} if has_default_timing else TIMING)
     try:
         async with await asyncio.start_unix_server(systemd.serve, layout.path("/run/systemd")):

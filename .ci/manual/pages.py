@@ -22,6 +22,8 @@ CLAIM = re.compile(r"<!--(.*?)-->", re.DOTALL)
 FOLLOW = re.compile(r"Follow\s(?:steps\s1\sto\s(\d+)\sof\s+)?\[[^]]*]\(([a-z-]+)\.md\)")
 UNTESTED = "# not tested"
 PARTS = ("**Pause:**", "**What can go wrong:**", "**Going back:**")
+GROUPS = {f"{kind}s": [f"{kind}{number}" for number in (1, 2, 3)] for kind in ("server", "client", "operator")}
+GROUPS["members"] = [f"client{number}" for number in range(1, 13)]
 
 
 @dataclass
@@ -131,3 +133,7 @@ def definitions() -> str:
     """The shell definitions that the index gives for all pages."""
     tokens = MarkdownIt().parse((PAGES / "README.md").read_text(encoding="utf-8"))
     return next(token.content for token in tokens if token.type == "fence" and token.info == "bash")
+
+
+def machines(session: Session) -> list[str]:
+    return [name for group in session.hosts for name in GROUPS.get(group, [group])]

@@ -16,7 +16,7 @@ from .staging import Staging
 # Verbs for what happens to an operator. They need no command.
 EVENTS = {"crash", "partition", "heal", "wait"}
 COMMANDS = {
-    "start": r"systemctl (start|restart|enable --now)|image boot",
+    "start": r"systemctl (start|restart|enable --now)|image boot|zipnet deployment .* --start",
     "stop": r"systemctl (stop|restart|disable --now)|zipnet leave|kill -TERM",
     "restart": r"systemctl restart",
     # In scenarios, an upgrade also sets the round parameters.

@@ -3,8 +3,15 @@
 import tomllib
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import TypedDict
 
 from .pages import Session, Step, sessions
+
+
+class Limit(TypedDict):
+    steps: list[int]
+    operator: int
+    member: int
 
 
 @dataclass
@@ -14,6 +21,7 @@ class Staging:
     new_instance: str = ""
     scenarios_of: str = ""
     changes: dict[str, list[str]] = field(default_factory=dict)
+    limits: list[Limit] = field(default_factory=list)
     commands_max: int = 0
 
     def sessions(self, step: Step) -> list[Session]:

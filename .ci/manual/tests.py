@@ -2,11 +2,12 @@
 
 import asyncio
 import json
+import tempfile
 import unittest
 from pathlib import Path
 from unittest import mock
 
-from . import Failure, output, pages, pauses, protections, scenarios
+from . import Failure, effort, output, pages, pauses, protections, scenarios
 from .execute import count_commands
 from .hosts import Host
 from .layout import Layout, Network, reserve_network
@@ -137,6 +138,22 @@ class Commands(unittest.IsolatedAsyncioTestCase):
             task = asyncio.create_task(host.run("true", {}, Path("/")))
             await asyncio.wait([task])
         self.assertTrue(task.cancelled())
+
+
+class Effort(unittest.TestCase):
+    def test_the_commands_on_all_machines_of_an_operator_count(self) -> None:
+        page = pages.load("start-with-independent-operators")
+        found = list(effort.excess(page, {"steps": [1], "operator": 1, "member": 1}))
+        self.assertEqual(found, ["the owner of server1 runs 2 commands in steps [1]"])
+
+    def test_a_secret_outside_its_machine_is_found(self) -> None:
+        with tempfile.TemporaryDirectory() as name:
+            folder = Path(name)
+            (folder / "server1").mkdir()
+            (folder / "server1/secret").write_text("1234\n")
+            self.assertFalse(list(effort.leaks(folder)))
+            (folder / "request").write_text("id 1234")
+            self.assertTrue(list(effort.leaks(folder)))
 
 
 class Paths(unittest.TestCase):

@@ -171,9 +171,12 @@ fn summarize(deployment: &mut Deployment, installs: bool) -> Result<String, CliE
     risks.extend(review::first(next));
     review::below_defaults(next).iter().for_each(|note| report.note(file::NAME, note));
     founding::warn_of_stalls(next);
+    let settings = settings::SHARED
+        .map(|it| format!("{} {}", it.key(), next.settings.get(it.variable).map_or("unset", String::as_str)))
+        .join(", ");
     let (instance, counts, promise) = (next.instance(), founding::counts(next), founding::promise(next));
     Ok(format!(
-        "instance: {instance}\n{counts}\nfloors: {}\n{}\n\n{promise}\n\n",
+        "instance: {instance}\n{counts}\nfloors: {}\nsettings: {settings}\n{}\n\n{promise}\n\n",
         floors(&next.descriptor),
         announcement(&next.descriptor)
     ))

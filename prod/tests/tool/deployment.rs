@@ -12,8 +12,10 @@ use tempfile::TempDir;
 use crate::support::{Ended, NAME, zipnet};
 
 mod changes;
+mod independent;
 mod install;
 mod running;
+mod state_machine;
 
 const ADDRESSES: &str = "--servers a.example:1,b.example:1,c.example:1 --aggregators g.example:1";
 

@@ -18,6 +18,10 @@ const TURNOVER_MIN: usize = 2;
 /// The reasons not to accept it, besides those of its plan. `own` are the nodes whose folders are here.
 pub(crate) fn risks(accepted: &Description, received: &Description, own: &BTreeSet<PeerId>) -> Vec<String> {
     let mut risks = Vec::new();
+    // A member's node has no list of clients or servers.
+    if !own.is_empty() && own.is_subset(&accepted.members) && received.revision >= accepted.revision {
+        return risks;
+    }
     let gone = Vec::from_iter(Kind::ALL.into_iter().flat_map(|kind| accepted.beyond(received, kind)));
     let named =
         |peers: Vec<&PeerId>| names(&Vec::from_iter(peers.into_iter().map(|peer| accepted.name(*peer))));

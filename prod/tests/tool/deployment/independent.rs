@@ -1,0 +1,161 @@
+//! Operators and members that keep their own secrets, and exchange only the description.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::process::Command;
+
+use super::Folder;
+use crate::support::{NAME, command};
+
+pub(super) const MEMBERS: usize = 6;
+
+/// Operator N has the folder `oN`, the key `kN` and the machine `rootN`. The members are `m0` and so on.
+pub(super) fn founded() -> Folder {
+    let scratch = tempfile::tempdir().unwrap();
+    let world = Folder { path: scratch.path().to_owned(), _scratch: scratch };
+    let operators = (0..3).map(|n| (format!("o{n}"), format!("server s{n}.example:1 --key k{n}")));
+    let members = (0..MEMBERS).map(|n| (format!("m{n}"), "client".to_owned()));
+    let all = operators.chain(members).chain([("g".to_owned(), "aggregator g.example:1".to_owned())]);
+    let requests = String::from_iter(all.map(|(name, what)| {
+        world.request(&name, &what);
+        format!(" {name}.request")
+    }));
+    world.must(0, &format!("create o0{requests} --install"));
+    for n in 1..3 {
+        fs::copy(
+            world.file("o0/server/committee-secret"),
+            world.file(&format!("o{n}/server/committee-secret")),
+        )
+        .unwrap();
+        world.must(n, &format!("apply o{n} o0/deployment.toml --install"));
+    }
+    world
+}
+
+impl Folder {
+    /// `zipnet deployment` in this folder, on an operator's machine.
+    pub(super) fn on_machine(&self, operator: usize, arguments: &str) -> Command {
+        let mut zipnet = command("zipnet", &BTreeMap::from([("DESTDIR", format!("root{operator}"))]));
+        zipnet.arg("deployment").args(arguments.split_whitespace()).current_dir(&self.path);
+        zipnet
+    }
+
+    /// What the command printed, without line breaks.
+    pub(super) fn attempt(&self, operator: usize, arguments: &str) -> Result<String, String> {
+        let output = self.on_machine(operator, arguments).output().unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        let text = Vec::from_iter(text.split_whitespace()).join(" ");
+        assert!(matches!(output.status.code(), Some(0 | 1)), "{arguments}: {text}");
+        if output.status.success() { Ok(text) } else { Err(text) }
+    }
+
+    #[track_caller]
+    pub(super) fn must(&self, operator: usize, arguments: &str) -> String {
+        self.attempt(operator, arguments).expect(arguments)
+    }
+
+    /// The command must name the cause, and write nothing.
+    #[track_caller]
+    fn fails(&self, operator: usize, arguments: &str, cause: &str) {
+        let before = self.contents();
+        let text = self.attempt(operator, arguments).expect_err(cause);
+        assert!(text.contains(cause) && self.contents() == before, "{text}");
+    }
+
+    /// Returns the peer id.
+    pub(super) fn request(&self, name: &str, what: &str) -> String {
+        let printed = self.must(0, &format!("request {name} {what} --instance {NAME} --to {name}.request"));
+        printed["peer id: ".len()..][..64].to_owned()
+    }
+}
+
+#[test]
+fn another_operators_edit_is_refused_if_it_weakens_the_instance() {
+    let world = founded();
+    let (original, ids) = (world.read("o0/deployment.toml"), ["11", "22", "33"].map(|it| it.repeat(32)));
+    let sybils = format!("members = [{}", String::from_iter(ids.iter().map(|id| format!("'{id}',"))));
+    let server = |id: &str| format!("nodes = [{{ name = 'server-9', id = '{id}' }},");
+    for (old, new, cause) in [
+        ("\"20%\"", "\"50%\"", "max_absent: 20% -> 50%"),
+        ("send_delay", "#", "send_delay: 3 -> unset"),
+        ("send_delay", "audit_log", "is not a shared setting"),
+        ("min_participants = 3", "min_participants = 2", "participant floor: 3 -> 2"),
+        ("min_operators = 3", "min_operators = 1", "operator floor: 3 -> 1"),
+        ("members = [", &sybils, "admits 3 clients at once"),
+        ("nodes = [", &server(&ids[0]), "which no operator's statement names"),
+        ("nodes = [", &server(&world.id("m0/client")), "cannot be both"),
+        (
+            "removed = [",
+            &format!("removed = [{{ id = '{}' }}", world.id("o1/server")),
+            "its operator's statement names it",
+        ),
+        ("address = \"s1.", "address = \"other.", "changes the address of server-2"),
+        ("schema = 1", "schema = 2", "upgrade zipnet"),
+    ] {
+        world.edit("o0/deployment.toml", |_| original.replace(old, new));
+        world.fails(1, "apply o1 o0/deployment.toml", cause);
+        world.edit("o1/deployment.toml", |_| original.replace(old, new));
+        world.fails(1, "apply o1", cause);
+        world.must(1, "cancel o1 --edits");
+        assert_eq!(world.read("o1/deployment.toml"), original);
+    }
+    world.fails(0, &format!("apply m0 o1/deployment.toml --fingerprint {}", ids[0]), "different fingerprint");
+}
+
+#[test]
+fn git_shares_only_the_description_which_names_no_member() {
+    let world = founded();
+    assert_eq!(world.request("alice", "client"), world.request("alice", "client"));
+    world.fails(0, "apply alice o0/deployment.toml", "does not list the client");
+    world.must(0, "add o0 client --request alice.request");
+    assert!(world.must(0, "remove o0 alice").contains(&world.id("alice/client")[..10]));
+    world.fails(0, "add o0 client --request alice.request", "which was removed");
+    assert!(!world.read("o0/deployment.toml").contains("alice"));
+    let mut git = Command::new("sh");
+    let listed =
+        git.args(["-c", "git init -q && git add -A && git ls-files"]).current_dir(world.file("o0")).output();
+    assert_eq!(listed.unwrap().stdout, b".gitattributes\n.gitignore\ndeployment.toml\n");
+}
+
+#[test]
+fn a_cancelled_rotation_pins_the_running_server_again() {
+    let world = founded();
+    for (number, cancel) in [(4, "remove o2 server-4"), (5, "cancel o2")] {
+        world.must(2, "rotate o2 server-3 typo.example:1 --key k2");
+        world.fails(2, "check o2", &format!("publish statements/add-server-{number}.json"));
+        world.must(2, &format!("{cancel} --key k2"));
+        assert_eq!(world.json("k2.last")["servers"], serde_json::json!([world.id("o2/server")]));
+        assert_eq!(world.list("o2/server", "ALLOWED_SERVERS"), world.ids("o0/server o1/server o2/server"));
+        assert!(!world.path.join(format!("o2/statements/add-server-{number}.json")).exists());
+    }
+}
+
+#[test]
+fn an_installation_asks_the_installed_binary_and_remembers_a_restart() {
+    let world = founded();
+    world.must(1, "check o1");
+    world.must(1, "set o1 --key-lifetime 5m");
+    world.fails(1, "check o1", "this machine has other files");
+    fs::create_dir_all(world.file("root1/usr/bin")).unwrap();
+    symlink("/bin/false", world.file("root1/usr/bin/zipnet-server")).unwrap();
+    world.fails(1, "install o1/server --force", "refuses the new settings");
+    fs::remove_dir_all(world.file("root1/usr")).unwrap();
+    for _ in 0..2 {
+        assert!(world.must(1, "install o1/server").contains("systemctl restart"));
+    }
+    let state = world.path.join("root1/var/lib/zipnet").join(NAME);
+    fs::create_dir_all(&state).unwrap();
+    fs::File::create(state.join("admin.sock")).unwrap().set_modified(std::time::SystemTime::now()).unwrap();
+    assert!(world.must(1, "install o1/server").contains("needs no restart"));
+}
+
+#[test]
+fn a_secret_that_contradicts_its_heading_is_refused_and_an_encrypted_one_is_ignored() {
+    let world = founded();
+    world.edit("o1/server/secret", |_| world.read("o2/server/secret"));
+    world.fails(1, "apply o1", "does not belong to the peer id");
+    world.edit("o1/server/secret", |_| "-----BEGIN\nabcd\n-----END\n".to_owned());
+    world.must(1, "check o1");
+    world.fails(3, "install o1/server --dry-run", "is not one line with a secret");
+}
