@@ -47,6 +47,7 @@ use clap::{Arg, ArgMatches, Command};
 
 use self::description::file;
 use self::folder::{APPLIED, Deployment};
+use self::node::Kind;
 use self::plan::{Step, review};
 use self::writes::Files;
 use super::descriptor::show::{announcement, floors};
@@ -107,6 +108,20 @@ fn change(name: &str, matches: &ArgMatches, environment: &BTreeMap<String, Strin
     steps.extend(last_step);
     if name == "apply" && matches.contains_id("file") {
         steps.retain(|step| *step != Step::Share);
+        if deployment.is_independent() && deployment.folders.first().is_some_and(|it| it.kind == Kind::Client)
+        {
+            steps.retain(|step| {
+                matches!(step, Step::StopAll | Step::StartAll | Step::Update { kind: Kind::Client, .. })
+            });
+        }
+        if !deployment.risks.is_empty()
+            && !matches.get_flag("force")
+            && !deployment.next.other_settings(&deployment.applied).is_empty()
+        {
+            deployment
+                .risks
+                .push("--keep-settings takes only the other copy's nodes, members and statements".to_owned());
+        }
     }
     let installs = matches.get_flag("install") || matches.get_flag("start");
     let is_start = deployment.is_first && steps.is_empty();
@@ -120,7 +135,7 @@ fn change(name: &str, matches: &ArgMatches, environment: &BTreeMap<String, Strin
     terminal::to_stdout(&terminal::escape(
         &(summary + &deployment.report.text(deployment.files.root(), is_dry)),
     ));
-    if installs { install::all(&deployment, matches) } else { Ok(0) }
+    if installs { install::all(&deployment, matches.get_flag("start")) } else { Ok(0) }
 }
 
 /// Also returns a step that the planner cannot know.
@@ -166,9 +181,13 @@ fn summarize(deployment: &mut Deployment, installs: bool) -> Result<String, CliE
         );
     }
     deployment.describe_start(installs);
-    let Deployment { next, report, risks, .. } = deployment;
+    let Deployment { next, report, risks, folders, .. } = deployment;
+    let has_server = folders.iter().any(|it| it.kind == Kind::Server);
     report.changed(file::NAME, "new".to_owned());
-    risks.extend(review::first(next));
+    risks.extend(review::first(next, has_server));
+    if has_server {
+        report.note(file::NAME, "compare the ids under `members` with those that the members have told you");
+    }
     review::below_defaults(next).iter().for_each(|note| report.note(file::NAME, note));
     founding::warn_of_stalls(next);
     let settings = settings::SHARED

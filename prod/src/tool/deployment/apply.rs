@@ -11,6 +11,7 @@ use zipnet_node::descriptor::parse_statement;
 use super::description::{Description, file};
 use super::folder::Deployment;
 use super::node::{Kind, Node};
+use super::report::names;
 use super::writes::{Files, Mode};
 use super::{is_described, subcommand};
 use crate::error::{CliError, Context as _, bail};
@@ -30,6 +31,7 @@ pub(super) fn command() -> Command {
             .help("Another operator's deployment.toml, which is merged into this one, or a signed statement"),
     )
     .arg(fingerprint_flag())
+    .arg(flags::switch("keep-settings").requires("file").help("Take only its nodes, members and statements"))
     .arg(
         flags::switch("overwrite")
             .help("Also replace the floors, lists and descriptors that were edited in nodes' folders"),
@@ -53,23 +55,38 @@ pub(super) fn run(mut files: Files, matches: &ArgMatches) -> Result<Deployment, 
     if let Some(statement) = statement {
         follow(&mut deployment.next, &statement)?;
     } else if let Some((path, other)) = other {
-        merge(&mut deployment, &other).path_context("failed to use", path)?;
+        merge(&mut deployment, &other, matches.get_flag("keep-settings"))
+            .path_context("failed to use", path)?;
     }
     let actual = deployment.next.descriptor.fingerprint();
     if matches.get_one::<Digest>("fingerprint").is_some_and(|expected| *expected != actual) {
         bail!("the description has a different fingerprint, so do not use it:\n  {actual}");
     }
+    if deployment.is_first && !matches.contains_id("fingerprint") {
+        deployment
+            .report
+            .note(file::NAME, "anyone can write a description: compare the fingerprint with an operator's");
+    }
     deployment.overrides.everything = matches.get_flag("overwrite");
     Ok(deployment)
 }
 
-fn merge(deployment: &mut Deployment, other: &Description) -> Result<(), CliError> {
-    let mut merged = deployment.next.clone();
-    merged.merge(other)?;
-    if merged.has_other_settings(other) {
-        deployment
-            .report
-            .note(file::NAME, "keeps its settings, because those of the other copy have a lower revision");
+fn merge(deployment: &mut Deployment, other: &Description, keeps_settings: bool) -> Result<(), CliError> {
+    let Deployment { applied, next, report, .. } = deployment;
+    let differing = next.other_settings(other);
+    if let Some(key) = next.other_settings(applied).intersection(&differing).next() {
+        bail!(
+            "it would replace an edit of {key} in this folder: run zipnet deployment apply without a file first"
+        );
+    }
+    let (mut merged, kept) =
+        (next.clone(), if keeps_settings { differing } else { other.older_settings(next) });
+    merged.merge(other, &kept)?;
+    if !kept.is_empty() {
+        report.note(
+            file::NAME,
+            &format!("keeps its own {}; give it to the other operator", names(&Vec::from_iter(kept))),
+        );
     }
     deployment.accept(merged)
 }

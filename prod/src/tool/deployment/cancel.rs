@@ -5,13 +5,13 @@ use std::path::Path;
 use clap::{ArgMatches, Command};
 use zipnet_core::types::id::PeerId;
 
-use super::description::file;
-use super::folder::{APPLIED, Deployment};
+use super::description::{Description, file};
+use super::folder::{APPLIED, DAMAGED, Deployment};
 use super::node::{self, Kind, Node};
 use super::statements::key_flag;
 use super::subcommand;
 use super::writes::{Files, Mode};
-use crate::error::{CliError, bail};
+use crate::error::{CliError, Context as _, bail};
 use crate::flags;
 use crate::tool::descriptor;
 
@@ -28,7 +28,7 @@ pub(super) fn command() -> Command {
 /// This happens before the folder is read, because an edited file may be invalid.
 pub(super) fn restore(files: &mut Files) -> Result<Vec<&'static str>, CliError> {
     let applied = files.text(Path::new(APPLIED))?.ok_or("no description has been applied in this folder")?;
-    let descriptor = super::description::Description::parse(&applied)?.descriptor.text();
+    let descriptor = Description::parse(&applied).context(APPLIED).advice(DAMAGED)?.descriptor.text();
     let mut restored = Vec::new();
     for (name, text) in [(file::NAME, applied), (descriptor::FILE, descriptor)] {
         let edited = files.read(Path::new(name))?;

@@ -17,6 +17,7 @@ use zipnet_node::descriptor::Descriptor;
 use super::configuration::{Configuration, List, ids, lists_of};
 use super::description::Description;
 use super::node::{Kind, list_value};
+use super::node_folder::inside;
 use super::plan::protections::weakens;
 use super::report::short_ids;
 use super::settings::SHARED;
@@ -56,6 +57,11 @@ pub(super) fn common(description: &Description, kind: Kind) -> Configuration {
         common.set_entries(list.variable, &entries);
     }
     common
+}
+
+/// Whether a setting names a file in the node's folder.
+fn is_local(node: &Configuration, variable: &str) -> bool {
+    node.settings.get(variable).and_then(inside).is_some()
 }
 
 /// What a command has named, and therefore replaces an edit even if the description stays the same.
@@ -138,7 +144,9 @@ impl<'a> Derivation<'a> {
         let (variable, [former, wanted]) = (list.variable, &self.common[&list.keeper]);
         let [old, new] = [former, wanted].map(|it| it.entries(variable).unwrap_or_default());
         let Some(own) = node.entries(variable) else {
-            if self.overrides.everything {
+            if is_local(node, variable) {
+                node.set_entries(variable, &new);
+            } else if self.overrides.everything {
                 node.settings.set(variable, wanted.settings.get(variable).unwrap_or_default());
                 node.set_entries(variable, &new);
             }
@@ -175,7 +183,7 @@ impl<'a> Derivation<'a> {
         if node.descriptor.as_deref().unwrap_or(old).params != new.params {
             PARAMETER_VARIABLES.into_iter().for_each(|variable| node.settings.set(variable, ""));
         }
-        if node.descriptor.as_ref().is_some_and(is_replaced) {
+        if node.descriptor.as_ref().map_or_else(|| is_local(node, DESCRIPTOR), is_replaced) {
             node.descriptor.clone_from(&wanted.descriptor);
         }
     }

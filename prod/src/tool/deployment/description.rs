@@ -1,6 +1,7 @@
 //! The description of a deployment, which its operators share. It has no secret, and no member's name.
 
 pub(super) mod file;
+mod merge;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,8 +26,8 @@ pub(crate) struct Description {
     pub(super) planned: Operators,
     /// The values of the [shared settings](super::settings::SHARED), by variable.
     pub(super) settings: BTreeMap<&'static str, String>,
-    /// Counts the changes to the settings, the descriptor's fingerprint and the nodes' addresses.
-    pub(super) revision: u32,
+    /// How often each setting and each address has changed. A merge keeps the value with the higher number.
+    pub(super) revisions: BTreeMap<String, u32>,
     /// The aggregator comes before its standbys.
     pub(super) nodes: Vec<Node>,
     pub(super) members: BTreeSet<PeerId>,
@@ -46,9 +47,9 @@ pub(crate) struct Removal {
 impl Description {
     /// A description without nodes, members or settings.
     pub(super) fn new(descriptor: Descriptor) -> Self {
-        let (planned, (settings, revision, nodes, members, removals)) =
+        let (planned, (settings, revisions, nodes, members, removals)) =
             (descriptor.operators.clone(), Default::default());
-        Self { descriptor, planned, settings, revision, nodes, members, removals }
+        Self { descriptor, planned, settings, revisions, nodes, members, removals }
     }
 
     pub(super) fn instance(&self) -> &str {
@@ -220,6 +221,7 @@ impl Description {
                 }
             }
         }
+        self.separate_names();
         let (servers, members) = (self.of_kind(Kind::Server).count(), self.listed());
         if servers > SERVERS_MAX {
             bail!("there would be {servers} servers, but a committee has at most {SERVERS_MAX} servers");
@@ -227,35 +229,5 @@ impl Description {
             bail!("there would be {members} clients, but an instance has at most {CLIENTS_MAX}");
         }
         Ok(())
-    }
-
-    /// Whether anything differs that [`Self::revision`] counts.
-    pub(super) fn has_other_settings(&self, other: &Self) -> bool {
-        let has_moved = |node: &Node| {
-            let theirs = other.node(node.peer).and_then(|it| it.address.as_ref());
-            node.address.as_ref().zip(theirs).is_some_and(|(own, theirs)| own != theirs)
-        };
-        self.settings != other.settings
-            || self.descriptor.fingerprint() != other.descriptor.fingerprint()
-            || self.nodes.iter().any(has_moved)
-    }
-
-    /// Merges another operator's copy. Admissions, removals and statements of both are kept, in any order of merges. Its
-    /// settings are taken unless they have a lower revision.
-    pub(super) fn merge(&mut self, other: &Self) -> Result<(), CliError> {
-        self.check_instance(other.instance())?;
-        let takes_settings = other.revision >= self.revision;
-        if takes_settings {
-            (self.settings, self.revision) = (other.settings.clone(), other.revision);
-            self.set_descriptor(other.descriptor.clone())?;
-        }
-        self.merge_statements(&other.descriptor.operators, &other.planned)?;
-        other.removals.iter().for_each(|(peer, removal)| self.merge_removal(*peer, removal.clone()));
-        for node in self.nodes.iter_mut().filter(|node| takes_settings || node.address.is_none()) {
-            node.address = other.node(node.peer).and_then(|it| it.address.clone()).or(node.address.take());
-        }
-        let members =
-            other.beyond(self, Kind::Client).into_iter().map(|peer| Node::new(Kind::Client, peer, None));
-        other.nodes.iter().cloned().chain(members).try_for_each(|node| self.include(node))
     }
 }

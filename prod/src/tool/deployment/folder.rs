@@ -13,7 +13,7 @@ use super::configuration::Parser;
 use super::derive::Overrides;
 use super::description::{Description, file};
 use super::node::Kind;
-use super::node_folder::{NodeFolder, REQUEST};
+use super::node_folder::{NodeFolder, REMOVED, REQUEST, REVISION, SETTINGS};
 use super::plan::review;
 use super::report::{Report, progress};
 use super::writes::Files;
@@ -23,6 +23,8 @@ use crate::tool::descriptor;
 
 /// The description from which the files in the folder were last derived.
 pub(super) const APPLIED: &str = ".applied.toml";
+
+pub(super) const DAMAGED: &str = "delete it, so that the nodes' files are imported again";
 
 pub(super) struct Deployment {
     pub(super) files: Files,
@@ -57,7 +59,8 @@ impl Deployment {
             let parsed = files.text(Path::new(name))?.as_deref().map(Description::parse).transpose();
             parsed.map_err(|reason| files.unreadable(Path::new(name), reason))
         };
-        let (written, applied, statements) = (read(file::NAME)?, read(APPLIED)?, statements::stored(&files)?);
+        let (written, applied, statements) =
+            (read(file::NAME)?, read(APPLIED).advice(DAMAGED)?, statements::stored(&files)?);
         let path = files.root().join(descriptor::FILE);
         let descriptor =
             files.text(Path::new(descriptor::FILE))?.as_deref().map(Descriptor::parse).transpose();
@@ -86,6 +89,15 @@ impl Deployment {
         }
         descriptor.map_or(Ok(()), |it| this.adopt_descriptor(it)).path_context("failed to use", &path)?;
         statements::plan_stored(&mut this.next, &this.statements, &this.files)?;
+        for name in this.files.names(Path::new(""))? {
+            let has = |file| this.files.exists(name.join(file));
+            if !has(SETTINGS) && has(REVISION) && !has(REMOVED) {
+                this.report.differs(
+                    &name.to_string_lossy(),
+                    "has lost its node.env, and gets no updates: restore that file",
+                );
+            }
+        }
         adopt::edits(&this.applied, &mut this.next, &this.folders)?;
         this.next.follow_statements()?;
         Ok(this)

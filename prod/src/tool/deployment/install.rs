@@ -23,8 +23,16 @@ use super::node_folder::NodeFolder;
 use super::plan::Effect;
 use super::{add, folder_argument, root};
 use crate::error::{CliError, Context as _, Outcome, bail};
-use crate::tool::descriptor::changes;
+use crate::tool::shell::word;
 use crate::{flags, terminal};
+
+#[derive(Default)]
+struct Options<'a> {
+    name: Option<&'a str>,
+    is_forced: bool,
+    is_dry: bool,
+    starts: bool,
+}
 
 pub(super) fn command() -> Command {
     Command::new("install")
@@ -59,11 +67,14 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
         return Err("NAME may contain only letters, digits, '.', '_' and '-'")
             .exit_code(ExitCode::Usage.number());
     }
-    install(&Source::read(root(matches), add::kind(matches))?, name, matches).map(|()| 0)
+    let [is_forced, is_dry, starts] = ["force", "dry-run", "start"].map(|flag| matches.get_flag(flag));
+    install(&Source::read(root(matches), add::kind(matches))?, &Options { name, is_forced, is_dry, starts })
+        .map(|()| 0)
 }
 
-/// Updates those nodes of a deployment that are installed on this machine, or installs its only node.
-pub(super) fn all(deployment: &Deployment, matches: &ArgMatches) -> Outcome {
+/// Updates those nodes of a deployment that are installed on this machine, or installs its only node. This is never
+/// forced, because the operator has not seen the installation's own risks.
+pub(super) fn all(deployment: &Deployment, starts: bool) -> Outcome {
     let run = || -> Result<(), CliError> {
         let (installed, mut others) = partition(deployment)?;
         let chosen =
@@ -73,10 +84,10 @@ pub(super) fn all(deployment: &Deployment, matches: &ArgMatches) -> Outcome {
         }
         for folder in &chosen {
             terminal::to_stdout(&terminal::escape(&format!("\nInstalling {}:\n", folder.name)));
-            install(&source(deployment, folder)?, None, matches)?;
+            install(&source(deployment, folder)?, &Options { starts, ..Options::default() })?;
         }
         match others.iter().find(|it| it.is_new).or(others.first()) {
-            Some(other) if chosen.is_empty() || matches.get_flag("start") => {
+            Some(other) if chosen.is_empty() || starts => {
                 bail!(
                     "several nodes are here, so install each new one with its own name: {}/install NAME",
                     other.name
@@ -124,8 +135,8 @@ fn source(deployment: &Deployment, folder: &NodeFolder) -> Result<Source, CliErr
     Source::read(&deployment.files.root().join(&folder.name), Some(folder.kind))
 }
 
-fn install(source: &Source, name: Option<&str>, matches: &ArgMatches) -> Result<(), CliError> {
-    let is_dry = matches.get_flag("dry-run");
+fn install(source: &Source, options: &Options<'_>) -> Result<(), CliError> {
+    let &Options { name, is_forced, is_dry, starts } = options;
     let mut machine = if is_dry { Machine::read() } else { Machine::lock()? };
     let service = machine.service(source, name)?;
     let mut decision = machine.prepare(source, &service, false)?;
@@ -134,17 +145,27 @@ fn install(source: &Source, name: Option<&str>, matches: &ArgMatches) -> Result<
         decision = machine.prepare(source, &service, true)?;
         probe::ask(&machine, &service, &decision.settings).map_err(|_| refusal)?;
     }
-    changes::accept(&decision.risks, matches)?;
+    if source.has_unapplied_description() {
+        decision.risks.push(
+            "the deployment.toml beside this folder has changed: run zipnet deployment apply first"
+                .to_owned(),
+        );
+    }
+    if !is_forced && !decision.risks.is_empty() {
+        let (risks, script) = (decision.risks.join("\n"), word(&source.folder().join("install")));
+        bail!("{risks}\nNothing was installed. If this is intended, run {script} --force");
+    }
+    decision.risks.iter().for_each(|risk| terminal::to_stderr(&format!("warning: {risk}")));
     let needs_restart = decision.difference.effect == Effect::Restart || machine.awaits_restart(&service);
     let mut lines = decision.lines(service.is_installed(), if is_dry { "would update" } else { "updated" });
     if is_dry {
         lines.push("nothing was changed, because this is a dry run".to_owned());
     } else {
         machine.commit(&service, &decision)?;
-        lines.extend(next_steps(&service, &decision, needs_restart, matches.get_flag("start")));
+        lines.extend(next_steps(&service, &decision, needs_restart, starts));
     }
     terminal::to_stdout(&terminal::escape(&(lines.join("\n") + "\n")));
-    if matches.get_flag("start") { start(&service) } else { Ok(()) }
+    if starts { start(&service) } else { Ok(()) }
 }
 
 fn next_steps(service: &Service, decision: &Decision, needs_restart: bool, starts: bool) -> Vec<String> {

@@ -53,7 +53,7 @@ impl Kind {
 /// A server, an aggregator or a relay.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Node {
-    /// Only a label: two operators may choose the same one at the same time.
+    /// Only a label, which its folder need not have.
     pub(super) name: String,
     pub(super) kind: Kind,
     pub(super) peer: PeerId,

@@ -11,6 +11,7 @@ use zipnet_node::config::{parse_peer, read_files};
 
 use super::configuration::{Configuration, Parser};
 use super::env_file::EnvFile;
+use super::folder::APPLIED;
 use super::node::Kind;
 use super::writes::{Files, Mode};
 use crate::error::{CliError, Context as _, bail};
@@ -53,7 +54,15 @@ impl NodeFolder {
             let reason = "the name of a node's folder must begin with its kind, as in server-1";
             return if is_removed { Ok(None) } else { Err(files.unreadable(&path, reason)) };
         };
-        let read = |value: &str| inside(value).map(|it| named_text(files, &folder.join(it))).transpose();
+        // A missing file can be derived again, once the folder has a description.
+        let is_needed = |path: &PathBuf| files.exists(path) || !files.exists(APPLIED);
+        let read = |value: &str| {
+            inside(value)
+                .map(|it| folder.join(it))
+                .filter(is_needed)
+                .map(|it| named_text(files, &it))
+                .transpose()
+        };
         let mut parse = || -> Result<_, CliError> {
             let stored = parser.parse(settings.clone(), read)?;
             match identify(files, folder, &stored)? {

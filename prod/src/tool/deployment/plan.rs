@@ -95,14 +95,7 @@ impl Plan {
                 self.changes.push(format!("address of {}: {old} -> {new}", node.name));
             }
         }
-        let pins = after.pins();
-        let is_signed = |peer: &PeerId| pins.contains(peer) || after.is_published(*peer);
-        for server in after.beyond(before, Kind::Server).iter().filter(|it| !is_signed(it)) {
-            self.risks.push(format!(
-                "this gives a vote to {}, which no operator's statement names",
-                after.name(*server)
-            ));
-        }
+        self.risks.extend(unsigned_servers(before, after));
         for statement in after.planned.statements().filter(|it| it.resigns()) {
             if before.planned.get(&statement.operator).is_some_and(|it| !it.resigns()) {
                 self.notes.push(format!(
@@ -160,6 +153,15 @@ impl Plan {
             ));
         }
     }
+}
+
+fn unsigned_servers(before: &Description, after: &Description) -> Vec<String> {
+    let pins = after.pins();
+    let is_signed = |peer: &PeerId| pins.contains(peer) || after.is_published(*peer);
+    let unsigned = after.beyond(before, Kind::Server).into_iter().filter(|it| !is_signed(it));
+    unsigned
+        .map(|it| format!("this gives a vote to {}, which no operator's statement names", after.name(it)))
+        .collect()
 }
 
 pub(super) fn too_few(kind: &str, count: usize, floor: usize) -> String {

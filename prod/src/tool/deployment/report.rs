@@ -76,7 +76,8 @@ impl Report {
     }
 
     pub(super) fn text(&self, root: &Path, is_dry: bool) -> String {
-        let mut lines = Vec::from_iter((!self.has_changes()).then(|| "Nothing needs to change.".to_owned()));
+        let unchanged = if self.is_settled() { "Nothing needs to change." } else { "No file changes." };
+        let mut lines = Vec::from_iter((!self.has_changes()).then(|| unchanged.to_owned()));
         for (heading, Grouped(entries)) in [
             (
                 &*format!("{} in {}:", if is_dry { "Would change" } else { "Changed" }, quoted(root)),

@@ -138,7 +138,8 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
         word(&root.join(&folder.name)),
         word(copy.unwrap_or(&root.join(folder.path(REQUEST))))
     );
-    let command = format!("zipnet deployment apply {} deployment.toml", word(root));
+    let command =
+        format!("zipnet deployment apply {} deployment.toml \\\n    --fingerprint DIGITS", word(root));
     terminal::to_stdout(&terminal::escape(&format!(
         "peer id: {}\n{}\n  {command}\n",
         node.peer,

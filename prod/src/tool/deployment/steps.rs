@@ -94,7 +94,10 @@ impl Deployment {
                         "Start {}. For a node from a request, its owner gets {DESCRIPTION}, and runs:",
                         self.names(peers)
                     );
-                    vec![(text, format!("zipnet deployment apply FOLDER {DESCRIPTION} --start"))]
+                    vec![(
+                        text,
+                        format!("zipnet deployment apply FOLDER {DESCRIPTION} --fingerprint DIGITS --start"),
+                    )]
                 }
             },
             Step::Stop(kind, peers) => {

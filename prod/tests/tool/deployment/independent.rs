@@ -91,16 +91,23 @@ fn another_operators_edit_is_refused_if_it_weakens_the_instance() {
             "its operator's statement names it",
         ),
         ("address = \"s1.", "address = \"other.", "changes the address of server-2"),
+        ("revisions = [", "revisions = [['parameters', 4294967295]", "not plausible"),
         ("schema = 1", "schema = 2", "upgrade zipnet"),
     ] {
         world.edit("o0/deployment.toml", |_| original.replace(old, new));
         world.fails(1, "apply o1 o0/deployment.toml", cause);
         world.edit("o1/deployment.toml", |_| original.replace(old, new));
         world.fails(1, "apply o1", cause);
+        world.fails(1, "install o1/server", "run zipnet deployment apply first");
         world.must(1, "cancel o1 --edits");
         assert_eq!(world.read("o1/deployment.toml"), original);
     }
     world.fails(0, &format!("apply m0 o1/deployment.toml --fingerprint {}", ids[0]), "different fingerprint");
+
+    world.request("new", "server new.example:1");
+    world.must(1, "add o1 server --request new.request --key k1");
+    world.edit("o1/deployment.toml", |text| text.replace("nodes = [", &server(&ids[0])));
+    world.fails(1, "apply new o1/deployment.toml", "gives a vote to server-9");
 }
 
 #[test]
@@ -158,4 +165,45 @@ fn a_secret_that_contradicts_its_heading_is_refused_and_an_encrypted_one_is_igno
     world.edit("o1/server/secret", |_| "-----BEGIN\nabcd\n-----END\n".to_owned());
     world.must(1, "check o1");
     world.fails(3, "install o1/server --dry-run", "is not one line with a secret");
+}
+
+#[test]
+fn concurrent_changes_converge_and_lose_no_edit() {
+    let world = founded();
+    world.edit("o0/deployment.toml", |text| text.replace("20%", "10%"));
+    world.fails(0, "apply o0 o1/deployment.toml", "would replace an edit of max_absent");
+    world.edit("o0/server/node.env", |text| text.replace("ADVERTISE=s0", "ADVERTISE=moved"));
+    for change in [
+        "add o0 standby a.example:1",
+        "set o1 --send-delay 4",
+        "set o1 --send-delay 5",
+        "add o1 standby b.example:1",
+    ] {
+        world.must(0, change);
+    }
+    fs::copy(world.file("o0/deployment.toml"), world.file("sent")).unwrap();
+    world.must(0, "apply o0 o1/deployment.toml");
+    world.must(1, "apply o1 sent");
+    let merged = world.read("o0/deployment.toml");
+    assert_eq!(merged, world.read("o1/deployment.toml"));
+    assert_eq!(world.settings("o0/server")["AGGREGATOR"], world.settings("o1/server")["AGGREGATOR"]);
+    for part in ["10%", "send_delay = \"5\"", "moved.example", "aggregator-2"] {
+        assert_eq!(merged.matches(part).count(), 1, "{part}");
+    }
+}
+
+#[test]
+fn a_removal_can_be_taken_without_a_weaker_setting_and_force_does_not_reach_the_machine() {
+    let world = founded();
+    world.must(0, "remove o0 m0");
+    let refusal = world.attempt(0, "set o0 --key-lifetime 1h --force --install").unwrap_err();
+    assert!(refusal.contains("run o0/server/install --force"), "{refusal}");
+    world.fails(1, "apply o1 o0/deployment.toml", "--keep-settings");
+    ["allowed-clients", "descriptor.json"]
+        .iter()
+        .for_each(|it| fs::remove_file(world.file(&format!("o1/server/{it}"))).unwrap());
+    assert!(
+        world.must(1, "apply o1 o0/deployment.toml --keep-settings --install").contains("drops 1 client")
+    );
+    assert_eq!(world.settings("o1/server")["KEY_LIFETIME"], "15m");
 }

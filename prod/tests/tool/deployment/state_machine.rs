@@ -282,8 +282,12 @@ impl Run {
             assert!(floor == old.floor || floor == self.copies[copy].1.floor.max(old.floor));
             new.floor = floor;
             let text = self.world.read(&own);
-            new.revision =
-                text.lines().find_map(|line| line.strip_prefix("revision = ")?.parse().ok()).unwrap();
+            new.revision = text
+                .lines()
+                .find_map(|line| {
+                    line.strip_prefix("  [\"min_participants\",")?.strip_suffix("],")?.parse().ok()
+                })
+                .unwrap_or(0);
             self.models[n] = new;
         } else {
             self.world.must(n, &format!("cancel o{n} --edits"));
@@ -354,7 +358,8 @@ impl Run {
             self.step(operator, Action::Follow, from, Manner::Once, true);
         }
         for n in 0..3 {
-            self.world.must(n, &format!("apply o{n} --overwrite --install --force"));
+            self.world.must(n, &format!("apply o{n} --overwrite"));
+            self.world.must(n, &format!("install o{n}/server --force"));
             assert_eq!(
                 self.installed(n),
                 Model { deleted_by_hand: Ids::new(), ..self.models[0].clone() }.view()

@@ -35,8 +35,8 @@ struct File {
     /// The version of this format, which is 1.
     #[serde(rename = "schema")]
     _schema: u32,
-    /// Counts the changes to settings and addresses. A merge keeps those of the copy with the higher number.
-    revision: u32,
+    /// Pairs of a setting and the number of its changes. A merge keeps the value with the higher number.
+    revisions: Vec<(String, u32)>,
     /// The servers, the aggregator, its standbys in order of preference, and the relays.
     nodes: Vec<NodeEntry>,
     /// The peer ids of the clients that may take part.
@@ -107,7 +107,7 @@ impl Description {
     pub(crate) fn parse(text: &str) -> Result<Self, CliError> {
         let file = read(&text.replace("\r\n", "\n").replace('\r', "\n"))?;
         let mut this = Self::new(descriptor(file.descriptor, &file.operators)?);
-        this.revision = file.revision;
+        this.raise_revisions(file.revisions);
         for text in &file.planned {
             adopt(&mut this.planned, &parse_statement(text).context("a planned statement is invalid")?)?;
         }
@@ -159,12 +159,12 @@ impl Description {
         };
         let mut parts = vec![
             format!("{HEADING}schema = {}", VERSION),
-            format!("revision = {}", self.revision),
             array("nodes", self.nodes.iter().map(node)),
             array("members", self.members.iter().map(|peer| format!("\"{peer}\""))),
             array("removed", self.removals.iter().map(removal)),
             array("operators", self.descriptor.operators.statements().map(statement)),
             array("planned", self.unpublished().map(statement)),
+            array("revisions", self.revisions.iter().map(|it| value(&json!(it)))),
             "[settings]".to_owned(),
         ];
         let setting = |key: &str, content: &Value| format!("{key} = {}", value(content));

@@ -40,8 +40,7 @@ impl Deployment {
     /// Derives the nodes' files in memory, records the changes and risks, and returns the steps.
     pub(crate) fn plan(&mut self) -> Result<Vec<Step>, CliError> {
         self.next.follow_statements()?;
-        let least = self.applied.revision.saturating_add(self.next.has_other_settings(&self.applied).into());
-        self.next.revision = self.next.revision.max(least);
+        self.next.count_changes(&self.applied);
         self.store_statements();
         self.mark_folders();
         let (mut risks, mut report) = (Vec::new(), Report::default());
@@ -194,7 +193,7 @@ fn compare(
             report.note(name, &format!("upgrade first, because 0.1.1 does not start with {variable}"));
         }
     }
-    if difference.has_new_descriptor {
+    if folder.stored.descriptor != next.descriptor {
         report.changed(name, "new descriptor".to_owned());
     }
     let path = folder.file(DESCRIPTOR).unwrap_or_default();

@@ -65,7 +65,7 @@ pub(super) fn ask(machine: &Machine, service: &Service, settings: &EnvFile) -> R
     let answer = command.stdin(Stdio::null()).output().path_context("failed to run", &binary)?;
     if !answer.status.success() {
         bail!(
-            "{} refuses the new settings, so nothing was changed. Correct them, or upgrade it first. It says:\n{}",
+            "{} refuses the new settings, so nothing was installed. Correct them, or upgrade it first. It says:\n{}",
             binary.display(),
             String::from_utf8_lossy(&answer.stderr).trim_end()
         );

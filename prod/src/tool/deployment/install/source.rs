@@ -11,7 +11,9 @@ use zipnet_facts::variable::{
 
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::configuration::{Configuration, Parser};
+use crate::tool::deployment::description::{Description, file};
 use crate::tool::deployment::env_file::EnvFile;
+use crate::tool::deployment::folder::APPLIED;
 use crate::tool::deployment::node::Kind;
 use crate::tool::deployment::node_folder::{
     self, CHANGES, REMOVED, REQUEST, REVISION, SETTINGS, inside, named_text,
@@ -82,6 +84,19 @@ impl Source {
             .collect();
         let revision = node_folder::revision(&files, Path::new(REVISION))?;
         Ok(Self { kind, identity: identity(peer, &node.settings), node, revision, changes, files })
+    }
+
+    pub(super) fn folder(&self) -> &Path {
+        self.files.root()
+    }
+
+    /// Whether it is in a deployment folder whose description was edited or replaced since the last command.
+    pub(super) fn has_unapplied_description(&self) -> bool {
+        let read = |name| self.files.text(&Path::new("..").join(name)).ok().flatten();
+        let parse = |text: String| Description::parse(&text).ok();
+        read(file::NAME)
+            .zip(read(APPLIED))
+            .is_some_and(|(written, applied)| written != applied && parse(written) != parse(applied))
     }
 
     /// The secrets that its settings name, by the extension of the installed file.

@@ -31,7 +31,7 @@ pub(crate) enum Effect {
 pub(crate) struct Difference {
     pub(crate) settings: Vec<Changed>,
     pub(crate) lists: Vec<Listed>,
-    pub(crate) has_new_descriptor: bool,
+
     pub(crate) descriptor_risks: Vec<String>,
     pub(crate) effect: Effect,
 }
@@ -82,7 +82,7 @@ impl Difference {
         if let Some((old, new)) =
             before.descriptor.as_ref().zip(after.descriptor.as_ref()).filter(|(old, new)| old != new)
         {
-            (this.has_new_descriptor, this.descriptor_risks) = (true, changes::risks(old, new));
+            this.descriptor_risks = changes::risks(old, new);
             this.needs(effect_of(kind, old, new));
         }
         this

@@ -15,11 +15,22 @@ const TURNOVER_DIVISOR: usize = 5;
 /// In a small group, it may admit and remove this many.
 const TURNOVER_MIN: usize = 2;
 
+/// A copy is not this many changes ahead. A count at its maximum would win every later merge.
+const COUNT_STEP_MAX: u32 = 10_000;
+
 /// The reasons not to accept it, besides those of its plan. `own` are the nodes whose folders are here.
 pub(crate) fn risks(accepted: &Description, received: &Description, own: &BTreeSet<PeerId>) -> Vec<String> {
     let mut risks = Vec::new();
+    let older = Vec::from_iter(received.older_settings(accepted));
+    if !older.is_empty() {
+        risks.push(format!(
+            "the description has older settings than those that were applied here: {}",
+            names(&older)
+        ));
+    }
+    risks.extend(implausible_count(highest_count(accepted), received));
     // A member's node has no list of clients or servers.
-    if !own.is_empty() && own.is_subset(&accepted.members) && received.revision >= accepted.revision {
+    if !own.is_empty() && own.is_subset(&accepted.members) {
         return risks;
     }
     let gone = Vec::from_iter(Kind::ALL.into_iter().flat_map(|kind| accepted.beyond(received, kind)));
@@ -40,8 +51,10 @@ pub(crate) fn risks(accepted: &Description, received: &Description, own: &BTreeS
     if !back.is_empty() {
         risks.push(format!("the description admits {} again, which was removed", short_ids(back)));
     }
-    if received.revision < accepted.revision && received.has_other_settings(accepted) {
-        risks.push("the description has older settings than those that were applied here".to_owned());
+    if accepted.of_kind(Kind::Aggregator).next().is_some_and(|it| gone.contains(&it.peer))
+        && !received.beyond(accepted, Kind::Aggregator).is_empty()
+    {
+        risks.push("the description replaces the aggregator".to_owned());
     }
     for node in accepted.nodes.iter().filter(|node| own.contains(&node.peer)) {
         match received.node(node.peer) {
@@ -94,8 +107,28 @@ pub(crate) fn below_defaults(description: &Description) -> Vec<String> {
 }
 
 /// The reasons not to accept a folder's first description.
-pub(crate) fn first(description: &Description) -> Vec<String> {
+pub(crate) fn first(description: &Description, has_server: bool) -> Vec<String> {
     let mut risks = super::flaws(description);
+    risks.extend(implausible_count(0, description));
+    if has_server {
+        risks.extend(super::unsigned_servers(&Description::new(description.descriptor.clone()), description));
+    }
     risks.extend((description.floor() < 2).then(|| "a participant floor of 1 gives no anonymity".to_owned()));
     risks
+}
+
+fn highest_count(description: &Description) -> u32 {
+    description
+        .removals
+        .values()
+        .map(|it| it.changes)
+        .chain(description.revisions.values().copied())
+        .max()
+        .unwrap_or(0)
+}
+
+fn implausible_count(known: u32, received: &Description) -> Option<String> {
+    let count = highest_count(received);
+    (count.saturating_sub(known) > COUNT_STEP_MAX)
+        .then(|| format!("the description counts {count} changes of one entry, which is not plausible"))
 }
