@@ -108,12 +108,7 @@ fn change(name: &str, matches: &ArgMatches, environment: &BTreeMap<String, Strin
     steps.extend(last_step);
     if name == "apply" && matches.contains_id("file") {
         steps.retain(|step| *step != Step::Share);
-        if deployment.is_independent() && deployment.folders.first().is_some_and(|it| it.kind == Kind::Client)
-        {
-            steps.retain(|step| {
-                matches!(step, Step::StopAll | Step::StartAll | Step::Update { kind: Kind::Client, .. })
-            });
-        }
+        deployment.keep_own_steps(&mut steps);
         if !deployment.risks.is_empty()
             && !matches.get_flag("force")
             && !deployment.next.other_settings(&deployment.applied).is_empty()

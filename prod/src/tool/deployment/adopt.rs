@@ -33,7 +33,9 @@ pub(super) fn import(descriptor: &Descriptor, folders: &[NodeFolder]) -> Result<
         folder.peer.into_iter().for_each(|peer| description.remove(peer, &folder.name));
     }
     for kind in [Kind::Server, Kind::Aggregator, Kind::Relay, Kind::Client] {
-        let listed = Listed::new(folders, kind);
+        // The servers decide who takes part. A relay may list only its own clients.
+        let servers = &folders[..folders.partition_point(|it| it.kind == Kind::Server)];
+        let listed = Listed::new(servers, kind).or_else(|| Listed::new(folders, kind));
         let is_named = |it: &&NodeFolder| it.kind == kind && (kind != Kind::Client || listed.is_none());
         let here = active(folders).filter(is_named).filter_map(|it| it.peer);
         for peer in listed.iter().flat_map(|it| it.by_all.iter().copied()).chain(here) {
@@ -55,7 +57,8 @@ pub(super) fn import(descriptor: &Descriptor, folders: &[NodeFolder]) -> Result<
 }
 
 /// Adopts the edits since `applied`. One operator's edit of its own nodes must not change the others, so lists and settings
-/// are adopted only if the folders of all servers are here, and all nodes here agree.
+/// are adopted only if the folders of all servers are here, and all nodes here agree. A missing entry is never adopted,
+/// because the lists may have been restored from a backup.
 pub(super) fn edits(
     applied: &Description,
     next: &mut Description,
@@ -77,13 +80,10 @@ pub(super) fn edits(
         return Ok(());
     }
     for kind in [Kind::Aggregator, Kind::Relay, Kind::Client] {
-        let Some(Listed { by_all, by_any }) = Listed::new(folders, kind) else { continue };
+        let Some(Listed { by_all, .. }) = Listed::new(folders, kind) else { continue };
         for peer in by_all.into_iter().filter(|peer| applied.kind_of(*peer).is_none()) {
             next.include(described(folders, kind, peer))?;
         }
-        (&ids(&applied.entries(kind)) - &by_any)
-            .into_iter()
-            .for_each(|peer| next.remove(peer, &applied.name(peer)));
     }
     for shared in &SHARED {
         let (variable, mut all) = (shared.variable, BTreeSet::from_iter(values(folders, shared)));

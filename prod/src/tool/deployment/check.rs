@@ -23,7 +23,8 @@ pub(super) fn command() -> Command {
 pub(super) fn run(files: Files) -> Outcome {
     let mut deployment = Deployment::open(files)?;
     deployment.plan()?;
-    let (outdated, steps) = (install::outdated(&deployment), order::remaining(&deployment.next));
+    let (outdated, mut steps) = (install::outdated(&deployment), order::remaining(&deployment.next));
+    deployment.keep_own_steps(&mut steps);
     let Deployment { report, risks, applied, folders, .. } = &mut deployment;
     risks.iter().chain(&plan::flaws(applied)).for_each(|risk| report.differs(file::NAME, risk));
     outdated.iter().for_each(|(name, text)| report.differs(name, text));

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::{
-    AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, BOOTSTRAP, DESCRIPTOR, RELAY_OF, RELAYS,
+    AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, BOOTSTRAP, DESCRIPTOR, MIN_PARTICIPANTS, RELAY_OF, RELAYS,
 };
 use zipnet_node::config::{
     PeerAddress, is_path, list_lines, parse_allowed_clients, parse_peer_addresses, parse_peer_line,
@@ -112,6 +112,12 @@ fn cached<T, E>(
 }
 
 impl Configuration {
+    /// Its fixed participant floor.
+    pub(super) fn floor(&self) -> usize {
+        let own = self.settings.get(MIN_PARTICIPANTS).and_then(|it| it.parse().ok());
+        own.max(self.descriptor.as_ref().map(|it| it.min_participants as usize)).unwrap_or(1)
+    }
+
     /// Whether a list is a file, and not the setting's value.
     pub(super) fn is_file(&self, variable: &str) -> bool {
         variable == ALLOWED_CLIENTS

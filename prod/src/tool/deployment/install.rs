@@ -77,24 +77,20 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
 pub(super) fn all(deployment: &Deployment, starts: bool) -> Outcome {
     let run = || -> Result<(), CliError> {
         let (installed, mut others) = partition(deployment)?;
-        let chosen =
-            if installed.is_empty() && others.len() == 1 { std::mem::take(&mut others) } else { installed };
-        if chosen.is_empty() && others.is_empty() {
-            bail!("the folder has no node that is in use");
-        }
-        for folder in &chosen {
-            terminal::to_stdout(&terminal::escape(&format!("\nInstalling {}:\n", folder.name)));
-            install(&source(deployment, folder)?, &Options { starts, ..Options::default() })?;
-        }
+        let is_alone = installed.is_empty() && others.len() == 1;
+        let chosen = if is_alone { std::mem::take(&mut others) } else { installed };
         match others.iter().find(|it| it.is_new).or(others.first()) {
             Some(other) if chosen.is_empty() || starts => {
-                bail!(
-                    "several nodes are here, so install each new one with its own name: {}/install NAME",
-                    other.name
-                )
+                let script = word(&deployment.files.root().join(other.path("install")));
+                bail!("several nodes are here, so give each new one a name of its own: {script} --start NAME")
             }
-            Some(_) | None => Ok(()),
+            None if chosen.is_empty() => bail!("the folder has no node that is in use"),
+            Some(_) | None => {}
         }
+        chosen.iter().try_for_each(|folder| {
+            terminal::to_stdout(&terminal::escape(&format!("\nInstalling {}:\n", folder.name)));
+            install(&source(deployment, folder)?, &Options { starts, ..Options::default() })
+        })
     };
     run().context("the folder is saved, but installing has failed").map(|()| 0)
 }
@@ -145,12 +141,7 @@ fn install(source: &Source, options: &Options<'_>) -> Result<(), CliError> {
         decision = machine.prepare(source, &service, true)?;
         probe::ask(&machine, &service, &decision.settings).map_err(|_| refusal)?;
     }
-    if source.has_unapplied_description() {
-        decision.risks.push(
-            "the deployment.toml beside this folder has changed: run zipnet deployment apply first"
-                .to_owned(),
-        );
-    }
+    decision.risks.extend(source.contradictions());
     if !is_forced && !decision.risks.is_empty() {
         let (risks, script) = (decision.risks.join("\n"), word(&source.folder().join("install")));
         bail!("{risks}\nNothing was installed. If this is intended, run {script} --force");

@@ -83,7 +83,7 @@ impl Report {
                 &*format!("{} in {}:", if is_dry { "Would change" } else { "Changed" }, quoted(root)),
                 &self.changes,
             ),
-            ("\nDiffers from the description:", &self.differences),
+            ("\nDiffers from the description (apply --overwrite replaces such edits):", &self.differences),
             ("\nCheck by hand:", &self.notes),
         ] {
             lines.extend((!entries.is_empty()).then(|| heading.to_owned()));

@@ -37,6 +37,19 @@ impl Deployment {
         }
     }
 
+    /// A member gets only the steps that concern its own client.
+    pub(super) fn keep_own_steps(&self, steps: &mut Vec<Step>) {
+        if self.is_independent() && self.folders.first().is_some_and(|it| it.kind == Kind::Client) {
+            steps.retain_mut(|step| match step {
+                Step::Start(_, peers) | Step::Stop(_, peers) => {
+                    peers.retain(|peer| self.folder(*peer).is_some());
+                    !peers.is_empty()
+                }
+                _ => matches!(step, Step::StopAll | Step::StartAll | Step::Update { kind: Kind::Client, .. }),
+            });
+        }
+    }
+
     /// The steps for a folder that has got its first description.
     pub(super) fn describe_start(&mut self, is_installed: bool) {
         let mut all = Vec::new();
@@ -78,7 +91,9 @@ impl Deployment {
             Step::Update { kind, effect } => {
                 let how = match (is_first_update, self.is_independent()) {
                     (false, _) => " in the same way.",
-                    (true, true) => ": apply the description with --install on the node's machine.",
+                    (true, true) => {
+                        ": apply the description on the node's machine, with --install if it is a service."
+                    }
                     (true, false) => {
                         ": copy the folder to its machine, and run ./install in it. A node that runs from its folder here \
                          has the files already."
@@ -87,11 +102,16 @@ impl Deployment {
                 let then = if is_stopped { String::new() } else { self.after_update(*kind, *effect) };
                 plain(format!("Update {}{how} {then}", self.running(*kind)).trim_end())
             }
-            Step::Start(_, peers) => match peers[..] {
+            Step::Start(kind, peers) => match peers[..] {
                 [peer] if let Some(folder) = self.folder(peer) => self.start(folder),
                 _ => {
+                    let secret = if *kind == Kind::Server {
+                        " copies the committee secret into its folder,"
+                    } else {
+                        ""
+                    };
                     let text = format!(
-                        "Start {}. For a node from a request, its owner gets {DESCRIPTION}, and runs:",
+                        "Start {}. For a node from a request, its owner{secret} gets {DESCRIPTION}, and runs:",
                         self.names(peers)
                     );
                     vec![(
@@ -132,7 +152,11 @@ impl Deployment {
                 );
                 vec![(text.to_owned(), commands)]
             }
-            Step::Publish(operator) => vec![self.publish(*operator)],
+            Step::Publish(operator) => {
+                let text = format!("Record that in {DESCRIPTION}, and pass it on again:");
+                let record = self.has_other_folders().then(|| (text, "zipnet deployment apply .".to_owned()));
+                [self.publish(*operator)].into_iter().chain(record).collect()
+            }
             Step::Retire(server) => vec![self.retire(*server)],
             Step::Approve(successor) => {
                 let text = "If `zipnet status` on a server shows that the removed aggregator is in use, run this on every server:";
@@ -174,8 +198,12 @@ impl Deployment {
         if peers.is_empty() { format!("the {}s", kind.name()) } else { self.names(&peers) }
     }
 
+    fn has_other_folders(&self) -> bool {
+        self.next.nodes.iter().any(|node| self.folder(node.peer).is_none())
+    }
+
     fn share(&self) -> Vec<Words> {
-        if self.next.nodes.iter().all(|node| self.folder(node.peer).is_some()) {
+        if !self.has_other_folders() {
             return Vec::new();
         }
         let text = format!(
@@ -232,7 +260,12 @@ impl Deployment {
             ),
         };
         let text = if self.files.exists(folder.path(REQUEST)) {
-            format!("Start the node, in the folder {}:", folder.name)
+            let name = if self.folders.len() > 1 {
+                " Give install a NAME, because it shares this machine."
+            } else {
+                ""
+            };
+            format!("Start the node from the folder {}.{name}", folder.name)
         } else {
             format!("Copy {} to its machine, and start it from there. {then}", folder.name)
         };

@@ -134,3 +134,35 @@ fn a_node_warns_of_another_folder_and_a_damaged_secret_and_bounds_its_files() {
         assert!(output.contains("ZIPNET_SECRET resembles a key"), "{output}");
     }
 }
+
+#[test]
+fn a_restored_folder_readmits_and_removes_no_member() {
+    let folder = Folder::init(&format!("{ADDRESSES} --clients 4"));
+    let backup = folder.read("server-1/allowed-clients");
+    folder.ok("deployment add ./ client");
+    folder.ok("deployment remove ./ client-1");
+    for node in ["server-1", "server-2", "server-3", "aggregator-1"] {
+        folder.edit(&format!("{node}/allowed-clients"), |_| backup.clone());
+    }
+    let (code, output) = install(&folder, "server-1", &[]);
+    assert!(code == 1 && output.contains("which the deployment has removed"), "{output}");
+    folder.ok("deployment apply ./").assert_stdout("lacks");
+    folder.ok("deployment remove ./ client-2");
+    folder.refuses("deployment remove ./ client-3", "on server-1, this stops all rounds");
+    folder.ok("deployment apply ./ --overwrite");
+    assert_eq!(folder.list("server-1", "ALLOWED_CLIENTS"), folder.ids("client-3 client-4 client-5"));
+}
+
+#[test]
+fn a_copy_that_lacks_a_change_of_an_earlier_release_is_refused() {
+    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/3998179a/changed/deployment");
+    for (lacking, code) in [(0, 0), (1, 1)] {
+        let folder = Folder::copy_of(&fixture);
+        assert_eq!(install(&folder, "server-2", &["n"]).0, 0);
+        folder.edit("root/etc/zipnet-public/n/revision", |it| {
+            (it.trim().parse::<u32>().unwrap() + lacking).to_string()
+        });
+        folder.ok("deployment add ./ client");
+        assert_eq!(install(&folder, "server-2", &[]).0, code);
+    }
+}

@@ -206,7 +206,7 @@ impl Run {
             }
             (Action::Remove, Some(member)) => {
                 new.removed.insert(member.clone());
-                (format!("remove o{n} {member}"), members.len() <= old.floor)
+                (format!("remove o{n} {member}"), old.view().clients.len() <= old.floor)
             }
             (Action::EditList, Some(member)) => {
                 self.shell(&format!("sed -i /{member}/d o{n}/server/allowed-clients"));

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use zipnet_facts::variable::{
-    ALLOWED_CLIENTS, BOOTSTRAP, DESCRIPTOR, MANIFEST, MAX_ABSENT, MIN_SERVERS, SEND_DELAY,
+    ALLOWED_CLIENTS, BOOTSTRAP, COMMITTEE_SECRET, DESCRIPTOR, MANIFEST, MAX_ABSENT, MIN_SERVERS, SECRET,
+    SEND_DELAY,
 };
 use zipnet_node::descriptor::Descriptor;
 
@@ -99,6 +100,9 @@ impl Deployment {
                 continue;
             }
             let mut node = folder.next.clone();
+            if [SECRET, COMMITTEE_SECRET].iter().any(|it| node.settings.get(it).is_some()) {
+                report.note(name, "has a secret in node.env: keep that file out of version control");
+            }
             if folder.is_new {
                 derivation.create(*kind, *peer, &mut node);
                 new_node::follow_lists(self, folder, &mut node);
@@ -168,6 +172,14 @@ fn compare(
     }
     let (name, difference) = (&folder.name, Difference::new(folder.kind, &folder.stored, next));
     for list in &difference.lists {
+        let (count, floor) = (next.peers(list.variable).unwrap_or_default().len(), next.floor());
+        if list.kind == Kind::Client
+            && folder.kind != Kind::Relay
+            && list.dropped.len() > list.admitted.len()
+            && count < floor
+        {
+            risks.push(format!("on {name}, {}", plan::too_few("client", count, floor)));
+        }
         for (sign, peers) in
             [('+', &list.admitted), ('-', &list.dropped)].into_iter().filter(|it| !it.1.is_empty())
         {

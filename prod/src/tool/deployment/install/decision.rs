@@ -129,9 +129,13 @@ impl Installed {
 
     fn staleness(&self, source: &Source, state: &String) -> Option<&'static str> {
         let History { change, states, .. } = &self.history;
+        // An earlier release recorded no changes, so its last installation must be among the revisions without one.
+        let unrecorded = (source.revision as usize).saturating_sub(source.changes.len());
+        let has_diverged =
+            change.as_ref().map_or(unrecorded < self.revision as usize, |it| !source.changes.contains(it));
         if source.revision < self.revision {
             Some("this folder is older than the one that was installed")
-        } else if change.as_ref().is_some_and(|it| !source.changes.contains(it)) {
+        } else if has_diverged {
             Some(
                 "this copy of the folder lacks the change that was last installed. Apply its deployment.toml to the other copy, and install that one",
             )

@@ -121,7 +121,7 @@ impl Machine {
                     ["env"].into_iter().chain(SECRETS.map(|it| it.1)).map(|it| service.private(it));
                 if let Some(path) = paths.find(|path| self.files.exists(path)) {
                     bail!(
-                        "{} belongs to another node: pass another NAME",
+                        "{} belongs to another node: pass another NAME, or wipe that node and delete its files there",
                         self.files.root().join(path).display()
                     );
                 }

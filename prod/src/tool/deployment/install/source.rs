@@ -10,7 +10,7 @@ use zipnet_facts::variable::{
 };
 
 use crate::error::{CliError, Context as _, bail};
-use crate::tool::deployment::configuration::{Configuration, Parser};
+use crate::tool::deployment::configuration::{Configuration, List, Parser, lists_of};
 use crate::tool::deployment::description::{Description, file};
 use crate::tool::deployment::env_file::EnvFile;
 use crate::tool::deployment::folder::APPLIED;
@@ -18,6 +18,7 @@ use crate::tool::deployment::node::Kind;
 use crate::tool::deployment::node_folder::{
     self, CHANGES, REMOVED, REQUEST, REVISION, SETTINGS, inside, named_text,
 };
+use crate::tool::deployment::report::short_ids;
 use crate::tool::deployment::writes::{Files, is_half_written};
 
 /// The settings that name public files, each with the name that a file from outside the folder gets.
@@ -90,13 +91,31 @@ impl Source {
         self.files.root()
     }
 
-    /// Whether it is in a deployment folder whose description was edited or replaced since the last command.
-    pub(super) fn has_unapplied_description(&self) -> bool {
+    /// How it contradicts the description beside it, if it is in a deployment folder.
+    pub(super) fn contradictions(&self) -> Vec<String> {
         let read = |name| self.files.text(&Path::new("..").join(name)).ok().flatten();
-        let parse = |text: String| Description::parse(&text).ok();
-        read(file::NAME)
-            .zip(read(APPLIED))
-            .is_some_and(|(written, applied)| written != applied && parse(written) != parse(applied))
+        let Some((written, applied)) = read(file::NAME).zip(read(APPLIED)) else { return Vec::new() };
+        let is_applied = |it: &Description| {
+            written == applied || Description::parse(&applied).is_ok_and(|other| other == *it)
+        };
+        let Some(description) = Description::parse(&written).ok().filter(is_applied) else {
+            return vec![
+                "the deployment.toml beside this folder has changed: run zipnet deployment apply first"
+                    .to_owned(),
+            ];
+        };
+        let of_list = |list: &List| {
+            let mut removed = self.node.peers(list.variable)?;
+            removed.retain(|peer| description.is_removed(*peer));
+            (!removed.is_empty()).then(|| {
+                format!(
+                    "{} still names {}, which the deployment has removed",
+                    list.variable,
+                    short_ids(&removed)
+                )
+            })
+        };
+        lists_of(self.kind).filter_map(of_list).collect()
     }
 
     /// The secrets that its settings name, by the extension of the installed file.

@@ -3,12 +3,15 @@
 //! The journal lists the files. Each new content is staged beside its file, and then the journal is renamed. The next
 //! command deletes the staged files of a journal that has its first name, and moves those of a renamed one into place.
 
+use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::{
     DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown,
 };
 use std::path::{Component, Path, PathBuf};
+use std::sync::Mutex;
+use std::{iter, thread};
 
 use serde::{Deserialize, Serialize};
 use zipnet_input::FILE_BYTES_MAX;
@@ -25,6 +28,8 @@ const COMMITTED: &str = ".zipnet-committed";
 const STAGED: &str = ".zipnet-staged-";
 /// For more files, syncing the whole file system once is faster.
 const SINGLE_SYNCS_MAX: usize = 200;
+/// Some file systems wait for the disk whenever they free a replaced file, and these waits can overlap.
+const WORKERS_MAX: usize = 64;
 
 #[derive(Serialize, Deserialize)]
 struct Entry {
@@ -149,15 +154,22 @@ fn create(path: &Path, content: &[u8], mode: Mode) -> io::Result<File> {
 
 fn complete(root: &Path, entries: &[Entry]) -> Result<(), CliError> {
     sync_folders(root, &[])?;
-    for entry in progress("replacing files", entries.iter()) {
+    let queue = Mutex::new(progress("replacing files", entries.iter()));
+    let replace = |entry: &Entry| {
         let (path, staged) = places(root, &entry.path);
         let done = if entry.is_deleted {
             fs::remove_file(root.join(&entry.path))
         } else {
             fs::rename(staged, &path)
         };
-        unless_missing(done).path_context("failed to write", &path)?;
-    }
+        unless_missing(done).path_context("failed to write", &path)
+    };
+    let work = || iter::from_fn(|| queue.lock().expect("no worker panics").next()).try_for_each(replace);
+    thread::scope(|scope| {
+        let spawn = |_| thread::Builder::new().spawn_scoped(scope, work).ok();
+        let workers = Vec::from_iter((0..WORKERS_MAX.min(entries.len() / SINGLE_SYNCS_MAX)).map_while(spawn));
+        workers.into_iter().fold(work(), |result, it| result.and(it.join().expect("no worker panics")))
+    })?;
     sync_folders(root, entries)?;
     fs::remove_file(root.join(COMMITTED)).path_context("failed to write in", root)
 }
@@ -185,7 +197,7 @@ fn sync_folders(root: &Path, entries: &[Entry]) -> Result<(), CliError> {
             return Ok(());
         }
         let folders = entries.iter().flat_map(|entry| entry.path.ancestors().skip(1)).chain([Path::new("")]);
-        let mut folders = std::collections::BTreeSet::from_iter(folders).into_iter();
+        let mut folders = BTreeSet::from_iter(folders).into_iter();
         folders
             .try_for_each(|folder| unless_missing(File::open(root.join(folder)).and_then(|it| it.sync_all())))
     };
