@@ -170,6 +170,8 @@ fn servers_fit_a_roster_and_operators_fit_the_servers() {
     assert!(is_read(with_servers(256)) && !is_read(with_servers(257)));
     let with_operators = |counts| scenario("", &[], &format!("[hardened]\noperators = {counts}"));
     assert!(!is_read(with_operators("[2, 2]")), "only three servers run at first");
+    assert!(is_read(with_operators("[2]\nmin_operators = 2")));
+    assert!(!is_read(with_operators("[2]\nmin_operators = 3")), "there are only two operators");
     let scenario = read("t", &with_operators("[2]")).expect("they fit");
     assert_eq!(scenario.servers_by_operator(scenario.main()), [vec![1, 2], vec![3]]);
 }

@@ -34,6 +34,7 @@ pub mod verbs;
 
 mod argument;
 mod body;
+mod floors;
 mod read;
 mod reader;
 mod runbook;

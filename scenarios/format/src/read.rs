@@ -9,6 +9,7 @@ use crate::argument::text;
 use crate::body::{Argument as _, Body};
 use crate::choice::{Choice, EXAMPLE};
 use crate::diagnostic::{Diagnostic, Kind};
+use crate::floors::Floors;
 use crate::reader::{Place, Reader};
 use crate::runbook::RUNBOOKS;
 use crate::scenario::{
@@ -75,7 +76,7 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
     }
     let runbook = runbook(&mut body, deployments.as_ref().and_then(|all| all.first()));
     let hardened =
-        one(&mut body, "hardened", |body| operators(body, deployments.as_deref().unwrap_or_default()));
+        one(&mut body, "hardened", |body| hardened(body, deployments.as_deref().unwrap_or_default()));
     let network = one_or_defaults(&mut body, "network", network);
     let tuning = one(&mut body, "tuning", Tuning::read);
     let generated = one(&mut body, "generated", |body| {
@@ -145,7 +146,8 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
     let strict = one(&mut body, "strict", strict);
     body.finish();
     schema?;
-    let hardened = hardened?;
+    let is_hardened = hardened.as_ref()?.is_some();
+    let (operators, floors, exact_lists) = hardened?.unwrap_or_default();
     let scenario = Scenario {
         title: title?,
         prose: prose?,
@@ -156,8 +158,10 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
         choices: choices?,
         limits: limits?,
         deployments: deployments?,
-        hardened: hardened.is_some(),
-        operators: hardened.unwrap_or_default(),
+        hardened: is_hardened,
+        operators,
+        floors,
+        exact_lists,
         layout: layout?,
         network: network?,
         tuning: tuning?,
@@ -194,6 +198,21 @@ fn overruled(steps: &[Step]) -> BTreeMap<&'static str, Deviation> {
     let properties =
         |deviation: Deviation| deviation.overrules().iter().map(move |of| (of.name(), deviation));
     deviations.flat_map(properties).collect()
+}
+
+/// Reads `operators`, the floors and `exact_lists`.
+fn hardened(body: &mut Body<'_, '_, '_>, deployments: &[Deployment]) -> Option<(Vec<u64>, Floors, bool)> {
+    let (counts, floors) = (operators(body, deployments), Floors::read(body));
+    let exact_lists = body.take("exact_lists", Some("false"));
+    let (counts, floors) = (counts?, floors?);
+    let initial = deployments.first()?.initial_servers().count() as u64;
+    let count = initial.saturating_sub(counts.iter().sum()).saturating_add(counts.len() as u64);
+    if let Some(floor) = floors.operators.map(Int::get).filter(|floor| *floor > count) {
+        let (span, expected) =
+            (body.value_span("min_operators"), format!("at most {count}, the number of operators"));
+        body.reader.error(Kind::ImpossibleTopology, span, expected, floor.to_string());
+    }
+    Some((counts, floors, exact_lists?))
 }
 
 /// Reads how many servers each of the first operators has.

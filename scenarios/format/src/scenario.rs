@@ -12,6 +12,7 @@ use crate::verbs::{Always, Check, Condition, Do, FaultDo, Sometimes, Verbs as _,
 use crate::words::{Cause, Guard, Layout, Leftover, Metric, Property, Stat};
 
 pub use crate::argument::{Bootstrap, FaultId, Identity, Image, Latency, StepId};
+pub use crate::floors::{Floors, MinOperators, MinParticipants, MinServers};
 pub use crate::params::Params;
 pub use crate::reader::Place;
 
@@ -49,6 +50,10 @@ pub struct Scenario {
     pub hardened: bool,
     /// How many initial servers each of the first operators of the main deployment has. Every other one has its own operator.
     pub operators: Vec<u64>,
+    /// The floors in the original descriptor of the main deployment.
+    pub floors: Floors,
+    /// Whether allow-lists begin with only the nodes that start, and never have spare identities.
+    pub exact_lists: bool,
     /// The layout of `[override]`. All deployments have it, and no seed draws another.
     pub layout: Option<Layout>,
     /// The latency, loss and bandwidth of links.

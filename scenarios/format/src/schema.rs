@@ -9,6 +9,7 @@ use crate::argument::IMAGE_LEN_MAX;
 use crate::body::{Argument as _, Shape};
 use crate::duration::TERM_PATTERN;
 use crate::env::is_set_by_engine;
+use crate::floors::{MinOperators, MinParticipants, MinServers};
 use crate::node::Nodes;
 use crate::params::{MessageBytes, RowBytes};
 use crate::runbook::RUNBOOKS;
@@ -74,7 +75,13 @@ fn schema() -> Json {
             ]),
             "topology": deployment(&[]),
             "instance": list(deployment(&[("name", json!({ "type": "string", "pattern": "^[a-z0-9]{1,16}$" }), true)])),
-            "hardened": object(&[("operators", Vec::<Int<1, { SERVERS_MAX as u64 }>>::shape().schema(), false)]),
+            "hardened": object(&[
+                ("operators", Vec::<Int<1, { SERVERS_MAX as u64 }>>::shape().schema(), false),
+                ("min_operators", MinOperators::shape().schema(), false),
+                ("min_servers", MinServers::shape().schema(), false),
+                ("min_participants", MinParticipants::shape().schema(), false),
+                ("exact_lists", bool::shape().schema(), false),
+            ]),
             "override": object(&[("layout", Layout::shape().schema(), true)]),
             "network": object(&[
                 ("latency", Shape::Latency.schema(), false),

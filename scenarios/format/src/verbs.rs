@@ -9,12 +9,13 @@ use crate::argument::{Bootstrap, FaultId, Identity, Image, Latency, StepId};
 use crate::body::{Argument, Body, Shape};
 use crate::diagnostic::Kind;
 use crate::env::Env;
+use crate::floors::{MinOperators, MinParticipants, MinServers};
 use crate::node::{NodeRef, Nodes};
 use crate::params::{MessageBytes, RowBytes};
 use crate::reader::{Place, Reader, Value};
 use crate::value::{Draw, Int, Permille, Share, Span, Spread};
 use crate::words::{
-    Apply, Cause, Corruption, Damage, Deviation, Disk, DiskFate, Foretold, Hosting, LogEvent, Metric,
+    Apply, Cause, Corruption, Damage, Deviation, Disk, DiskFate, Foretold, Hosting, Layout, LogEvent, Metric,
     Outcome, Plan, Platform, Reason, Signal, Since, State, Subject, Update,
 };
 
@@ -276,6 +277,19 @@ verbs! {
             servers: Option<Nodes>,
             /// Nodes that instead get a second statement with the same number, which keeps its servers.
             except: Option<Nodes>,
+            /// The aggregators whose addresses it gives. If omitted, those of the operator's last statement.
+            aggregators: Option<Nodes>,
+        }
+        /// Gives nodes a descriptor with the statements so far, for their next start. Needs the hardened configuration.
+        SetDescriptor = "set-descriptor" {
+            /// The nodes, up or down.
+            node: Nodes,
+            /// How many operators must not have resigned. An omitted floor is that of the original descriptor.
+            min_operators: Option<MinOperators>,
+            /// The smallest roster, or 0 for no such floor.
+            min_servers: Option<MinServers>,
+            /// How many participants a round must guarantee before clients publish in it.
+            min_participants: Option<MinParticipants>,
         }
         /// Has every operator publish the last record of each ended log. Needs the hardened configuration.
         EndLogs = "end-logs" {
@@ -316,7 +330,7 @@ verbs! {
         AllowServers = "allow-servers" {
             /// The servers whose lists are replaced, up or down.
             node: Nodes,
-            /// The whole new list. Each server is also listed with its next fresh identity.
+            /// The whole new list. Each server is also listed with its next fresh identity, except with `exact_lists`.
             servers: Nodes,
         }
         /// Gives clients a payload to publish.
@@ -352,10 +366,14 @@ verbs! {
             wire_version: Option<Int<1, 255>>,
             /// Its version of the committee state machine, which is part of the signature.
             machine_version: Option<Int<1, 255>>,
+            /// How messages share a round.
+            layout: Option<Layout>,
             /// How many slots a round has.
             num_slots: Option<Int<1, 4096>>,
             /// How many bytes a slot has.
             slot_bytes: Option<Int<32, 65536>>,
+            /// How many bytes a slot's tag has.
+            tag_len: Option<Int<8, 31>>,
             /// How many bytes a coded row has.
             row_bytes: Option<RowBytes>,
             /// The length of the longest coded message.

@@ -129,6 +129,10 @@ fn written(scenario: &Scenario) -> String {
     if scenario.hardened {
         page.table("[hardened]");
         page.key("operators", (!scenario.operators.is_empty()).then(|| format!("{:?}", scenario.operators)));
+        page.key("min_operators", scenario.floors.operators.write());
+        page.key("min_servers", scenario.floors.servers.write());
+        page.key("min_participants", scenario.floors.participants.write());
+        page.key("exact_lists", scenario.exact_lists.then(|| "true".to_owned()));
     }
 
     if scenario.layout.is_some() {

@@ -684,6 +684,9 @@ impl Site for Machines<'_> {
             return Err(self.uncontrolled(what.to_owned()));
         }
         let deployment = self.cast.deployment(node);
+        if upgrade.params(deployment.params).layout != deployment.params.layout {
+            return Err(self.uncontrolled("a change of the layout".to_owned()));
+        }
         let params = upgrade.params(deployment.params).round().map_err(Refusal)?;
         let first = self.binaries.own();
         let build = Build {

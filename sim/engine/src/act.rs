@@ -7,7 +7,7 @@ use zipnet_facts::ExitCode;
 use zipnet_reports_format::Verdict;
 use zipnet_scenarios_format::env::Env;
 use zipnet_scenarios_format::node::{NodeRef, Nodes, Role, Which};
-use zipnet_scenarios_format::scenario::{Bootstrap, Identity, Image};
+use zipnet_scenarios_format::scenario::{Bootstrap, Floors, Identity, Image};
 use zipnet_scenarios_format::value::Span;
 use zipnet_scenarios_format::verbs::Do;
 use zipnet_scenarios_format::words::{Aspect, Disk, DiskFate, Platform, Reason, Signal, State, Word as _};
@@ -145,6 +145,7 @@ impl<S: Site> Run<'_, S> {
                 Ok(())
             }
             Do::PublishStatement { .. }
+            | Do::SetDescriptor { .. }
             | Do::EndLogs { .. }
             | Do::AllowClients { .. }
             | Do::AllowServers { .. }
@@ -153,7 +154,7 @@ impl<S: Site> Run<'_, S> {
                 let why = "it needs `[hardened]` in the file, or `hardened = true` in its step";
                 Err(self.impossible(act.verb(), line, Refusal(why.to_owned())))
             }
-            Do::PublishStatement { operator, servers, except } => {
+            Do::PublishStatement { operator, servers, except, aggregators } => {
                 let operator = self.choose_one(operator, Purpose::Install).await?;
                 if !self.site.cast().has_operator(operator) {
                     let why = format!(
@@ -163,12 +164,28 @@ impl<S: Site> Run<'_, S> {
                     return Err(self.impossible(act.verb(), line, Refusal(why)));
                 }
                 let servers = self.choose_listed(servers.as_ref()).await?;
+                if let Some(aggregators) = aggregators {
+                    let aggregators = self.choose(aggregators, Purpose::Install).await?;
+                    self.site.cast_mut().name_aggregators(operator, &aggregators);
+                }
                 if except.is_none() {
                     return self.publish_statement(operator, &servers, line).await;
                 }
                 let except = self.choose_listed(except.as_ref()).await?;
                 let signed = self.site.equivocate(operator, &servers, &except);
                 signed.map_err(|refusal| self.impossible(act.verb(), line, refusal))
+            }
+            Do::SetDescriptor { node, min_operators, min_servers, min_participants } => {
+                let floors = Floors {
+                    operators: *min_operators,
+                    servers: *min_servers,
+                    participants: *min_participants,
+                };
+                for node in self.choose(node, Purpose::Install).await? {
+                    let given = self.site.cast_mut().set_descriptor(node, floors);
+                    given.map_err(|why| self.impossible(act.verb(), line, why))?;
+                }
+                Ok(())
             }
             Do::EndLogs { from } => {
                 let from = self.choose_one(from, Purpose::Install).await?;
@@ -255,8 +272,10 @@ impl<S: Site> Run<'_, S> {
                 node,
                 wire_version,
                 machine_version,
+                layout,
                 num_slots,
                 slot_bytes,
+                tag_len,
                 row_bytes,
                 max_message_bytes,
                 apply,
@@ -265,8 +284,10 @@ impl<S: Site> Run<'_, S> {
                 let upgrade = Upgrade {
                     wire_version: wire_version.map(|version| version.get()),
                     machine_version: machine_version.map(|version| version.get()),
+                    layout: *layout,
                     num_slots: num_slots.map(|slots| slots.get()),
                     slot_bytes: slot_bytes.map(|bytes| bytes.get()),
+                    tag_len: tag_len.map(|len| len.get()),
                     row_bytes: row_bytes.map(|bytes| bytes.get()),
                     max_message_bytes: max_message_bytes.map(|bytes| bytes.get()),
                     apply: *apply,

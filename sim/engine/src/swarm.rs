@@ -39,6 +39,8 @@ pub(crate) fn needs_its_params(scenario: &Scenario) -> bool {
         matches!(
             act.verb,
             Do::Publish { .. }
+                | Do::Upgrade { layout: Some(_), .. }
+                | Do::Upgrade { tag_len: Some(_), .. }
                 | Do::Upgrade { num_slots: Some(_), .. }
                 | Do::Upgrade { row_bytes: Some(_), .. }
                 | Do::Upgrade { max_message_bytes: Some(_), .. }

@@ -83,8 +83,10 @@ pub fn run(scenario: &Scenario, seed: u64, options: &Options) -> Result<RunResul
 
 /// Whether the run's records hold messages that its clients do not write: see [`decodings`].
 fn borrows_messages(scenario: &Scenario, options: &Options) -> bool {
+    let mut acts = scenario.steps.iter().flat_map(|step| &step.acts);
     options.outside == Some(Speech::Nobody)
-        && scenario.deployments.iter().any(|deployment| deployment.params.layout == words::Layout::Coded)
+        && (scenario.deployments.iter().any(|deployment| deployment.params.layout == words::Layout::Coded)
+            || acts.any(|act| matches!(act.verb, Do::Upgrade { layout: Some(words::Layout::Coded), .. })))
 }
 
 /// A silent run replays the `answers`, and any other run records them.

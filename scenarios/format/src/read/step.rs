@@ -317,7 +317,8 @@ fn act_fits(reader: &mut Reader<'_>, call: &Value<'_>, act: &Do) {
             expect_role(Role::Client, &client.0);
             expect_role(Role::Server, &node.0);
         }
-        Do::PublishStatement { operator, servers, .. } => {
+        Do::PublishStatement { operator, servers, aggregators, .. } => {
+            expect_role(Role::Aggregator, aggregators.as_ref().map_or(&[], |aggregators| &aggregators.0));
             expect_role(Role::Server, slice::from_ref(operator));
             expect_role(Role::Server, servers.as_ref().map_or(&[], |servers| &servers.0));
         }
@@ -350,6 +351,7 @@ fn act_fits(reader: &mut Reader<'_>, call: &Value<'_>, act: &Do) {
         | Do::Wait { .. }
         | Do::Pause { .. }
         | Do::SetEnv { .. }
+        | Do::SetDescriptor { .. }
         | Do::Wipe { .. }
         | Do::ChangeAddress { .. }
         | Do::Partition { .. }

@@ -84,6 +84,7 @@ fn takes_time(act: &Do) -> bool {
         Do::Wait { r#for } => r#for.0.greatest().millis() > 0,
         Do::Start { .. }
         | Do::SetEnv { .. }
+        | Do::SetDescriptor { .. }
         | Do::Wipe { .. }
         | Do::ChangeAddress { .. }
         | Do::Partition { .. }

@@ -6,7 +6,7 @@ use litemap::LiteMap;
 use zipnet_facts::variable;
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::{Deployment, Image, Params};
-use zipnet_scenarios_format::words::{Apply, Platform};
+use zipnet_scenarios_format::words::{Apply, Layout, Platform};
 
 /// The variables of `tdx/image/*.env` that a scenario can set. The engine sets the others and the release key itself.
 const MEASURED: [&str; 2] = [variable::MIN_PARTICIPANTS, variable::RUST_LOG];
@@ -18,6 +18,7 @@ pub struct Upgrade {
     pub wire_version: Option<u64>,
     /// Its machine version, if that differs.
     pub machine_version: Option<u64>,
+    pub(crate) layout: Option<Layout>,
     pub(crate) num_slots: Option<u64>,
     pub(crate) slot_bytes: Option<u64>,
     pub(crate) tag_len: Option<u64>,
@@ -34,6 +35,7 @@ impl Upgrade {
     pub(crate) const PATCH: Self = Self {
         wire_version: None,
         machine_version: None,
+        layout: None,
         num_slots: None,
         slot_bytes: None,
         tag_len: None,
@@ -63,7 +65,7 @@ impl Upgrade {
             num_slots: self.num_slots.unwrap_or(params.num_slots),
             slot_bytes: self.slot_bytes.unwrap_or(params.slot_bytes),
             tag_len: self.tag_len.unwrap_or(params.tag_len),
-            layout: params.layout,
+            layout: self.layout.unwrap_or(params.layout),
             row_bytes: self.row_bytes.or(params.row_bytes),
             max_message_bytes: self.max_message_bytes.or(params.max_message_bytes),
         }
@@ -77,6 +79,8 @@ impl Upgrade {
                 self.machine_version,
                 binary.machine_version.or(Some(zipnet_core::committee::MACHINE_VERSION.into())),
             )
+            && (self.layout.is_none() || self.layout == binary.layout)
+            && fits(self.tag_len, binary.tag_len)
             && fits(self.num_slots, binary.num_slots)
             && fits(self.slot_bytes, binary.slot_bytes)
             && fits(self.row_bytes, binary.row_bytes)

@@ -1,8 +1,8 @@
 //! Generates the settings of the nodes in a hardened scenario, as `zipnet init` would: a descriptor, floors, named
 //! aggregators and allow-lists. It extends [`Cast`], the table of a scenario's nodes, and signs the operators' statements.
 //!
-//! Each server that an instance starts with has its own operator, unless `operators` says otherwise. Every process gets
-//! the original descriptor, so it has later statements only from its disk or its peers.
+//! Each server that an instance starts with has its own operator, unless `operators` says otherwise. Until a step
+//! replaces it, a node has the original descriptor, and so has later statements only from its disk or its peers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,9 +22,11 @@ use zipnet_facts::variable::{
 use zipnet_node::descriptor::Descriptor;
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::node::Role;
+use zipnet_scenarios_format::scenario::Floors;
 use zipnet_sim_world::util::identity_of;
 
 use super::{Cast, NodeId, instance_of, peer_of};
+use crate::site::Refusal;
 
 /// The participant floor, unless the scenario sets one on its servers.
 const FLOOR: u32 = 2;
@@ -50,12 +52,31 @@ pub(super) struct Hardening {
     lists: LiteMap<NodeId, BTreeSet<PeerId>>,
     /// The same for the server allow-lists.
     server_lists: LiteMap<NodeId, BTreeSet<PeerId>>,
+    /// Whether the allow-lists have no spare identities.
+    exact_lists: bool,
+    /// The aggregators in an operator's later statements, if they are not the founders.
+    aggregators: LiteMap<NodeId, Vec<(NodeId, PeerId)>>,
+    /// The newest statement of each operator that has replaced its first one.
+    newest: LiteMap<NodeId, Statement>,
+    /// The floors in the original descriptor of the main deployment.
+    floors: Floors,
+    /// The descriptors that steps have replaced, by the node that has the file.
+    revisions: LiteMap<NodeId, Revision>,
+}
+
+/// How a descriptor differs from the original one.
+#[derive(Clone, Debug, Default)]
+struct Revision {
+    floors: Floors,
+    /// By the first server of their operator.
+    statements: LiteMap<NodeId, Statement>,
 }
 
 impl Cast {
     /// Gives every node the hardened settings that the scenario leaves open.
     pub(super) fn harden(&mut self, scenario: &Scenario) {
-        let mut hardening = Hardening::default();
+        let mut hardening =
+            Hardening { floors: scenario.floors, exact_lists: scenario.exact_lists, ..Hardening::default() };
         for (home, deployment) in scenario.deployments.iter().enumerate() {
             for numbers in scenario.servers_by_operator(deployment) {
                 let servers =
@@ -73,7 +94,7 @@ impl Cast {
             }
             let counts_absent =
                 deployment.env_of(Role::Server).get(MAX_ABSENT).is_some_and(|it| !it.is_empty());
-            if member.role == Role::Client && counts_absent {
+            if scenario.exact_lists || member.role == Role::Client && counts_absent {
                 // A spare identity would count as an absent client.
                 let is_member = self.starts(node) && !self.reads(node);
                 hardening.prepared.extend(is_member.then_some((member.role, member.peer)));
@@ -126,7 +147,11 @@ impl Cast {
         // A node that moves to another instance takes that one's descriptor.
         let is_joined = |deployment| env.get(INSTANCE) == Some(&instance_of(deployment));
         let home = self.deployments.iter().position(is_joined).unwrap_or(self.get(node).home);
-        let mut files = vec![(DESCRIPTOR, self.descriptor(home, params, address).text())];
+        let mut revision = hardening.revisions.get(&node).cloned().unwrap_or_default();
+        if home == 0 {
+            revision.floors = revision.floors.or(hardening.floors);
+        }
+        let mut files = vec![(DESCRIPTOR, self.descriptor(home, &revision, params, address).text())];
         if self.get(node).role != Role::Client {
             let original = || hardening.identities(Role::Client).collect();
             files.push((
@@ -137,18 +162,30 @@ impl Cast {
         files
     }
 
-    /// The original descriptor of a deployment. A build with other round parameters comes with a descriptor that has them.
-    pub(crate) fn descriptor(
+    /// A descriptor of a deployment. A build with other round parameters comes with a descriptor that has them.
+    fn descriptor(
         &self,
         home: usize,
+        Revision { floors, statements }: &Revision,
         params: RoundParams,
         address: &dyn Fn(NodeId) -> String,
     ) -> Descriptor {
         let deployment = &self.deployments[home];
-        let statement = |(operator, servers): (_, Vec<_>)| self.statement(operator, 1, &servers, address);
+        let statement = |(operator, servers): (_, Vec<_>)| {
+            statements
+                .get(&operator)
+                .cloned()
+                .unwrap_or_else(|| self.statement(operator, 1, &servers, address))
+        };
         let statements: Vec<_> = self.first_statements(home).map(statement).collect();
-        let majority = |count: usize| u32::try_from(count / 2 + 1).ok();
-        let min_operators = majority(statements.len());
+        let small = |floor: u64| u32::try_from(floor).ok();
+        let (operators, servers) =
+            (statements.len() as u64, self.founders(home, Role::Server).count() as u64);
+        // A swarm may have drawn fewer operators than the file has.
+        let min_operators =
+            small(floors.operators.map_or(operators / 2 + 1, |floor| floor.get().min(operators)));
+        let min_servers = small(floors.servers.map_or(servers / 2 + 1, |floor| floor.get()));
+        let min_participants = floors.participants.and_then(|floor| small(floor.get()));
         let instance = Instance::new(&instance_of(deployment)).expect("a hardened instance has a valid name");
         let env = deployment.env_of(Role::Server);
         let universe = env.get(UNIVERSE).or_else(|| Variable::named(UNIVERSE)?.default());
@@ -157,11 +194,31 @@ impl Cast {
                 .expect("each operator signed once"),
             universe: universe.unwrap_or_default().to_owned(),
             params,
-            min_participants: env.get(MIN_PARTICIPANTS).and_then(|floor| floor.parse().ok()).unwrap_or(FLOOR),
-            min_servers: majority(self.founders(home, Role::Server).count()),
+            min_participants: min_participants
+                .or_else(|| env.get(MIN_PARTICIPANTS)?.parse().ok())
+                .unwrap_or(FLOOR),
+            min_servers: min_servers.filter(|floor| *floor > 0),
             attestation: None,
             archives: Vec::new(),
         }
+    }
+
+    /// Gives a node a descriptor with these floors and the newest statements.
+    pub(crate) fn set_descriptor(&mut self, node: NodeId, floors: Floors) -> Result<(), Refusal> {
+        let operators = self.first_statements(self.get(node).home).count() as u64;
+        if floors.operators.is_some_and(|floor| floor.get() > operators) {
+            return Err(Refusal(format!("`min_operators` is above {operators}, the number of operators")));
+        }
+        if let Some(hardening) = &mut self.hardening {
+            hardening.revisions.insert(node, Revision { floors, statements: hardening.newest.clone() });
+        }
+        Ok(())
+    }
+
+    /// Sets the aggregators whose addresses an operator's later statements give.
+    pub(crate) fn name_aggregators(&mut self, operator: NodeId, aggregators: &[NodeId]) {
+        let named = aggregators.iter().map(|node| (*node, self.peer(*node))).collect();
+        self.hardening.as_mut().expect("only then is there an operator").aggregators.insert(operator, named);
     }
 
     /// The peers of a role that the latest process of a node admits. `None` if it has no such list.
@@ -227,7 +284,9 @@ impl Cast {
         let signed = hardening.signed.entry(operator);
         let sequence = *signed.and_modify(|count| *count += 1).or_insert(1) + 1;
         let servers = Vec::from_iter(servers.iter().map(|server| (*server, self.peer(*server))));
-        self.statement(operator, sequence, &servers, address)
+        let statement = self.statement(operator, sequence, &servers, address);
+        self.hardening.as_mut().expect("it was just used").newest.insert(operator, statement.clone());
+        statement
     }
 
     /// The operator's history, after `next` has replaced its last statement at these rounds.
@@ -288,8 +347,10 @@ impl Cast {
     /// Replaces the server allow-list of a node, and returns it. An operator lists a new identity before it starts.
     pub(crate) fn allow_servers(&mut self, node: NodeId, servers: &[NodeId]) -> BTreeSet<PeerId> {
         let next = |server: NodeId| peer_of(&self.fresh_secret(server, self.get(server).fresh + 1));
-        let list: BTreeSet<_> =
-            servers.iter().flat_map(|server| [self.peer(*server), next(*server)]).collect();
+        let mut list: BTreeSet<_> = servers.iter().map(|server| self.peer(*server)).collect();
+        if self.hardening.as_ref().is_some_and(|it| !it.exact_lists) {
+            list.extend(servers.iter().copied().map(next));
+        }
         self.get_mut(node).env.remove(ALLOWED_SERVERS);
         self.hardening.as_mut().expect("only then is there a list").server_lists.insert(node, list.clone());
         list
@@ -307,7 +368,10 @@ impl Cast {
         servers: &[(NodeId, PeerId)],
         address: &dyn Fn(NodeId) -> String,
     ) -> Statement {
-        let hinted = self.founders(self.get(operator).home, Role::Aggregator).chain(servers.iter().copied());
+        let named =
+            self.hardening.as_ref().filter(|_| sequence > 1).and_then(|it| it.aggregators.get(&operator));
+        let founders = || self.founders(self.get(operator).home, Role::Aggregator).collect();
+        let hinted = named.cloned().unwrap_or_else(founders).into_iter().chain(servers.iter().copied());
         let declaration = Declaration {
             instance: instance_of(self.deployment(operator)),
             sequence,
