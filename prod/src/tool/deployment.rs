@@ -8,7 +8,7 @@
 //! - The decisions, without I/O: `description` with its `node`s, `plan`, `derive` and `adopt`. They see a node's files as a
 //!   `configuration` with an `env_file`.
 //! - The files: `folder`, `node_folder`, `statements`, `member_names` and `writes`.
-//! - The output: `steps` and `report`.
+//! - The output: `steps`, `report` and `rehearsal`.
 
 mod add;
 mod adopt;
@@ -29,6 +29,7 @@ mod new_node;
 mod node;
 mod node_folder;
 mod plan;
+mod rehearsal;
 mod remove;
 mod report;
 mod request;
@@ -62,6 +63,7 @@ pub(super) fn command() -> Command {
                 flags::switch("dry-run").help("Print the changes and the remaining steps, and write nothing"),
             )
             .arg(changes::force_flag())
+            .arg(rehearsal::output::flag())
             .arg(
                 flags::switch("install")
                     .conflicts_with("dry-run")
@@ -123,12 +125,13 @@ fn change(name: &str, matches: &ArgMatches, environment: &BTreeMap<String, Strin
     let summary = if is_start { summarize(&mut deployment, installs)? } else { String::new() };
     changes::accept(&deployment.risks, matches)?;
     deployment.describe(&steps);
+    let rehearsal = rehearsal::output::write(&deployment, &steps, matches)?;
     let is_dry = matches.get_flag("dry-run");
     if !is_dry {
         deployment.save()?;
     }
     terminal::to_stdout(&terminal::escape(
-        &(summary + &deployment.report.text(deployment.files.root(), is_dry)),
+        &(summary + &deployment.report.text(deployment.files.root(), is_dry) + &rehearsal),
     ));
     if installs { install::all(&deployment, matches.get_flag("start")) } else { Ok(0) }
 }
