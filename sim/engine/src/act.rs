@@ -644,7 +644,8 @@ impl<S: Site> Run<'_, S> {
                 Signal::Kill => self.kill(*node)?,
             }
         }
-        let mut end = self.now().after(within.duration());
+        let starting = nodes.iter().map(|node| self.site.first_quote_within(*node)).max();
+        let mut end = self.now().after(starting.unwrap_or_default()).after(within.duration());
         loop {
             self.look()?;
             let slow: Vec<_> = nodes.iter().copied().filter(|node| self.site.is_up(*node)).collect();

@@ -101,6 +101,11 @@ pub trait Site {
     /// Why that is not possible here.
     fn start(&mut self, node: NodeId, hint: &Hint) -> Result<Started, Refusal>;
 
+    /// How much longer the platform may take for the first quote of a process, which handles no signal before.
+    fn first_quote_within(&self, _node: NodeId) -> Duration {
+        Duration::ZERO
+    }
+
     /// Requests a graceful shutdown; [`Site::hear`] reports the exit.
     fn terminate(&mut self, node: NodeId);
 

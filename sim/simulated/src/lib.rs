@@ -114,6 +114,8 @@ struct Machine {
     refused: BTreeSet<PeerId>,
     /// A graceful shutdown was requested.
     told_to_stop: bool,
+    /// When the platform has answered the latest process's first request for a quote, at the latest.
+    quoted_by: Time,
     liar: Liar,
     late: LateSignatures,
     archive: Option<Archive>,
@@ -214,6 +216,7 @@ impl Machines {
                 exit: None,
                 refused: BTreeSet::new(),
                 told_to_stop: false,
+                quoted_by: Time::default(),
                 liar: Liar::new(heard, public_data.clone(), shown.clone(), ring.clone(), remembers)
                     .sharing(recorded.clone()),
                 late: LateSignatures::default(),

@@ -32,6 +32,7 @@ impl Machines {
         self.collector.look(node, now(), Seen::Runs { image: image.as_deref() });
         self.show_admitted(node);
         begun.map_or_else(Attestation::default, |begun| {
+            self.get_mut(node).quoted_by = self.simulation.now().after(QUOTE.1);
             let is_absent = *lock(&begun.state) == words::Platform::Absent;
             let shows = if is_absent { Shows::Nothing } else { Shows::Quotes(Arc::new(Quoter(begun))) };
             Attestation { shows, gate, gates_clients, ..Attestation::default() }

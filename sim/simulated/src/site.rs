@@ -131,6 +131,10 @@ impl Site for Machines {
         Ok(self.start_process(node, hint))
     }
 
+    fn first_quote_within(&self, node: NodeId) -> Duration {
+        self.get(node).quoted_by.since(self.simulation.now())
+    }
+
     fn terminate(&mut self, node: NodeId) {
         self.collector.ledger(|ledger| ledger.interrupt(node));
         let machine = self.get_mut(node);
