@@ -56,6 +56,12 @@ impl Reach {
         }
     }
 
+    /// Notes a handshake. The link is down until the peer reports it too, but that time counts from now.
+    pub(super) fn linked(&mut self, me: PeerId, peer: PeerId) {
+        self.cut.remove(&(me.min(peer), me.max(peer)));
+        self.searched = None;
+    }
+
     /// The links that have been down for [`CUT_AFTER`].
     pub(super) fn cut(&self, now: Time) -> BTreeSet<(PeerId, PeerId)> {
         let expired = self.cut.iter().filter(|(_, since)| now.since(**since) >= CUT_AFTER);

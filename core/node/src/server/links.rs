@@ -198,7 +198,7 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for ServerDriver<W, C> {
         let standing = lock(&self.member).server.committee().servers().get(&peer).map(|it| it.standing);
         let after_farewell = standing == Some(AnnouncedState::Leaving);
         self.servers.insert(peer, LinkedServer { id, voters: None, reach: BTreeSet::new(), after_farewell });
-        self.reach.searched = None;
+        self.reach.linked(self.me.peer, peer);
         self.name_voters(node, connection);
         node.links.send(connection, &Frame::Reach { servers: self.reach.told.clone() });
         self.update_trusted(node);
