@@ -9,6 +9,7 @@
 //! | `position` | a restart continues after a delivered record, and not before a saved one |
 //! | `ended-log` | a log with a declared end is read up to that end, and is not entered again while any operator declares it |
 //! | `retry` | a record that an archive holds is not given up before the waiting time is over |
+//! | `requests` | a reader warns of an unavailable archive, respects its `Retry-After`, and waits only in order to ask again |
 //! | `unconfirmed` | a forged provisional record does not lead across a gap, or far ahead |
 //! | `gap` | no record is passed that an archive served, or that the nodes offered to a healthy reader |
 //! | `confirmation` | a record does not stay provisional if its source had all signatures |
@@ -27,11 +28,13 @@ use zipnet_facts::Fact;
 use self::durability::Durability;
 use self::nodes::Nodes;
 use self::owed::Owed;
+use self::requests::Requests;
 use super::{Property, Seen, Subject};
 
 mod durability;
 mod nodes;
 mod owed;
+mod requests;
 
 /// How many rounds the manual lets provisional records be ahead.
 const AHEAD_MAX: u64 = 64;
@@ -83,6 +86,19 @@ pub enum Read<'a> {
     Archives,
     /// An archive has durably queued a live record, until it has the earlier ones.
     Queued(LogId, Round),
+    /// It sends a request to this archive.
+    Asks(&'a str),
+    /// A request has failed for now.
+    Unavailable {
+        /// The archive's name.
+        archive: &'a str,
+        /// How long its web server tells the reader to wait.
+        retry_after: Option<Duration>,
+    },
+    /// Its catch-up begins to sleep.
+    Pauses,
+    /// It gives the application this warning.
+    Warns(&'a str),
 }
 
 /// The rule, and what the reader did.
@@ -131,6 +147,7 @@ struct Reader {
     owed: Option<Owed>,
     /// Only a simulated archive has one.
     durability: Option<Durability>,
+    requests: Requests,
 }
 
 /// What the current process knows of a log.
@@ -208,6 +225,9 @@ impl Reading {
         let pins = if needs_pins { self.pins(reader) } else { Vec::new() };
         reader.durability.iter_mut().try_for_each(|archive| archive.follow(read, &pins))?;
         let Some(owed) = &mut reader.owed else { return Ok(()) };
+        let is_archived =
+            matches!(read, Read::Record { record, .. } if !owed.was_reported((record.log, record.round)));
+        reader.requests.follow(now, read, is_archived)?;
         match *read {
             Read::Served(records) => owed.serve(records, &pins),
             Read::Overflows => owed.overflow(),
@@ -289,7 +309,13 @@ impl Reading {
             }
             Read::Mishandles(what) => Err(("archive", what.to_owned())),
             Read::Archives => Ok(_ = reader.durability.get_or_insert_default()),
-            Read::Served(_) | Read::Overflows | Read::Queued(..) => Ok(()),
+            Read::Served(_)
+            | Read::Overflows
+            | Read::Queued(..)
+            | Read::Asks(_)
+            | Read::Unavailable { .. }
+            | Read::Pauses
+            | Read::Warns(_) => Ok(()),
         }
     }
 
@@ -422,8 +448,9 @@ impl Property for Reading {
             }
             (Seen::Read(read), _) => self.check(subject, |all, reader| all.judge(reader, now, read))?,
             (Seen::Hindered { .. }, _) => {
-                let archive = self.readers.get_mut(&subject.node).and_then(|it| it.durability.as_mut());
-                archive.into_iter().for_each(Durability::excuse);
+                let reader = self.readers.entry(subject.node).or_default();
+                reader.requests.was_hindered = true;
+                reader.durability.iter_mut().for_each(Durability::excuse);
             }
             (_, Some(&Fact::RecordSeen { log, round, confirmed: true, .. })) => {
                 self.check(subject, |all, reader| all.judge_live(reader, now, log, round))?;

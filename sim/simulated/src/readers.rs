@@ -347,11 +347,13 @@ impl Io for Process {
     }
 
     async fn sleep(&mut self, duration: Duration) {
+        self.application.show(&Read::Pauses);
         SimRuntime::sleep(duration).await;
     }
 
     async fn fetch(&mut self, archive: usize, name: &str, _: Limits) -> Result<Vec<u8>, FetchError> {
-        let Some((_, archive)) = self.application.archives.get(archive) else {
+        let Some((host, archive)) = self.application.archives.get(archive) else {
+            self.application.show(&Read::Asks(QUEUE));
             return self
                 .application
                 .own
@@ -360,8 +362,13 @@ impl Io for Process {
                 .queue()
                 .get(name, &self.params);
         };
+        self.application.show(&Read::Asks(host));
         SimRuntime::sleep(REQUEST).await;
-        archive.get(name, &self.params)
+        let answer = archive.get(name, &self.params);
+        if let Err(FetchError::Unavailable { retry_after, .. }) = answer {
+            self.application.show(&Read::Unavailable { archive: host, retry_after });
+        }
+        answer
     }
 
     async fn deliver(&mut self, item: Item) {
@@ -400,6 +407,7 @@ impl Io for Process {
         if text.starts_with("the saved position does not match") {
             self.application.counters.add(Metric::ReaderWrongPositions);
         }
+        self.application.show(&Read::Warns(&text));
         self.world.observe(Event::Warned(text));
     }
 
