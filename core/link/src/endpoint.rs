@@ -167,6 +167,8 @@ pub struct Endpoint<H: Host> {
     /// Housekeeping does not slow down before this time.
     active_until: Time,
     announce_at: Time,
+    /// Peers are not asked for entries before this time, so that a short announce interval stays within their limit.
+    pull_from: Time,
     /// Whether an orderly stop was requested.
     pub stopping: bool,
     /// Ends the event loop once it is set.
@@ -433,7 +435,10 @@ impl<H: Host> Endpoint<H> {
             self.book.expire(now);
             driver.announced(self, now);
             self.refusals.retain(|_, (.., at)| now.since(*at) < REFUSAL_SHOWN);
-            self.pull(now);
+            if self.pull_from <= now {
+                self.pull_from = now.after(frames::PEERS_WANTED.every);
+                self.pull(now);
+            }
         }
         self.dial(driver, now);
         driver.housekeep(self, now);

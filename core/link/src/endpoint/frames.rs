@@ -24,7 +24,7 @@ use crate::host::Host;
 /// The limit for a peer's pings. Each duplicate process with this node's identity causes one.
 const PINGS: Rate = Rate { most: 16, every: Duration::from_millis(250) };
 /// The limit for a peer's requests for addresses. One comes with each link and each announce interval.
-const PEERS_WANTED: Rate = Rate { most: 4, every: Duration::from_secs(1) };
+pub(super) const PEERS_WANTED: Rate = Rate { most: 4, every: Duration::from_secs(1) };
 /// The limit for a peer's requests for operator statements, which come as often.
 const STATEMENTS_KNOWN: Rate = PEERS_WANTED;
 /// The limit for operator statements, each of which costs a signature verification.

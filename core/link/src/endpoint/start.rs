@@ -205,6 +205,7 @@ impl<H: Host> Startup<H> {
             housekeeping_at: now,
             active_until: now,
             announce_at: now,
+            pull_from: now,
             stopping: false,
             end: None,
             inbox,
