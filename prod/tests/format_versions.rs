@@ -34,6 +34,7 @@ const FIXTURES: &[(Format<'_>, u32, &str)] = &[
     (formats::DESCRIPTOR, 2, "prod/tests/fixtures/descriptor-2.json"),
     (formats::STATEMENT, 1, "prod/tests/fixtures/statement-1.json"),
     (formats::HISTORY, 1, "prod/tests/fixtures/history-1.json"),
+    (formats::DEPLOYMENT, 1, "prod/tests/fixtures/deployment-1"),
     (formats::SCENARIO, 1, "prod/tests/fixtures/8f9bb1c/schemas/scenario.v1.json.gz"),
     (formats::SCENARIO, 1, "sim/tests/fixtures/d345382/scenarios"),
     (formats::SCENARIO, 1, "sim/tests/fixtures/8f9bb1c/scenarios"),
@@ -43,7 +44,7 @@ const FIXTURES: &[(Format<'_>, u32, &str)] = &[
     (formats::RESULTS, 1, "sim/tests/fixtures/8f9bb1c/shard-1.jsonl"),
     (formats::RESULTS, 1, "sim/tests/fixtures/8f9bb1c/shard-2.jsonl"),
     (formats::BASELINE, 1, "sim/tests/fixtures/8f9bb1c/baseline.jsonl"),
-    // Deployments and positions have no version of their own. They are listed under the format that they go with.
+    // These deployments and positions have no version. They are listed under the format that they go with.
     (formats::DESCRIPTOR, 2, "prod/tests/fixtures/3998179a/changed/deployment"),
     (formats::DESCRIPTOR, 2, "prod/tests/fixtures/3998179a/changed/descriptor.json"),
     (formats::STATE, 2, "prod/tests/fixtures/3998179a/changed/state"),

@@ -69,6 +69,8 @@ pub const DESCRIPTOR: Format<'static> = Format::new("descriptor", 2).reads_from(
 pub const STATEMENT: Format<'static> = Format::new("statement", 1);
 /// Files of `zipnet descriptor history`.
 pub const HISTORY: Format<'static> = Format::new("history", 1);
+/// `deployment.toml`, and the requests of `zipnet deployment`.
+pub const DEPLOYMENT: Format<'static> = Format::new("deployment", 1);
 /// The index and the record files of `zipnet archive`.
 pub const ARCHIVE: Format<'static> = Format::new("archive", archive::VERSION);
 const _: () = assert!(ARCHIVE.is_named_by(archive::HEADER.as_bytes()));
@@ -87,7 +89,7 @@ pub const NETWORK: &[Format<'static>] = &[LINK, FRAME, GOSSIP, WIRE, MACHINE, CO
 /// What nodes and their tools store.
 pub const STORED: &[Format<'static>] = &[
     STATE, SECRETS, BACKUP, AUDIT_LOG, LOG_LINES, RECEIPT, EVIDENCE, MANIFEST, DESCRIPTOR, STATEMENT,
-    ARCHIVE, HISTORY,
+    ARCHIVE, HISTORY, DEPLOYMENT,
 ];
 /// What only the simulator stores.
 pub const SIMULATOR: &[Format<'static>] = &[SCENARIO, TRACE, RESULTS, BASELINE];

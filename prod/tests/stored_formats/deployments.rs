@@ -43,6 +43,21 @@ fn every_node_keeps_its_identity_and_settings_and_could_start() {
 }
 
 #[test]
+fn a_description_and_a_request_of_format_1_are_read_whole() {
+    let (folder, request) = (copy("deployment-1"), "deployment-1/member.request");
+    let path = folder.path().display().to_string();
+    output("zipnet", &["deployment", "add", &path, "client", "--request", &fixture(request)]);
+    let entry = format!("  \"{}\",\n", text(request).lines().last().unwrap());
+    let written = fs::read_to_string(folder.path().join("deployment.toml")).unwrap();
+    let (before, after) = written.split_once(&entry).unwrap();
+    assert_eq!([before, after].concat(), text("deployment-1/deployment.toml"));
+    let schema = json(&output("zipnet", &["deployment", "schema"]));
+    for key in schema["required"].as_array().unwrap().iter().map(|key| key.as_str().unwrap()) {
+        assert!(written.contains(&format!("\n{key} = ")) || written.contains(&format!("[{key}]")), "{key}");
+    }
+}
+
+#[test]
 fn an_operator_key_signs_the_same_next_statement() {
     let ended_log = format!("{}:r9:{}", "44".repeat(32), "55".repeat(32));
     for layout in LAYOUTS {

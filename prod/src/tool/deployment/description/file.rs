@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::PeerId;
-use zipnet_facts::formats::DESCRIPTOR;
+use zipnet_facts::formats::{DEPLOYMENT, DESCRIPTOR};
 use zipnet_node::config::parse_peer;
 use zipnet_node::descriptor::{Descriptor, parse_statement, statement_line};
 
@@ -21,8 +21,6 @@ use crate::tool::deployment::settings::SHARED;
 use crate::tool::descriptor::create::adopt;
 
 pub(in crate::tool) const NAME: &str = "deployment.toml";
-
-const VERSION: u32 = 1;
 
 const HEADING: &str = "# This file describes a zipnet deployment, and has no secret. After an edit, run\n\
                        # `zipnet deployment apply FOLDER`, which rewrites it without your comments.\n";
@@ -158,7 +156,7 @@ impl Description {
             line => format!("'{line}'"),
         };
         let mut parts = vec![
-            format!("{HEADING}schema = {}", VERSION),
+            format!("{HEADING}schema = {}", DEPLOYMENT.version),
             array("nodes", self.nodes.iter().map(node)),
             array("members", self.members.iter().map(|peer| format!("\"{peer}\""))),
             array("removed", self.removals.iter().map(removal)),
@@ -185,7 +183,7 @@ impl Description {
 fn read(text: &str) -> Result<File, CliError> {
     let version =
         text.lines().find_map(|line| line.replace(' ', "").strip_prefix("schema=")?.parse::<u32>().ok());
-    if let Some(version) = version.filter(|version| *version != VERSION) {
+    if let Some(version) = version.filter(|version| *version != DEPLOYMENT.version) {
         bail!("it has format version {version}, which this release cannot read: upgrade zipnet");
     }
     toml::from_str(text).map_err(|reason| {
