@@ -110,7 +110,7 @@ fn change(name: &str, matches: &ArgMatches, environment: &BTreeMap<String, Strin
     steps.extend(last_step);
     if name == "apply" && matches.contains_id("file") {
         steps.retain(|step| *step != Step::Share);
-        deployment.keep_own_steps(&mut steps);
+
         if !deployment.risks.is_empty()
             && !matches.get_flag("force")
             && !deployment.next.other_settings(&deployment.applied).is_empty()
@@ -124,8 +124,12 @@ fn change(name: &str, matches: &ArgMatches, environment: &BTreeMap<String, Strin
     let is_start = deployment.is_first && steps.is_empty();
     let summary = if is_start { summarize(&mut deployment, installs)? } else { String::new() };
     changes::accept(&deployment.risks, matches)?;
-    deployment.describe(&steps);
+
     let rehearsal = rehearsal::output::write(&deployment, &steps, matches)?;
+    if name == "apply" {
+        deployment.keep_own_steps(&mut steps);
+    }
+    deployment.describe(&steps);
     let is_dry = matches.get_flag("dry-run");
     if !is_dry {
         deployment.save()?;

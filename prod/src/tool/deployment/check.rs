@@ -35,6 +35,9 @@ pub(super) fn run(files: Files) -> Outcome {
         );
     }
     for folder in folders.iter() {
+        if let Some(mistake) = folder.next.mistake(folder.kind).filter(|_| !folder.is_removed) {
+            report.differs(&folder.name, &format!("cannot start: {mistake}"));
+        }
         if folder.is_removed {
             report.note(&folder.name, "is removed: once it has left and is wiped, delete its folder");
         } else if folder.kind == Kind::Server

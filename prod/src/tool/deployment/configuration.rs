@@ -5,10 +5,12 @@ use std::rc::Rc;
 
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::{
-    AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, BOOTSTRAP, DESCRIPTOR, MIN_PARTICIPANTS, RELAY_OF, RELAYS,
+    AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, BOOTSTRAP, COMMITTEE_SECRET, COMMITTEE_SECRET_FILE,
+    DESCRIPTOR, MIN_PARTICIPANTS, RELAY_OF, RELAYS, SECRET, SECRET_FILE,
 };
 use zipnet_node::config::{
-    PeerAddress, is_path, list_lines, parse_allowed_clients, parse_peer_addresses, parse_peer_line,
+    Build, Config, PeerAddress, content_key, is_path, list_lines, parse_allowed_clients,
+    parse_peer_addresses, parse_peer_line,
 };
 use zipnet_node::descriptor::Descriptor;
 
@@ -112,6 +114,27 @@ fn cached<T, E>(
 }
 
 impl Configuration {
+    /// Why a node of this release would refuse these settings. Its secrets are not checked, and neither is an archive or a
+    /// node with a file elsewhere.
+    pub(super) fn mistake(&self, kind: Kind) -> Option<String> {
+        let own = self.settings.names().filter(|name| ![SECRET_FILE, COMMITTEE_SECRET_FILE].contains(name));
+        let mut variables = BTreeMap::from_iter(
+            own.filter_map(|name| Some((name.to_owned(), self.settings.get(name)?.to_owned()))),
+        );
+        variables.insert(SECRET.to_owned(), "12".repeat(32));
+        variables.extend((kind == Kind::Server).then(|| (COMMITTEE_SECRET.to_owned(), "34".repeat(32))));
+        variables.insert(
+            content_key(DESCRIPTOR),
+            self.descriptor.as_ref().filter(|_| kind != Kind::Archive)?.text(),
+        );
+        for List { variable, .. } in
+            lists_of(kind).filter(|it| self.settings.get(it.variable).is_some() && self.is_file(it.variable))
+        {
+            variables.insert(content_key(variable), self.files.get(variable)?.text.clone());
+        }
+        Config::from_env(kind.role(), &variables, Build::CURRENT).err()?.first().map(ToString::to_string)
+    }
+
     /// Its fixed participant floor.
     pub(super) fn floor(&self) -> usize {
         let own = self.settings.get(MIN_PARTICIPANTS).and_then(|it| it.parse().ok());

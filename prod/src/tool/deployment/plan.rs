@@ -49,6 +49,13 @@ impl Plan {
         plan.compare_settings(before, after);
         plan.compare_nodes(before, after);
         plan.compare_floors(before, after);
+        let ends_a_node = |step: &Step| {
+            matches!(step, Step::Retire(_) | Step::Stop(Kind::Aggregator, _) | Step::StopArchive(_))
+        };
+        if plan.steps.contains(&Step::StopAll) && plan.steps.iter().any(ends_a_node) {
+            plan.risks.push("this starts a new log, which the removed server, aggregator or archive cannot join. Finish that \
+                 removal first".to_owned());
+        }
         // A change is not refused for a flaw that it did not cause.
         let known = flaws(before);
         plan.risks.extend(flaws(after).into_iter().filter(|flaw| !known.contains(flaw)));

@@ -90,7 +90,7 @@ impl Deployment {
             }
             Step::Update { kind, effect } => {
                 let how = match (is_first_update, self.is_independent()) {
-                    (false, _) => " in the same way.",
+                    (false, _) => " too.",
                     (true, true) => {
                         ": apply the description on the node's machine, with --install if it is a service."
                     }

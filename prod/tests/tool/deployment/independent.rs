@@ -207,3 +207,27 @@ fn a_removal_can_be_taken_without_a_weaker_setting_and_force_does_not_reach_the_
     );
     assert_eq!(world.settings("o1/server")["KEY_LIFETIME"], "15m");
 }
+
+#[test]
+fn a_member_rehearses_all_steps_and_an_invalid_node_none() {
+    let world = founded();
+    for command in ["apply m0 o0/deployment.toml", "remove o0 m1", "set o0 --num-slots 32"] {
+        world.must(0, command);
+    }
+    let printed = world.must(0, "apply m0 o0/deployment.toml --scenario change.toml");
+    let scenario = world.read("change.toml");
+    assert!(!printed.contains("server-1") && scenario.contains("update-server"), "{printed}");
+    assert!(!scenario.contains("stop-client"), "the removed client is not started again");
+
+    let settings = world.read("o1/server/node.env");
+    for edit in [
+        "ZIPNET_NUM_SLOTS=32",
+        "ZIPNET_ROUND_PERIOD=banana",
+        "ZIPNET_INSTANCE=other",
+        "ZIPNET_ROUND_PERIODD=3s",
+    ] {
+        world.edit("o1/server/node.env", |_| format!("{settings}{edit}\n"));
+        world.fails(1, "apply o1 --scenario change.toml", "server cannot start");
+        world.fails(1, "check o1", "cannot start");
+    }
+}

@@ -108,6 +108,8 @@ struct Run {
     signed: [(usize, Ids); 3],
     /// The operator and the model of each folder `copyN`.
     copies: Vec<(usize, Model)>,
+    /// Every member in the order of admission, because ids are random and a seed must choose the same ones.
+    members: Vec<String>,
     /// The peers that each machine has dropped.
     dropped: [Ids; 3],
 }
@@ -166,16 +168,16 @@ impl Run {
     fn new() -> Self {
         let world = founded();
         let pins = [0, 1, 2].map(|n| (0, world.ids(&format!("o{n}/server"))));
-        let (admitted, servers) = (
-            (0..MEMBERS).map(|n| world.id(&format!("m{n}/client"))).collect(),
-            world.ids("o0/server o1/server o2/server"),
-        );
+        let members = Vec::from_iter((0..MEMBERS).map(|n| world.id(&format!("m{n}/client"))));
+        let (admitted, servers) =
+            (members.iter().cloned().collect(), world.ids("o0/server o1/server o2/server"));
         let model = Model { admitted, servers, pins: pins.clone(), floor: MEMBERS / 2, ..Model::default() };
         let mut run = Self {
             world,
             models: [(); 3].map(|()| model.clone()),
             signed: pins,
             copies: Vec::new(),
+            members,
             dropped: Default::default(),
         };
         (0..3).for_each(|operator| run.keep_copy(operator));
@@ -195,13 +197,15 @@ impl Run {
 
     fn step(&mut self, n: usize, action: Action, choice: usize, manner: Manner, is_forced: bool) {
         let (old, mut new) = (self.models[n].clone(), self.models[n].clone());
-        let (fresh, members) = (format!("new{}", self.copies.len()), Vec::from_iter(old.members()));
+        let fresh = format!("new{}", self.copies.len());
+        let members = Vec::from_iter(self.members.iter().filter(|it| old.members().contains(*it)).cloned());
         let (member, copy) = (members.get(choice % members.len().max(1)), choice % self.copies.len());
         let force = if is_forced { "--force" } else { "" };
         // The second value says whether the command may be refused.
         let (arguments, may_fail) = match (action, member) {
             (Action::Admit, _) | (Action::Remove | Action::EditList, None) => {
-                new.admitted.insert(self.world.request(&fresh, "client"));
+                self.members.push(self.world.request(&fresh, "client"));
+                new.admitted.extend(self.members.last().cloned());
                 (format!("add o{n} client --request {fresh}.request"), false)
             }
             (Action::Remove, Some(member)) => {

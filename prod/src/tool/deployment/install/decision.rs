@@ -137,7 +137,8 @@ impl Installed {
             Some("this folder is older than the one that was installed")
         } else if has_diverged {
             Some(
-                "this copy of the folder lacks the change that was last installed. Apply its deployment.toml to the other copy, and install that one",
+                "this copy of the folder lacks the change that was last installed. Apply its deployment.toml \
+                 to the other copy, and install that one",
             )
         } else {
             let is_earlier = states.contains(state) && states.last() != Some(state);

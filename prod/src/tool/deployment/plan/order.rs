@@ -55,6 +55,9 @@ pub(super) fn steps(before: &Description, after: &Description, effects: BTreeMap
     let is_new_log = old.params != new.params || old.universe != new.universe;
     if is_new_log {
         order.steps.push(Step::StopAll);
+        // These get no update, so they could not start again.
+        order.stop(Kind::Relay);
+        order.stop(Kind::Client);
         order.effects = Kind::ALL.map(|kind| (kind, Effect::Reload)).into();
         order.update(&Kind::ALL);
         order.steps.push(Step::StartAll);
@@ -162,6 +165,7 @@ impl Order<'_> {
 
     fn stop(&mut self, kind: Kind) {
         let peers = self.before.beyond(self.after, kind);
-        self.steps.extend((!peers.is_empty()).then_some(Step::Stop(kind, peers)));
+        let step = (!peers.is_empty()).then_some(Step::Stop(kind, peers));
+        self.steps.extend(step.filter(|it| !self.steps.contains(it)));
     }
 }

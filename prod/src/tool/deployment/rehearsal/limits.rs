@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use zipnet_facts::variable::{
-    ATTESTATION, AUDIT_LOG, GATED_CLIENTS, GATED_READERS, MANIFEST, MESSAGE, NEW_LOG,
+    ALLOWED_SERVERS, ATTESTATION, AUDIT_LOG, GATED_CLIENTS, GATED_READERS, MANIFEST, MESSAGE, NEW_LOG,
     REQUIRE_COUNTERSIGNATURES, SEND_DELAY,
 };
 
@@ -56,6 +56,17 @@ pub(super) fn check(topology: &Topology, before: &State, after: &State, pace: Pa
         }
         if description.planned.min_operators() as usize > topology.operators.len() {
             bail!("fewer operators have a server than the descriptor requires");
+        }
+    }
+    for state in [before, after] {
+        let lists = state.local.iter().filter_map(|(peer, node)| Some((*peer, node.peers(ALLOWED_SERVERS)?)));
+        for (peer, listed) in lists {
+            if listed.iter().all(|it| state.description.node(*it).is_none()) {
+                bail!(
+                    "{ALLOWED_SERVERS} of {} names no server of the description",
+                    state.description.name(peer)
+                );
+            }
         }
     }
     if let Some((what, count, least, most)) =

@@ -31,6 +31,9 @@ pub(in crate::tool::deployment) fn write(
     let [mut before, mut after] = [&deployment.applied, &deployment.next]
         .map(|it| State { description: it.clone(), local: BTreeMap::new() });
     for folder in &deployment.folders {
+        if let Some(mistake) = folder.next.mistake(folder.kind).filter(|_| !folder.is_removed) {
+            bail!("failed to write a rehearsal, because {} cannot start: {mistake}", folder.name);
+        }
         let stored = if folder.is_new { &folder.next } else { &folder.stored };
         for (state, configuration) in [(&mut before, stored), (&mut after, &folder.next)] {
             let peer = folder.peer.filter(|peer| state.description.kind_of(*peer).is_some());

@@ -222,6 +222,9 @@ impl<'a> Procedure<'a> {
 
     fn stop(&mut self, kind: Kind, nodes: &[&'a Simulated]) {
         self.in_service.retain(|node| !nodes.contains(node));
+        if self.phase == Phase::Maintenance {
+            return;
+        }
         self.step(
             &format!("stop-{}", kind.name()),
             &format!("Stop {}.", named(nodes)),
