@@ -22,7 +22,10 @@ use super::report::{names, short_ids};
 use super::settings::SHARED;
 use crate::tool::descriptor::changes;
 
+#[derive(Default)]
 pub(super) struct Plan {
+    pub(super) descriptor_changes: Vec<String>,
+    /// The other changes.
     pub(super) changes: Vec<String>,
     /// How the change weakens or stops the instance.
     pub(super) risks: Vec<String>,
@@ -45,7 +48,7 @@ impl Plan {
             *effect = needed.max(*effect);
         }
         let steps = order::steps(before, after, effects);
-        let mut plan = Self { changes: Vec::new(), risks: Vec::new(), notes: Vec::new(), steps };
+        let mut plan = Self { steps, ..Self::default() };
         plan.compare_settings(before, after);
         plan.compare_nodes(before, after);
         plan.compare_floors(before, after);
@@ -63,7 +66,7 @@ impl Plan {
     }
 
     fn compare_settings(&mut self, before: &Description, after: &Description) {
-        self.changes
+        self.descriptor_changes
             .extend(changes::between(&before.descriptor, &after.descriptor).into_iter().map(|it| it.text));
         self.risks.extend(changes::risks(&before.descriptor, &after.descriptor));
         let planned = |it: &Description| {

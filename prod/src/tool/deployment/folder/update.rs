@@ -47,6 +47,7 @@ impl Deployment {
         let (mut risks, mut report) = (Vec::new(), Report::default());
         let effects = self.derive(&mut risks, &mut report)?;
         let plan = Plan::new(&self.applied, &self.next, effects);
+        plan.descriptor_changes.into_iter().for_each(|change| self.report.changed(descriptor::FILE, change));
         plan.changes.into_iter().for_each(|change| self.report.changed(file::NAME, change));
         plan.notes.iter().for_each(|note| self.report.note(file::NAME, note));
         self.report.append(report);
