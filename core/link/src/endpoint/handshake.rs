@@ -72,7 +72,7 @@ impl<H: Host> Endpoint<H> {
         self.lift_limits(driver);
     }
 
-    /// Asks [`Driver::sends_batches`] again for each linked server and aggregator.
+    /// Asks the driver's `sends_batches` again for each linked server and aggregator.
     pub fn lift_limits(&self, driver: &dyn Driver<H>) {
         for role in [Role::Server, Role::Aggregator] {
             let unlimited = self.links.peers(role).filter(|peer| self.is_unlimited(driver, peer, role));
