@@ -228,8 +228,7 @@ impl<'a> Derivation<'a> {
     }
 
     fn new_address(&self, peer: PeerId) -> Option<&'a str> {
-        let old = self.before.node(peer)?.address.as_deref()?;
-        self.after.node(peer)?.address.as_deref().filter(|new| *new != old)
+        self.after.move_since(self.before, peer).map(|(_, new)| new)
     }
 
     fn moved(&self, entry: &PeerAddress) -> PeerAddress {

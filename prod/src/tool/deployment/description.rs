@@ -88,6 +88,18 @@ impl Description {
         peers.filter(|peer| other.kind_of(*peer) != Some(kind)).collect()
     }
 
+    /// A node's address in `earlier` and its address here, if it has both and they differ.
+    pub(super) fn move_since<'a>(&'a self, earlier: &'a Self, peer: PeerId) -> Option<(&'a str, &'a str)> {
+        let [old, new] = [earlier, self].map(|it| it.node(peer)?.address.as_deref());
+        old.zip(new).filter(|(old, new)| old != new)
+    }
+
+    /// Its nodes and members that `earlier` records as removed.
+    pub(super) fn readmitted_since(&self, earlier: &Self) -> Vec<PeerId> {
+        let recorded = earlier.removals.keys().copied();
+        recorded.filter(|peer| earlier.is_removed(*peer) && self.kind_of(*peer).is_some()).collect()
+    }
+
     /// The servers that clients pin once every statement is published.
     pub(super) fn pins(&self) -> BTreeSet<PeerId> {
         self.planned.statements().flat_map(|it| &it.declares.servers).copied().collect()

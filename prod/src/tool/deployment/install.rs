@@ -121,7 +121,7 @@ pub(super) fn outdated(deployment: &Deployment) -> Vec<(String, String)> {
 /// The nodes in use that are installed on this machine, and the others.
 fn partition(deployment: &Deployment) -> Result<(Vec<&NodeFolder>, Vec<&NodeFolder>), CliError> {
     let installed = Machine::read().identities()?;
-    let in_use = deployment.folders.iter().filter(|it| it.is_active() || it.next != it.stored);
+    let in_use = deployment.folders.iter().filter(|it| it.is_in_use());
     Ok(in_use.partition(|it| {
         source::identity(it.peer, &it.next.settings).is_some_and(|it| installed.contains_key(&it))
     }))

@@ -88,6 +88,11 @@ impl NodeFolder {
         !self.is_removed && !self.is_new
     }
 
+    /// Whether it has such files once the planned change is saved.
+    pub(super) fn is_in_use(&self) -> bool {
+        self.is_active() || self.next != self.stored
+    }
+
     pub(super) fn path(&self, file: impl AsRef<Path>) -> PathBuf {
         Path::new(&self.name).join(file)
     }

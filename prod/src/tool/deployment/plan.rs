@@ -100,8 +100,7 @@ impl Plan {
                 .extend((!members.is_empty()).then(|| format!("{sign} client {}", short_ids(&members))));
         }
         for node in &after.nodes {
-            let old = before.node(node.peer).and_then(|it| it.address.as_ref());
-            if let Some((old, new)) = old.zip(node.address.as_ref()).filter(|(old, new)| old != new) {
+            if let Some((old, new)) = after.move_since(before, node.peer) {
                 self.changes.push(format!("address of {}: {old} -> {new}", node.name));
             }
         }
@@ -114,13 +113,11 @@ impl Plan {
                 ));
             }
         }
-        let returning = Vec::from_iter(
-            before.removals.keys().filter(|it| before.is_removed(**it) && after.kind_of(**it).is_some()),
-        );
+        let returning = after.readmitted_since(before);
         if !returning.is_empty() {
             self.notes.push(format!(
                 "a machine that has dropped {} admits it again only with install --force",
-                short_ids(returning)
+                short_ids(&returning)
             ));
         }
     }

@@ -181,7 +181,7 @@ fn pending_folder(
     }
 }
 
-/// The statement that names this server alone. It follows any other that the key has signed.
+/// The statement that names this server alone. The key must not have signed a different one.
 fn sign(key: &Path, instance: &str, server: &Node) -> Result<Statement, CliError> {
     if !key.exists() {
         files::create_secret(key, fresh_secret().as_bytes()).path_context("failed to create", key)?;

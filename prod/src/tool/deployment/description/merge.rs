@@ -28,10 +28,7 @@ impl Description {
             ("parameters", own.params != theirs.params),
             ("universe", own.universe != theirs.universe),
         ];
-        let has_moved = |node: &&Node| {
-            let theirs = other.node(node.peer).and_then(|it| it.address.as_ref());
-            node.address.as_ref().zip(theirs).is_some_and(|(own, theirs)| own != theirs)
-        };
+        let has_moved = |node: &&Node| self.move_since(other, node.peer).is_some();
         let shared =
             SHARED.iter().filter(|it| self.settings.get(it.variable) != other.settings.get(it.variable));
         let fields = fields.into_iter().filter(|(_, differs)| *differs).map(|(key, _)| key.to_owned());

@@ -147,7 +147,7 @@ impl Deployment {
             self.files.update(name, text, Mode::Public);
         }
         let change = hex::encode(&zipnet_world::world::random()[..8]);
-        for folder in self.folders.iter().filter(|it| it.is_active() || it.next != it.stored) {
+        for folder in self.folders.iter().filter(|it| it.is_in_use()) {
             folder.save(&mut self.files, &descriptor, &change)?;
         }
         self.files.commit(|| statements::record_signed(&self.signed))

@@ -43,13 +43,11 @@ pub(crate) fn risks(accepted: &Description, received: &Description, own: &BTreeS
             named(lost)
         ));
     }
-    let back = Vec::from_iter(
-        accepted.removals.keys().filter(|it| accepted.is_removed(**it) && received.kind_of(**it).is_some()),
-    );
+    let (mut back, pins) = (received.readmitted_since(accepted), received.pins());
     // A server returns only with its operator's signature, which the plan checks.
-    let back = Vec::from_iter(back.into_iter().filter(|it| !received.pins().contains(it)));
+    back.retain(|peer| !pins.contains(peer));
     if !back.is_empty() {
-        risks.push(format!("the description admits {} again, which was removed", short_ids(back)));
+        risks.push(format!("the description admits {} again, which was removed", short_ids(&back)));
     }
     if accepted.of_kind(Kind::Aggregator).next().is_some_and(|it| gone.contains(&it.peer))
         && !received.beyond(accepted, Kind::Aggregator).is_empty()
