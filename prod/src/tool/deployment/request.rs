@@ -112,6 +112,9 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
     let folder = pending_folder(&mut files, kind, instance, address.as_deref())?;
     let node =
         Node::new(kind, folder.peer.ok_or_else(|| format!("{} has lost its peer id", folder.name))?, address);
+    // This may create the key, which the next check must protect too.
+    let signed =
+        key.map(|key| sign(key, instance, &node).map(|it| (last_statement_path(key), it))).transpose()?;
     let is_own = |path: &Path| match Request::read(path) {
         Ok(Request::Node { node: earlier, .. }) => earlier.peer == node.peer,
         Ok(Request::Operator(earlier)) => earlier.declares.servers.contains(&node.peer),
@@ -120,8 +123,6 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
     if let Some(path) = copy.filter(|path| path.metadata().is_ok_and(|it| it.len() > 0) && !is_own(path)) {
         bail!("{} exists and is not this node's request: choose another name", path.display());
     }
-    let signed =
-        key.map(|key| sign(key, instance, &node).map(|it| (last_statement_path(key), it))).transpose()?;
     let text = match &signed {
         Some((_, statement)) => statement_text(statement),
         None => format!("{LABEL} {instance} {}\n{}\n", kind.name(), list_value([&node.entry()])),

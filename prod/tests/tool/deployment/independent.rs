@@ -231,3 +231,11 @@ fn a_member_rehearses_all_steps_and_an_invalid_node_none() {
         world.fails(1, "check o1", "cannot start");
     }
 }
+
+#[test]
+fn a_request_does_not_overwrite_its_new_key_under_another_path() {
+    let world = founded();
+    let request = format!("request new server n.example:1 --instance {NAME} --key k --to ./k");
+    assert!(world.attempt(0, &request).unwrap_err().contains("choose another name"));
+    world.request("new", "server n.example:1 --key k");
+}
