@@ -49,11 +49,12 @@ impl Tap for Observed {
             newest.into_iter().for_each(|sequence| self.show(Traffic::Announces(sequence)));
         }
         let sent = self.inner.sends(to, channel, message.clone());
+        if !self.liar.is_lying() {
+            return sent;
+        }
         for (_, other) in sent.iter().filter(|(channel, it)| *channel == Channel::Protocol && *it != message)
         {
-            if self.liar.is_lying()
-                && let Ok(Message::Record { record, .. }) = wire::decode(other)
-            {
+            if let Ok(Message::Record { record, .. }) = wire::decode(other) {
                 self.collector.look(self.node, now(), Seen::ForgesRecord(record.digest()));
             }
         }
