@@ -429,9 +429,11 @@ impl<H: Host> Endpoint<H> {
         self.promote_connections(driver);
         driver.save(self);
         self.save_addresses(now);
+        if self.is_renewal_due(now) {
+            self.announce();
+        }
         if self.announce_at <= now {
             self.announce_at = now.after(self.config.announce_interval);
-            self.announce();
             self.book.expire(now);
             driver.announced(self, now);
             self.refusals.retain(|_, (.., at)| now.since(*at) < REFUSAL_SHOWN);

@@ -29,6 +29,10 @@ use crate::{connection::gossip, state_files::remembered};
 /// The longest interval between checks for address changes to save.
 pub(super) const SAVE_INTERVAL: Duration = Duration::from_secs(2);
 
+/// The shortest interval between renewals of the own entry. Each adds two to the sequence, which must not outrun the clock:
+/// the next process starts from the clock, and peers would ignore its entries.
+pub(super) const RENEWAL_MIN: Duration = Duration::from_secs(2);
+
 /// Entries accepted from a trusted peer per announce interval: a whole book. The sender's own entry and those of members
 /// have a separate budget, so that unknown peers cannot crowd them out.
 const TRUSTED_BURST: usize = BOOK_LEN_MAX;
@@ -119,6 +123,13 @@ impl<H: Host> Endpoint<H> {
             listener.contacts.insert(peer);
             self.gossip(gossip::Input::Announce { peer });
         }
+    }
+
+    pub(super) fn is_renewal_due(&self, now: Time) -> bool {
+        if self.config.announce_interval >= RENEWAL_MIN {
+            return self.announce_at <= now;
+        }
+        self.book.announced_at().is_some_and(|at| now.since(at) >= RENEWAL_MIN)
     }
 
     /// Signs and sends a listening node's own entry. A stopping node withdraws its address. Clients get only changes.

@@ -18,6 +18,7 @@ use super::evidence::Attesting;
 use super::inbox::{Inbox, LoopEvent, Mailbox};
 use super::last_seen::Remembered;
 use super::links::Links;
+use super::peers::RENEWAL_MIN;
 use super::{Endpoint, Listener, Stalls};
 use crate::config::descriptor::address_hints;
 use crate::config::tuning::count;
@@ -178,7 +179,7 @@ impl<H: Host> Startup<H> {
             own_bootstrap: bootstrap.iter().filter(|first| !hints.contains(first)).cloned().collect(),
             links: Links::new(ConnectionLimits::new(config.strangers_max)),
             duplicates: Duplicates::new(me, random.next_u64()),
-            book: PeerBook::new(me, own.instance, config.announce_interval),
+            book: PeerBook::new(me, own.instance, config.announce_interval.max(RENEWAL_MIN)),
             host,
             config,
             own,

@@ -201,6 +201,11 @@ impl PeerBook {
         self.own_sequence.saturating_add(1)
     }
 
+    /// When this node last set its own entry.
+    pub(crate) fn announced_at(&self) -> Option<Time> {
+        self.kept.get(&self.own).map(|kept| kept.since)
+    }
+
     /// Sets this node's own entry. In a full book, it evicts the oldest entry of the lowest rank.
     ///
     /// # Panics
