@@ -7,6 +7,7 @@ use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::Digest;
 use zipnet_input::FILE_BYTES_MAX;
 use zipnet_node::descriptor::parse_statement;
+use zipnet_transport::http::redacted;
 
 use super::description::{Description, file};
 use super::folder::Deployment;
@@ -72,7 +73,7 @@ pub(super) fn run(mut files: Files, matches: &ArgMatches) -> Result<Deployment, 
 }
 
 fn merge(deployment: &mut Deployment, other: &Description, keeps_settings: bool) -> Result<(), CliError> {
-    let Deployment { applied, next, report, .. } = deployment;
+    let Deployment { applied, next, report, risks, .. } = deployment;
     let differing = next.other_settings(other);
     if let Some(key) = next.other_settings(applied).intersection(&differing).next() {
         bail!(
@@ -82,6 +83,11 @@ fn merge(deployment: &mut Deployment, other: &Description, keeps_settings: bool)
     let (mut merged, kept) =
         (next.clone(), if keeps_settings { differing } else { other.older_settings(next) });
     merged.merge(other, &kept)?;
+    // With equal revisions, the other operator has not seen this list, and so has not removed anything from it.
+    if next.revisions.get("archives") == other.revisions.get("archives") {
+        let dropped = next.descriptor.archives.iter().filter(|it| !merged.descriptor.archives.contains(it));
+        risks.extend(dropped.map(|url| format!("both copies have changed the archives, and the other lacks {}", redacted(url))));
+    }
     if !kept.is_empty() {
         report.note(
             file::NAME,

@@ -55,12 +55,14 @@ impl Deployment {
     /// Reads a folder. The next description has the edits since the last command.
     pub(super) fn open(files: Files) -> Result<Self, CliError> {
         let folders = read_folders(&files)?;
-        let read = |name: &str| {
-            let parsed = files.text(Path::new(name))?.as_deref().map(Description::parse).transpose();
+        let parse = |name: &str, text: &Option<String>| {
+            let parsed = text.as_deref().map(Description::parse).transpose();
             parsed.map_err(|reason| files.unreadable(Path::new(name), reason))
         };
-        let (written, applied, statements) =
-            (read(file::NAME)?, read(APPLIED).advice(DAMAGED)?, statements::stored(&files)?);
+        let text = files.text(Path::new(file::NAME))?;
+        let (written, last) = (parse(file::NAME, &text)?, files.text(Path::new(APPLIED)).advice(DAMAGED)?);
+        let applied = if last == text { written.clone() } else { parse(APPLIED, &last).advice(DAMAGED)? };
+        let statements = statements::stored(&files)?;
         let path = files.root().join(descriptor::FILE);
         let descriptor =
             files.text(Path::new(descriptor::FILE))?.as_deref().map(Descriptor::parse).transpose();

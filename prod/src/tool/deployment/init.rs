@@ -97,9 +97,6 @@ fn count(matches: &ArgMatches, name: &str) -> usize {
 }
 
 fn deployment(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Result<Deployment, CliError> {
-    if matches.get_one::<u16>("min-participants") > matches.get_one("clients") {
-        bail!("--min-participants exceeds --clients, so no round could finish");
-    }
     let given =
         |name| Vec::from_iter(matches.get_many::<String>(name).into_iter().flatten().cloned().map(Some));
     let addresses = [

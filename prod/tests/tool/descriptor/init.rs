@@ -102,7 +102,7 @@ fn init_lists_aggregators_in_order_and_writes_nothing_after_a_mistake() {
         (&many, &["--operators", "10"], 1, "at most 256 servers"),
         ("127.0.0.1:1,127.0.0.1:2,127.0.0.1:4", &[], 1, "127.0.0.1:4 is given twice"),
         ("127.0.0.1", &[], 78, "expected a host and port"),
-        (three, &["--min-participants", "3"], 1, "exceeds --clients"),
+        (three, &["--min-participants", "3"], 1, "exceeds the 2 clients"),
         (three, &["--min-operators", "2"], 1, "between 1 and the number of operators"),
         (three, &["--relays", "127.0.0.1:3"], 1, "127.0.0.1:3 is given twice"),
         (three, &["--key-lifetime", "1s"], 78, "from 2m to 24h"),

@@ -37,6 +37,18 @@ const ATTRIBUTES: &[&str] = &[
     "install -text",
 ];
 
+/// One example of each risk to nodes, because a thousand clients may have the same one.
+#[derive(Default)]
+struct NodeRisks(BTreeMap<String, String>);
+
+impl NodeRisks {
+    fn extend(&mut self, node: &str, risks: Vec<String>) {
+        for risk in risks {
+            self.0.entry(risk.replacen(node, "", 1)).or_insert(risk);
+        }
+    }
+}
+
 impl Deployment {
     /// Derives the nodes' files in memory, records the changes and risks, and returns the steps.
     pub(crate) fn plan(&mut self) -> Result<Vec<Step>, CliError> {
@@ -44,16 +56,16 @@ impl Deployment {
         self.next.count_changes(&self.applied);
         self.store_statements();
         self.mark_folders();
-        let (mut risks, mut report) = (Vec::new(), Report::default());
+        let (mut risks, mut report) = (NodeRisks::default(), Report::default());
         let effects = self.derive(&mut risks, &mut report)?;
         let plan = Plan::new(&self.applied, &self.next, effects);
         plan.descriptor_changes.into_iter().for_each(|change| self.report.changed(descriptor::FILE, change));
         plan.changes.into_iter().for_each(|change| self.report.changed(file::NAME, change));
         plan.notes.iter().for_each(|note| self.report.note(file::NAME, note));
         self.report.append(report);
-        // One example is enough for a thousand clients.
-        let example = risks.into_iter().find(|risk| !plan.risks.iter().any(|known| risk.ends_with(known)));
-        self.risks.extend(plan.risks.into_iter().chain(example));
+        let mut examples = Vec::from_iter(risks.0.into_values());
+        examples.retain(|risk| !plan.risks.iter().any(|known| risk.ends_with(known)));
+        self.risks.extend(plan.risks.into_iter().chain(examples));
         Ok(plan.steps)
     }
 
@@ -82,7 +94,7 @@ impl Deployment {
     /// Returns what the running nodes of each kind need.
     fn derive(
         &mut self,
-        risks: &mut Vec<String>,
+        all_risks: &mut NodeRisks,
         report: &mut Report,
     ) -> Result<BTreeMap<Kind, Effect>, CliError> {
         let Self { applied, next, overrides, .. } = &*self;
@@ -100,7 +112,7 @@ impl Deployment {
             if folder.is_removed || folder.is_new && !is_described {
                 continue;
             }
-            let mut node = folder.next.clone();
+            let (mut node, mut risks) = (folder.next.clone(), Vec::new());
             if [SECRET, COMMITTEE_SECRET].iter().any(|it| node.settings.get(it).is_some()) {
                 report.note(name, "has a secret in node.env: keep that file out of version control");
             }
@@ -111,7 +123,7 @@ impl Deployment {
             } else {
                 derivation.update(*kind, *peer, &mut node).context(name)?;
                 let effect: &mut Effect = effects.entry(*kind).or_default();
-                *effect = compare(folder, &node, risks, report).max(*effect);
+                *effect = compare(folder, &node, &mut risks, report).max(*effect);
             }
             let flaw = why_it_cannot_start(*kind, &node)
                 .filter(|_| why_it_cannot_start(*kind, &folder.stored).is_none());
@@ -123,6 +135,7 @@ impl Deployment {
                     .map(|it| plan::too_few("server", pins, it)),
             );
             derivation.differences(*kind, &node).iter().for_each(|text| report.differs(name, text));
+            all_risks.extend(name, risks);
             derived.push((index, node));
         }
         derived.into_iter().for_each(|(index, node)| self.folders[index].next = node);

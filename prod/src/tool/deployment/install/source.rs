@@ -93,8 +93,14 @@ impl Source {
 
     /// How it contradicts the description beside it, if it is in a deployment folder.
     pub(super) fn contradictions(&self) -> Vec<String> {
-        let read = |name| self.files.text(&Path::new("..").join(name)).ok().flatten();
-        let Some((written, applied)) = read(file::NAME).zip(read(APPLIED)) else { return Vec::new() };
+        let read = |name| self.files.text(&Path::new("..").join(name));
+        let (written, applied) = match (read(file::NAME), read(APPLIED)) {
+            (Ok(Some(written)), Ok(Some(applied))) => (written, applied),
+            (Err(reason), _) | (_, Err(reason)) => {
+                return vec![format!("this folder cannot be compared with the description beside it: {reason}")];
+            }
+            (Ok(_), Ok(_)) => return Vec::new(),
+        };
         let is_applied = |it: &Description| {
             written == applied || Description::parse(&applied).is_ok_and(|other| other == *it)
         };
