@@ -108,9 +108,9 @@ pub const RECORD_BYTES_KEPT: usize = 64 << 20;
 const RECORDS_PER_ANSWER: usize = 16;
 
 /// How many registry versions are kept, since a header may pin an older one.
-const REPLICAS_KEPT: usize = 8;
+const REPLICAS_KEPT: usize = 16;
 
-/// How many resend intervals a registry change waits if it could evict the version that the next header pins.
+/// How many resend intervals a registry change waits if there were many since the newest header.
 const CHANGE_PAUSE: u32 = 5;
 
 /// How many headers are remembered, to validate records and disclaimers.
@@ -223,8 +223,8 @@ impl Server {
 /// A client that is linked with this aggregator or with one of its relays.
 #[derive(Clone, Debug, Default)]
 struct Client {
-    /// Its newest bundle.
-    bundle: Option<Verified<Bundle>>,
+    /// Its newest bundle. It is boxed, because a third of a map's entries are unused.
+    bundle: Option<Box<Verified<Bundle>>>,
     /// In [`Aggregator::queue`] or in the outstanding batch.
     queued: bool,
     /// Its registration is deferred until this time.
@@ -366,7 +366,7 @@ impl<C: Checks> Aggregator<C> {
             deadline = deadline.or_from(now, batch.retry.due, "a change of the client registry", signing);
         } else {
             let registry = self.registry();
-            let pause = self.replicas.pause_ends(self.config.resend).filter(|end| *end > now);
+            let pause = self.pause_ends();
             if let Some(end) = pause {
                 deadline = deadline.or(end, PAUSE);
             }

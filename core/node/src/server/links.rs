@@ -305,7 +305,7 @@ impl<W: Observer, C: Checks> Counterparts<NodeHost<W, C>> for ServerDriver<W, C>
         let report_data = |client: &Bundle| {
             Some(process(&node.own.instance, &client.peer, client.boot_key()?, &node.host.checks))
         };
-        let ends = registry.bundles().iter().map(|client| (PadParty::from(client), || report_data(client)));
+        let ends = registry.iter().map(|(_, client)| (PadParty::from(client), || report_data(client)));
         node.counterparts.follow(now, registry.set().root, ends)
     }
 

@@ -35,9 +35,13 @@ impl AllowList {
         if self.clients.is_none() || self.clean.as_ref() == Some(registry) {
             return Vec::new();
         }
-        let unlisted = registry.iter().filter(|(peer, _)| !self.allows(peer));
-        let unlisted: Vec<_> = unlisted.map(|(peer, bundle)| (*peer, bundle.epoch)).take(most).collect();
-        self.clean = unlisted.is_empty().then(|| registry.clone());
+        let clean = self.clean.clone().unwrap_or_default();
+        let unlisted =
+            registry.changes_since(&clean).registered.into_iter().filter(|it| !self.allows(&it.peer));
+        let unlisted: Vec<_> = unlisted.map(|bundle| (bundle.peer, bundle.epoch)).take(most).collect();
+        if unlisted.is_empty() {
+            self.clean = Some(registry.clone());
+        }
         unlisted
     }
 

@@ -19,7 +19,7 @@ use crate::types::refused::Refused;
 use crate::types::time::Time;
 use crate::wire;
 use crate::wire::message::{Bundle, LiveHeader, Message};
-use crate::wire::registry::{CLIENTS_MAX, ClientRegistry};
+use crate::wire::registry::{CLIENTS_MAX, Changes, ClientRegistry};
 use crate::wire::relay::{Assignment, RegistryChange, RelayMessage, Sum};
 
 /// How many assignments for one round a relay may be sent per resend interval, while its clients keep arriving.
@@ -118,9 +118,12 @@ impl<C: Checks> Aggregator<C> {
     /// Each listed relay with the number of clients that it serves; `None` if it is not linked and accepted.
     #[must_use]
     pub fn relays(&self) -> Vec<(PeerId, Option<usize>)> {
-        let served = |relay: PeerId| self.clients.values().filter(|it| it.via() == Some(relay)).count();
-        let listed = self.relays.iter().flat_map(|relays| &relays.listed);
-        listed.map(|relay| (*relay, self.is_relay(relay).then(|| served(*relay)))).collect()
+        let Some(relays) = &self.relays else { return Vec::new() };
+        let mut served = BTreeMap::from_iter(relays.links.keys().map(|relay| (*relay, 0_usize)));
+        for relay in self.clients.values().filter_map(Client::via) {
+            served.entry(relay).and_modify(|count| *count = count.saturating_add(1));
+        }
+        relays.listed.iter().map(|relay| (*relay, served.get(relay).copied())).collect()
     }
 
     /// Whether a peer is a linked relay whose offer was accepted.
@@ -252,8 +255,17 @@ impl<C: Checks> Aggregator<C> {
             return self.clients.keys().for_each(|peer| current.show(*peer, out));
         };
         relays.links.values_mut().for_each(|link| link.due = self.now);
-        for peer in Vec::from_iter(self.clients.keys().copied()) {
-            self.show(peer, out);
+        // Both are in the order of peer ids, so one pass finds all places.
+        let mut places =
+            current.registry().into_iter().flat_map(ClientRegistry::iter).zip(0_u32..).peekable();
+        for (peer, client) in &self.clients {
+            while places.next_if(|((registered, _), _)| *registered < peer).is_some() {}
+            let (place, via) = (places.next_if(|((registered, _), _)| *registered == peer), client.via());
+            let takes_path =
+                |(_, place)| relays.paths.assign(place, via.unwrap_or(self.config.me), &self.checks);
+            if place.is_none_or(takes_path) && via.is_none() {
+                current.show(*peer, out);
+            }
         }
     }
 
@@ -347,19 +359,11 @@ impl<C: Checks> Aggregator<C> {
 
 /// The change that turns a relay's `old` registry into the `new` one.
 fn difference(old: Option<&ClientRegistry>, new: &ClientRegistry) -> RegistryChange {
-    match old {
-        None => RegistryChange { is_full: true, register: new.bundles().to_vec(), expire: Vec::new() },
-        Some(old) if old == new => {
-            RegistryChange { is_full: false, register: Vec::new(), expire: Vec::new() }
-        }
-        Some(old) => {
-            let register = new.bundles().iter().filter(|bundle| old.get(&bundle.peer) != Some(bundle));
-            let expire = old.bundles().iter().filter(|bundle| new.get(&bundle.peer).is_none());
-            RegistryChange {
-                is_full: false,
-                register: register.cloned().collect(),
-                expire: expire.map(|bundle| (bundle.peer, bundle.epoch)).collect(),
-            }
-        }
+    let earlier = old.cloned().unwrap_or_default();
+    let Changes { registered, removed } = new.changes_since(&earlier);
+    RegistryChange {
+        is_full: old.is_none(),
+        register: registered.into_iter().cloned().collect(),
+        expire: removed.iter().map(|bundle| (bundle.peer, bundle.epoch)).collect(),
     }
 }

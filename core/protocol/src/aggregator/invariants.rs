@@ -79,7 +79,7 @@ impl<C: Checks> Aggregator<C> {
                 "a barred client is not in the batch"
             );
         } else if self.registry().is_some() {
-            let is_paused = self.replicas.pause_ends(self.config.resend).is_some_and(|end| end > self.now);
+            let is_paused = self.pause_ends().is_some();
             assert!(is_paused || self.queue.is_empty(), "clients are queued, but no batch is made");
         }
     }

@@ -1,15 +1,17 @@
 //! Registers and expires clients, and follows the servers' client registry. One signed batch of changes is outstanding
 //! at a time, and is resent until the log has it.
 
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use core::ops::Deref as _;
 
 use super::delegating::refuse_bundle;
 use super::{Aggregator, BATCH_PATIENCE, Batch, CLIENT_PENALTY};
 use crate::checks::Checks;
 use crate::machine::retry::Retry;
 use crate::machine::{Effect, Handled, Job, Outbox, Report};
-use crate::signatures::signed::{Attributed, Signed, is_majority};
+use crate::signatures::signed::{Attributed, Signed, Verified, is_majority};
 use crate::types::id::{Counter, Epoch, LogId, PeerId, RegistryVersion, Role};
 use crate::types::refused::Refused;
 use crate::types::time::Time;
@@ -25,7 +27,7 @@ impl<C: Checks> Aggregator<C> {
         let refused = |reason| Err(("bundle", reason));
         let registered = self.replicas.newest().and_then(|registry| registry.get(&from));
         let client = self.clients.get_mut(&from).expect("the caller has looked");
-        let (mut known, relay) = (client.bundle.as_deref(), client.via());
+        let (mut known, relay) = (client.bundle.as_deref().map(Verified::deref), client.via());
         let lately = client.shown.is_some_and(|at| self.now < at.after(self.config.resend));
         let is_awaited = self.current.as_ref().is_some_and(|current| current.awaits(&from));
         if known == Some(&bundle) {
@@ -53,7 +55,7 @@ impl<C: Checks> Aggregator<C> {
         require_newest(&bundle, known, from, relay, out)?;
         let verified = bundle.verified(&self.checks).map_err(|reason| ("bundle", reason))?;
         let registered = registered == Some(&bundle);
-        client.bundle = Some(verified.cloned());
+        client.bundle = Some(Box::new(verified.cloned()));
         if self.later.remove(&(client.not_before, from)) {
             self.queue.push_back(from);
         }
@@ -292,12 +294,18 @@ impl<C: Checks> Aggregator<C> {
         refuse_bundle(*client, self.relay_of(client), Refused::Barred, None, out);
     }
 
+    /// When the next batch may be made, unless that is now.
+    pub(super) fn pause_ends(&self) -> Option<Time> {
+        let is_full = self.queue.len() >= ClientBatch::LEN_MAX;
+        self.replicas.pause_ends(self.config.resend, is_full).filter(|end| *end > self.now)
+    }
+
     /// Assembles the next batch and requests its signature, if there is anything to change.
     pub(super) fn plan_batch(&mut self, out: &mut Outbox) {
         let (None, Some(log), Some(registry)) = (&self.batch, self.log, self.replicas.newest()) else {
             return;
         };
-        if self.replicas.pause_ends(self.config.resend).is_some_and(|end| end > self.now) {
+        if self.pause_ends().is_some() {
             return;
         }
         while let Some((at, peer)) = self.later.first().copied().filter(|(at, _)| *at <= self.now) {

@@ -4,9 +4,10 @@ use alloc::collections::{BTreeSet, VecDeque};
 use core::time::Duration;
 
 use super::{CHANGE_PAUSE, REPLICAS_KEPT};
+use crate::types::bitmap::index;
 use crate::types::id::{PeerId, RegistryVersion};
 use crate::types::time::Time;
-use crate::wire::message::ClientSet;
+use crate::wire::message::{ClientBatch, ClientSet};
 use crate::wire::registry::ClientRegistry;
 
 #[derive(Debug, Default)]
@@ -81,14 +82,20 @@ impl Replicas {
         self.versions.len() < before
     }
 
-    /// Until when no change of the registry is proposed, if there were several since the newest header. The pause
-    /// doubles with each change, so that a burst of new keys fills a few large batches before the versions run out.
-    pub(super) fn pause_ends(&self, resend: Duration) -> Option<Time> {
+    /// Until when no change of the registry is proposed.
+    ///
+    /// A batch that `is_full` waits only if it could evict the version that the next header pins. Any other waits longer
+    /// with each change since the newest header, so that a burst of new keys fills a few large batches. In a large
+    /// registry some key is always changing, so there it waits from the first change on.
+    pub(super) fn pause_ends(&self, resend: Duration, is_full: bool) -> Option<Time> {
         let fresh = self.versions.iter().filter(|replica| !replica.settled).count();
-        let pause = match REPLICAS_KEPT.saturating_sub(fresh) {
-            0 | 1 => resend.saturating_mul(CHANGE_PAUSE),
-            left @ 2..=5 => resend.checked_div(1 << left.saturating_sub(1))?,
-            _ => return None,
+        let is_large = index(self.newest()?.len()) > ClientBatch::LEN_MAX;
+        let pause = match fresh {
+            _ if is_full && fresh < REPLICAS_KEPT - 1 => return None,
+            7.. => resend.saturating_mul(CHANGE_PAUSE),
+            _ if is_large => resend,
+            3..7 => resend.checked_div(128 >> fresh)?,
+            0..3 => return None,
         };
         Some(self.changed_at.after(pause))
     }

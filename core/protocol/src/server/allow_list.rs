@@ -33,8 +33,12 @@ struct Review {
 
 impl AllowList {
     fn cached(&self, registry: &ClientRegistry) -> Option<&Review> {
-        let is_current = |review: &&Review| Arc::ptr_eq(&review.list, &self.clients);
-        self.reviews.iter().filter(is_current).find(|review| review.registry == *registry)
+        self.current().find(|review| review.registry == *registry)
+    }
+
+    /// The reviews that used the present list.
+    fn current(&self) -> impl Iterator<Item = &Review> {
+        self.reviews.iter().filter(|review| Arc::ptr_eq(&review.list, &self.clients))
     }
 
     pub(super) fn check_state(&self, newest: &ClientRegistry, pinned: Option<&ClientRegistry>) {
@@ -113,8 +117,15 @@ impl<C: Checks> Server<C> {
         let is_admitted = |bundle: &Bundle| {
             list.clients.contains(&bundle.peer) && list.verdict(bundle).unwrap_or_else(|| is_valid(bundle))
         };
-        let places = (0..registry.len()).zip(registry.bundles());
-        let excluded = places.filter(|(_, bundle)| !is_admitted(bundle)).map(|(place, _)| place).collect();
+        // A bundle stays admitted until it or the list changes.
+        let empty = ClientRegistry::new();
+        let (earlier, places) =
+            list.current().next().map_or((&empty, &[][..]), |it| (&it.registry, &it.excluded));
+        let doubted = places.iter().filter_map(|place| registry.get(earlier.at(*place)?.0));
+        let unknown = registry.changes_since(earlier).registered.into_iter().chain(doubted);
+        let excluded =
+            unknown.filter(|bundle| !is_admitted(bundle)).filter_map(|it| registry.index_of(&it.peer));
+        let excluded = Vec::from_iter(BTreeSet::from_iter(excluded));
         Review { list: Arc::clone(&list.clients), registry: registry.clone(), excluded }
     }
 }

@@ -1,13 +1,22 @@
 //! The client registry: a sorted, versioned list of a log's client bundles, with a Merkle tree.
 //!
 //! A round's header commits to the whole registry in 44 bytes, and each client checks its own entry with a [`Proof`].
+//!
+//! Versions share their entries, and the pages of the tree that have not changed. Replacing a bundle rehashes one path.
+//! Adding or removing a client moves all later places, so their pages are rehashed.
 
+mod merkle;
+
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
 
-use serde::{Deserialize, Serialize};
+use once_cell::race::OnceBox;
+use serde::{Deserialize, Serialize, Serializer};
 
+use self::merkle::{Hashed, Merkle, node};
 use crate::crypto::digest::{Context, Fields};
 use crate::types::bitmap::{PLACES_MAX, index};
 use crate::types::id::{Counter, Digest, Epoch, PeerId, RegistryVersion};
@@ -21,25 +30,47 @@ pub const PATH_MAX: usize = 18;
 
 const _: () = assert!(1 << PATH_MAX >= CLIENTS_MAX, "a path reaches every client");
 
+/// The number of entries in every page but the last.
+const PAGE: usize = 64;
+
+const _: () = assert!(PAGE.is_power_of_two(), "a page is not a subtree of the tree over all entries");
+
 /// The registered clients, in ascending order of peer ids. Cloning is cheap.
-#[derive(Clone, Serialize, Deserialize)]
-#[serde(try_from = "RawRegistry", into = "RawRegistry")]
+#[derive(Clone, Deserialize)]
+#[serde(try_from = "RawRegistry<Bundle>")]
 pub struct ClientRegistry(Arc<Inner>);
 
 struct Inner {
     version: RegistryVersion,
     counter: Counter,
-    bundles: Vec<Bundle>,
-    /// The Merkle tree, leaves first. Each level is half as long as the one below, rounded up, and the last has at most
-    /// one digest.
-    levels: Vec<Vec<Digest>>,
+    len: usize,
+    pages: Merkle<Page>,
+    /// The copy that [`ClientRegistry::bundles`] returns.
+    bundles: OnceBox<Vec<Bundle>>,
+}
+
+type Page = Merkle<Entry>;
+
+#[derive(Clone)]
+struct Entry {
+    bundle: Bundle,
+    leaf: Digest,
+}
+
+/// What distinguishes a registry from an earlier one. Both lists are in ascending order of peer ids.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Changes<'a> {
+    /// The bundles that are new, or have replaced another.
+    pub registered: Vec<&'a Bundle>,
+    /// The last bundles of the clients that were removed.
+    pub removed: Vec<&'a Bundle>,
 }
 
 impl ClientRegistry {
     /// An empty registry, with version and counter zero.
     #[must_use]
     pub fn new() -> Self {
-        Self::build(RegistryVersion::default(), Counter::default(), Vec::new(), Vec::new())
+        Self::build(RegistryVersion::default(), Counter::default(), Merkle::new(Vec::new()))
     }
 
     /// Builds a registry from the parts that another node sent. The caller must verify the bundles, or compare
@@ -56,26 +87,14 @@ impl ClientRegistry {
         if !few || !bundles.is_sorted_by(|one, next| one.peer < next.peer) {
             return Err(Disordered);
         }
-        let leaves = bundles.iter().map(leaf).collect();
-        Ok(Self::build(version, counter, bundles, leaves))
+        let entries = Vec::from_iter(bundles.into_iter().map(Entry::new));
+        Ok(Self::build(version, counter, paginate(&Vec::from_iter(&entries), &[])))
     }
 
-    fn build(version: RegistryVersion, counter: Counter, bundles: Vec<Bundle>, leaves: Vec<Digest>) -> Self {
-        let mut levels = Vec::new();
-        let mut level = leaves;
-        while level.len() > 1 {
-            let above = level
-                .chunks(2)
-                .map(|pair| match pair {
-                    [left, right] => node(left, right),
-                    // An unpaired last node moves up unchanged.
-                    single => single[0],
-                })
-                .collect();
-            levels.push(core::mem::replace(&mut level, above));
-        }
-        levels.push(level);
-        Self(Arc::new(Inner { version, counter, bundles, levels }))
+    fn build(version: RegistryVersion, counter: Counter, pages: Merkle<Page>) -> Self {
+        let len = pages.items().iter().map(|page| page.items().len()).sum();
+        assert!(len <= index(CLIENTS_MAX), "the caller has checked has_room");
+        Self(Arc::new(Inner { version, counter, len, pages, bundles: OnceBox::new() }))
     }
 
     /// Applies a batch that the committee has verified, and increments the version. Each client in `expire` is removed
@@ -84,48 +103,71 @@ impl ClientRegistry {
     /// # Panics
     /// If there would be more than [`CLIENTS_MAX`] clients: see [`Self::has_room`].
     pub fn apply(&mut self, register: &[Bundle], expire: &[(PeerId, Epoch)], counter: Counter) {
-        let inner = &self.0;
-        let mut expire: Vec<_> = expire.to_vec();
-        expire.sort_unstable();
-        let mut fresh: Vec<&Bundle> = register.iter().collect();
-        // The sort is stable, so the last of a peer's bundles wins.
-        fresh.sort_by_key(|bundle| bundle.peer);
-        fresh.reverse();
-        fresh.dedup_by_key(|bundle| bundle.peer);
+        // The last of a peer's bundles wins.
+        let mut fresh = BTreeMap::new();
+        fresh.extend(register.iter().map(|bundle| (bundle.peer, Entry::new(bundle.clone()))));
+        let removed =
+            expire.iter().filter(|(peer, _)| !fresh.contains_key(peer)).filter_map(|(peer, epoch)| {
+                self.search(peer).ok().filter(|place| self.entry(*place).bundle.epoch == *epoch)
+            });
+        let removed = BTreeSet::from_iter(removed);
 
-        // `fresh` is in descending order, so popping yields ascending peers.
-        let capacity = inner.bundles.len().saturating_add(fresh.len());
-        let mut bundles = Vec::with_capacity(capacity);
-        let mut leaves = Vec::with_capacity(capacity);
-        let mut put = |bundle: &Bundle, digest: Digest| {
-            bundles.push(bundle.clone());
-            leaves.push(digest);
-        };
-        for (old, digest) in inner.bundles.iter().zip(inner.leaves()) {
-            while let Some(new) = fresh.pop_if(|new| new.peer < old.peer) {
-                put(new, leaf(new));
-            }
-            if let Some(new) = fresh.pop_if(|new| new.peer == old.peer) {
-                put(new, leaf(new));
-            } else if expire.binary_search(&(old.peer, old.epoch)).is_err() {
-                put(old, *digest);
+        let (mut pages, mut added) = (self.0.pages.clone(), Vec::new());
+        for (peer, entry) in fresh {
+            match self.search(&peer) {
+                Ok(place) => pages.change(place / PAGE, |page| {
+                    Arc::make_mut(page).change(place % PAGE, |old| *old = entry);
+                }),
+                Err(place) => added.push((place, entry)),
             }
         }
-        while let Some(new) = fresh.pop() {
-            put(new, leaf(new));
+        if !added.is_empty() || !removed.is_empty() {
+            let mut entries = Vec::with_capacity(self.0.len.saturating_add(added.len()));
+            let mut added = added.iter().peekable();
+            for (place, old) in pages.items().iter().flat_map(|page| page.items()).enumerate() {
+                while let Some((_, entry)) = added.next_if(|(before, _)| *before == place) {
+                    entries.push(entry);
+                }
+                if !removed.contains(&place) {
+                    entries.push(old);
+                }
+            }
+            entries.extend(added.map(|(_, entry)| entry));
+            pages = paginate(&entries, pages.items());
         }
-        let version = inner.version.next();
-        assert!(
-            u32::try_from(bundles.len()).is_ok_and(|count| count <= CLIENTS_MAX),
-            "the caller has checked has_room"
-        );
-        *self = Self::build(version, counter, bundles, leaves);
+        *self = Self::build(self.0.version.next(), counter, pages);
+    }
+
+    /// Compares this registry with another. It skips the pages that the two share.
+    #[must_use]
+    pub fn changes_since<'a>(&'a self, earlier: &'a Self) -> Changes<'a> {
+        let (mut changes, mut old) = (Changes::default(), earlier.unshared_with(self).peekable());
+        for new in self.unshared_with(earlier) {
+            if old.next_if(|old| core::ptr::eq(*old, new)).is_some() {
+                continue;
+            }
+            while let Some(gone) = old.next_if(|old| old.peer < new.peer) {
+                changes.removed.push(gone);
+            }
+            if old.next_if(|old| old.peer == new.peer) != Some(new) {
+                changes.registered.push(new);
+            }
+        }
+        changes.removed.extend(old);
+        changes
+    }
+
+    /// The bundles of the pages that `other` does not have.
+    fn unshared_with<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a Bundle> {
+        let mut others = other.0.pages.items().iter();
+        let is_own = move |page: &&Arc<Page>| others.next().is_none_or(|other| !Arc::ptr_eq(page, other));
+        self.0.pages.items().iter().filter(is_own).flat_map(|page| page.items()).map(|entry| &entry.bundle)
     }
 
     /// Whether `more` additional clients fit within [`CLIENTS_MAX`].
     #[must_use]
     pub fn has_room(&self, more: usize) -> bool {
-        self.0.bundles.len().saturating_add(more) <= index(CLIENTS_MAX)
+        self.0.len.saturating_add(more) <= index(CLIENTS_MAX)
     }
 
     /// The version, which each [`Self::apply`] increments.
@@ -143,73 +185,98 @@ impl ClientRegistry {
     /// The number of clients.
     #[must_use]
     pub fn len(&self) -> u32 {
-        u32::try_from(self.0.bundles.len()).expect("there are at most CLIENTS_MAX clients")
+        u32::try_from(self.0.len).expect("there are at most CLIENTS_MAX clients")
     }
 
     /// Whether no client is registered.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.0.bundles.is_empty()
+        self.0.len == 0
     }
 
     /// A client's bundle.
     #[must_use]
     pub fn get(&self, client: &PeerId) -> Option<&Bundle> {
-        self.position(client).and_then(|place| self.0.bundles.get(place))
+        self.search(client).ok().map(|place| &self.entry(place).bundle)
     }
 
     /// A client's place: its bit in the bitmaps of a round over this version.
     #[must_use]
     pub fn index_of(&self, client: &PeerId) -> Option<u32> {
-        self.position(client).and_then(|place| u32::try_from(place).ok())
+        self.search(client).ok().and_then(|place| u32::try_from(place).ok())
     }
 
     /// The client at a place.
     #[must_use]
     pub fn at(&self, place: u32) -> Option<(&PeerId, &Bundle)> {
-        self.0.bundles.get(index(place)).map(|bundle| (&bundle.peer, bundle))
+        (index(place) < self.0.len).then(|| self.entry(index(place)).client())
     }
 
     /// All clients, in ascending order of peer ids.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&PeerId, &Bundle)> + DoubleEndedIterator {
-        self.0.bundles.iter().map(|bundle| (&bundle.peer, bundle))
+        (0..self.0.len).map(|place| self.entry(place).client())
     }
 
-    /// The bundles in ascending order of peer ids, as [`Self::from_parts`] takes them.
+    /// The bundles in ascending order of peer ids, as [`Self::from_parts`] takes them. The first call on a version
+    /// copies all of them, which [`Self::iter`] avoids.
     #[must_use]
     pub fn bundles(&self) -> &[Bundle] {
-        &self.0.bundles
+        self.0.bundles.get_or_init(|| Box::new(self.iter().map(|(_, bundle)| bundle.clone()).collect()))
     }
 
     /// The commitment to this version that a header carries. It is cheap, because the root is precomputed.
     #[must_use]
     pub fn set(&self) -> ClientSet {
-        let root = self.0.levels.last().and_then(|top| top.first()).copied().unwrap_or_default();
-        ClientSet { version: self.0.version, count: self.len(), root }
+        ClientSet { version: self.0.version, count: self.len(), root: self.0.pages.digest() }
     }
 
     /// The Merkle proof of a client's entry, if the client is registered.
     #[must_use]
     pub fn proof(&self, client: &PeerId) -> Option<Proof> {
-        let mut place = self.position(client)?;
-        let bundle = self.0.bundles.get(place)?.clone();
-        let index = u32::try_from(place).ok()?;
-        let mut path = Vec::new();
-        for level in &self.0.levels {
-            path.extend(level.get(place ^ 1));
-            place >>= 1;
-        }
-        Some(Proof { index, bundle, path })
+        let (place, pages) = (self.search(client).ok()?, &self.0.pages);
+        let path = pages.items()[place / PAGE].path(place % PAGE).chain(pages.path(place / PAGE)).collect();
+        Some(Proof { index: u32::try_from(place).ok()?, bundle: self.entry(place).bundle.clone(), path })
     }
 
-    fn position(&self, client: &PeerId) -> Option<usize> {
-        self.0.bundles.binary_search_by_key(client, |bundle| bundle.peer).ok()
+    fn entry(&self, place: usize) -> &Entry {
+        &self.0.pages.items()[place / PAGE].items()[place % PAGE]
+    }
+
+    /// A client's place, or else the place at which it would be inserted.
+    fn search(&self, client: &PeerId) -> Result<usize, usize> {
+        let pages = self.0.pages.items();
+        let number = pages.partition_point(|page| page.items()[0].bundle.peer <= *client).saturating_sub(1);
+        let entries = pages.get(number).map_or(&[][..], |page| page.items());
+        let place = |offset: usize| number.saturating_mul(PAGE).saturating_add(offset);
+        entries.binary_search_by(|entry| entry.bundle.peer.cmp(client)).map(place).map_err(place)
     }
 }
 
-impl Inner {
-    fn leaves(&self) -> &[Digest] {
-        self.levels.first().map_or(&[], Vec::as_slice)
+/// Builds the tree over these entries, and reuses each `earlier` page that has stayed the same.
+fn paginate(entries: &[&Arc<Entry>], earlier: &[Arc<Page>]) -> Merkle<Page> {
+    let mut earlier = earlier.iter();
+    let page = |entries: &[&Arc<Entry>]| {
+        let entries = || entries.iter().copied();
+        let same =
+            earlier.next().filter(|page| page.items().iter().map(Arc::as_ptr).eq(entries().map(Arc::as_ptr)));
+        same.cloned().unwrap_or_else(|| Arc::new(Page::new(entries().cloned().collect())))
+    };
+    Merkle::new(entries.chunks(PAGE).map(page).collect())
+}
+
+impl Entry {
+    fn new(bundle: Bundle) -> Arc<Self> {
+        Arc::new(Self { leaf: leaf(&bundle), bundle })
+    }
+
+    const fn client(&self) -> (&PeerId, &Bundle) {
+        (&self.bundle.peer, &self.bundle)
+    }
+}
+
+impl Hashed for Entry {
+    fn digest(&self) -> Digest {
+        self.leaf
     }
 }
 
@@ -262,10 +329,6 @@ fn leaf(bundle: &Bundle) -> Digest {
     Fields::new(Context::RegistryLeaf).bytes(&bundle.digest().0).signature(&bundle.signature.0).digest()
 }
 
-fn node(left: &Digest, right: &Digest) -> Digest {
-    Fields::new(Context::RegistryNode).bytes(&left.0).bytes(&right.0).digest()
-}
-
 /// A registry's entries are not in strictly ascending order of peer ids, or there are too many.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Disordered;
@@ -279,23 +342,23 @@ impl fmt::Display for Disordered {
 impl core::error::Error for Disordered {}
 
 #[derive(Serialize, Deserialize)]
-struct RawRegistry {
+struct RawRegistry<B> {
     version: RegistryVersion,
     counter: Counter,
-    bundles: Vec<Bundle>,
+    bundles: Vec<B>,
 }
 
-impl From<ClientRegistry> for RawRegistry {
-    fn from(registry: ClientRegistry) -> Self {
-        let Inner { version, counter, ref bundles, levels: _ } = *registry.0;
-        Self { version, counter, bundles: bundles.clone() }
+impl Serialize for ClientRegistry {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let bundles = self.iter().map(|(_, bundle)| bundle).collect();
+        RawRegistry { version: self.0.version, counter: self.0.counter, bundles }.serialize(serializer)
     }
 }
 
-impl TryFrom<RawRegistry> for ClientRegistry {
+impl TryFrom<RawRegistry<Bundle>> for ClientRegistry {
     type Error = Disordered;
 
-    fn try_from(raw: RawRegistry) -> Result<Self, Disordered> {
+    fn try_from(raw: RawRegistry<Bundle>) -> Result<Self, Disordered> {
         Self::from_parts(raw.version, raw.counter, raw.bundles)
     }
 }

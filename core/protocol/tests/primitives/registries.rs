@@ -1,9 +1,11 @@
 //! The client registry: its order, its versions, its root and the proofs under it.
 
+use std::collections::BTreeMap;
+
 use proptest::prelude::*;
-use zipnet_core::types::id::{Counter, Epoch, RegistryVersion, Role};
+use zipnet_core::types::id::{Counter, Epoch, PeerId, RegistryVersion, Role};
 use zipnet_core::wire::message::Bundle;
-use zipnet_core::wire::registry::{ClientRegistry, Disordered};
+use zipnet_core::wire::registry::{Changes, ClientRegistry, Disordered};
 
 use super::sample::{bundle, identities, registry};
 use crate::fixture::changed;
@@ -110,32 +112,39 @@ fn a_copy_keeps_its_version_while_the_original_moves_on() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
-    /// Applying batches matches a map as the model, and matches building the resulting registry at once.
+    /// Applying batches matches a map as the model. The registries have from none to several pages.
     #[test]
     fn batches_make_a_map(
+        size in prop::sample::select(vec![0, 5, 63, 64, 65, 128, 200, 320]),
         batches in prop::collection::vec(
-            (prop::collection::vec((0usize..12, 1u64..4), 0..8), prop::collection::vec((0usize..12, 1u64..4), 0..5)),
+            (prop::collection::vec((0usize..999, 1u64..4), 0..8), prop::collection::vec((0usize..999, 1u64..4), 0..5)),
             1..8,
         )
     ) {
-        let people = identities("client", 12);
-        let mut registry = ClientRegistry::new();
-        let mut map = std::collections::BTreeMap::new();
-        for (counter, (register, expire)) in (1..).zip(&batches) {
-            let register: Vec<_> =
-                register.iter().map(|(who, epoch)| bundle(&people[*who], Role::Client, *epoch)).collect();
-            let expire: Vec<_> = expire.iter().map(|(who, epoch)| (people[*who].peer(), Epoch(*epoch))).collect();
+        let sample = bundle(&identities("client", 1)[0], Role::Client, 1);
+        let client = |who: usize, epoch| {
+            let peer = PeerId(*blake3::hash(&(who % (size + 12)).to_le_bytes()).as_bytes());
+            Bundle { peer, epoch: Epoch(epoch), ..sample.clone() }
+        };
+        let (mut registry, mut map) = (ClientRegistry::new(), BTreeMap::new());
+        let first = (Vec::from_iter((0..size).map(|who| (who, 1))), Vec::new());
+        for (counter, (register, expire)) in (1..).zip([first].iter().chain(&batches)) {
+            let (earlier, earlier_map) = (registry.clone(), map.clone());
+            let register = Vec::from_iter(register.iter().map(|(who, epoch)| client(*who, *epoch)));
+            let expire = Vec::from_iter(expire.iter().map(|(who, epoch)| (client(*who, 1).peer, Epoch(*epoch))));
             registry.apply(&register, &expire, Counter(counter));
-            for (peer, epoch) in expire {
-                if map.get(&peer).is_some_and(|bundle: &Bundle| bundle.epoch == epoch) {
-                    map.remove(&peer);
-                }
-            }
+            map.retain(|peer, bundle: &mut Bundle| !expire.contains(&(*peer, bundle.epoch)));
             map.extend(register.into_iter().map(|bundle| (bundle.peer, bundle)));
+            let changes = Changes {
+                registered: map.values().filter(|it| earlier_map.get(&it.peer) != Some(it)).collect(),
+                removed: earlier_map.values().filter(|it| !map.contains_key(&it.peer)).collect(),
+            };
+            prop_assert_eq!(registry.changes_since(&earlier), changes);
+            prop_assert!(registry.iter().eq(&map) && earlier.iter().eq(&earlier_map));
         }
-        let bundles: Vec<_> = map.into_values().collect();
-        prop_assert_eq!(registry.bundles(), &bundles[..]);
-        let at_once = ClientRegistry::from_parts(registry.version(), registry.counter(), bundles);
+        // Verification knows nothing of pages.
+        prop_assert!(map.keys().all(|peer| registry.proof(peer).is_some_and(|it| it.verify(&registry.set()))));
+        let at_once = ClientRegistry::from_parts(registry.version(), registry.counter(), registry.bundles().to_vec());
         prop_assert_eq!(at_once.map(|other| other.set()), Ok(registry.set()));
     }
 }

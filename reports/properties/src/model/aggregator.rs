@@ -32,7 +32,7 @@ use super::log::sound;
 use super::turn::{PAUSE_MAX, Turn, Verdict, exactly, need, obstacle};
 use super::words::{are_most, is_live, roster};
 
-const REGISTRIES_KEPT: usize = 8;
+const REGISTRIES_KEPT: usize = 16;
 
 #[derive(Debug)]
 pub(super) struct Aggregator {

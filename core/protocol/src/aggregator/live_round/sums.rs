@@ -11,6 +11,11 @@ use crate::wire::registry::ClientRegistry;
 use crate::wire::relay::Sum;
 
 impl LiveRound {
+    /// The registry that the header pins, once it is known.
+    pub(crate) const fn registry(&self) -> Option<&ClientRegistry> {
+        self.clients.as_ref()
+    }
+
     /// The registry that the header pins, while envelopes are accepted.
     pub(crate) fn open_registry(&self) -> Option<&ClientRegistry> {
         self.clients.as_ref().filter(|_| self.is_folding() && !self.is_orphan())
