@@ -21,7 +21,7 @@ pub struct Tuning {
     /// The leader's heartbeat interval in milliseconds. Election timeouts derive from it or from path latency. Equal on all
     /// servers of a committee.
     pub heartbeat_ms: u64,
-    /// The number of entries between snapshots.
+    /// The fewest entries between snapshots. A large snapshot also waits until the log has grown by its size.
     pub snapshot_every: u64,
     /// The number of entries kept in the log behind a snapshot, for slightly lagging followers.
     pub keep_after_snapshot: u64,

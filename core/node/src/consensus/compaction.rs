@@ -1,4 +1,4 @@
-//! Log compaction: decides when to purge the entries that a snapshot covers.
+//! Log compaction: decides when a snapshot is worth its size, and when to purge the entries that it covers.
 //!
 //! A follower that needs a purged entry has to install the snapshot instead. It then needs another round key, and the
 //! most recent records never get its signature. openraft would purge as soon as a snapshot is built, so its policy is
@@ -11,6 +11,32 @@ use super::machine::Machine;
 use super::network::Raft;
 use crate::tuning::Tuning;
 use crate::world::World;
+
+/// A snapshot up to this size costs no more than the log writes of one round.
+const SMALL_SNAPSHOT: usize = 256 << 10;
+
+/// The size of the newest snapshot, and of the commands that were applied since.
+#[derive(Debug, Default)]
+pub(super) struct Growth {
+    snapshot: usize,
+    commands: usize,
+}
+
+impl Growth {
+    pub(super) const fn since(snapshot: &[u8]) -> Self {
+        Self { snapshot: snapshot.len(), commands: 0 }
+    }
+
+    pub(super) const fn add(&mut self, command: &[u8]) {
+        self.commands = self.commands.saturating_add(command.len());
+    }
+
+    /// Whether the log has grown by about the size of a snapshot. Snapshots then at most double the bytes written,
+    /// however large the client registry is. openraft asks once in [`Tuning::snapshot_every`] entries.
+    pub(super) const fn repays_snapshot(&self) -> bool {
+        self.commands.saturating_add(SMALL_SNAPSHOT) >= self.snapshot
+    }
+}
 
 /// Purges the log whenever a purge is due, until consensus stops.
 pub(super) async fn run<W: World, M: Machine>(raft: Raft<W, M>, tuning: Tuning) {

@@ -16,6 +16,7 @@ use redb::{ReadTransaction, TableDefinition, WriteTransaction};
 use zipnet_core::types::id::{Digest, RaftId};
 
 use super::codec::{self, Malformed};
+use super::compaction::Growth;
 use super::database::{Database, META, meta};
 use super::storage::{LogStore, Lost};
 use super::types::{Command, LogId, Members, Payload, Snapshot, SnapshotMeta, StoredMembership, Types, term};
@@ -108,6 +109,7 @@ pub struct MachineStore<W, M> {
     followed: Option<u64>,
     /// The machine is told of these once it has applied the entries before them.
     lost: Option<Lost>,
+    growth: Growth,
     on_event: OnEvent,
 }
 
@@ -143,6 +145,7 @@ impl<W: World, M: Machine> MachineStore<W, M> {
         let (database, (newest, followed)) =
             Database::open(world, FILE, owner, failure, Arc::clone(&on_event), load).await?;
         lock(&machine).follow(followed);
+        let growth = newest.as_ref().map(|newest| Growth::since(&newest.snapshot)).unwrap_or_default();
         let meta = match newest {
             None => SnapshotMeta::default(),
             Some(Snapshot { meta, snapshot }) => {
@@ -153,7 +156,7 @@ impl<W: World, M: Machine> MachineStore<W, M> {
             }
         };
         let (applied, membership) = (meta.last_log_id, meta.last_membership);
-        let store = Self { database, machine, applied, membership, followed, lost: None, on_event };
+        let store = Self { database, machine, applied, membership, followed, lost: None, growth, on_event };
         store.tell_members();
         Ok(store)
     }
@@ -214,6 +217,7 @@ impl<W: World, M: Machine> RaftStateMachine<Types<W::Runtime>> for MachineStore<
                 Payload::Blank => blake3::hash(&[]),
                 Payload::Normal(Command(bytes)) => {
                     lock(&self.machine).apply(index, term, bytes);
+                    self.growth.add(bytes);
                     self.keep_followed().await?;
                     blake3::hash(bytes)
                 }
@@ -238,11 +242,17 @@ impl<W: World, M: Machine> RaftStateMachine<Types<W::Runtime>> for MachineStore<
         Ok(())
     }
 
+    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder<W>> {
+        if force || self.growth.repays_snapshot() { Some(self.get_snapshot_builder().await) } else { None }
+    }
+
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder<W> {
         let meta = SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() };
+        let snapshot = Bytes::from(lock(&self.machine).snapshot());
+        self.growth = Growth::since(&snapshot);
         SnapshotBuilder {
             database: self.database.clone(),
-            snapshot: Snapshot { meta, snapshot: lock(&self.machine).snapshot().into() },
+            snapshot: Snapshot { meta, snapshot },
             on_event: Arc::clone(&self.on_event),
         }
     }
@@ -259,7 +269,7 @@ impl<W: World, M: Machine> RaftStateMachine<Types<W::Runtime>> for MachineStore<
             self.database.fail(Fault::Disk, &error);
             error
         })?;
-        self.applied = meta.last_log_id;
+        (self.applied, self.growth) = (meta.last_log_id, Growth::since(&snapshot));
         let before = std::mem::replace(&mut self.membership, meta.last_membership.clone());
         store(&self.database, meta, snapshot, Origin::Peer { followed }).await?;
         self.followed = self.followed.max(followed);
