@@ -4,12 +4,12 @@
 //! or by a pure rule of [`crate::connection::admit`]. Role-specific behavior is delegated to a [`Driver`].
 //!
 //! - `start`: construction; `inbox`: the queues; `check`, `invariants`: what holds between events
-//! - `handshake`, `links`: from a connection to a link; `frames`: incoming messages; `records`: compact records
+//! - `handshake`, `links`: from a connection to a link; `frames`: incoming messages; `records`: shorter forms
 //! - `evidence`, `counterparts`: attestation of linked peers, and of the nodes that share pads with this one
 //! - `readers`: the limits on readers that are exempt from attestation
 //! - `peers`, `dial`, `last_seen`: where peers are, and when they are dialled
 //! - `statements`: the operators' statements; `lists`: which peers have allow-lists
-//! - `view`: the status; `written`: write tracking for small files
+//! - `work`: the keyring's jobs; `view`: the status; `written`: write tracking for small files
 
 mod check;
 mod counterparts;
@@ -29,22 +29,22 @@ mod records;
 mod start;
 mod statements;
 mod view;
+mod work;
 mod written;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use futures_util::future::{AbortHandle, Either, join_all, select};
+use futures_util::future::{AbortHandle, Either, select};
 use openraft_rt::AsyncRuntime;
 use zipnet_core::crypto::key::Identity;
 use zipnet_core::crypto::random::Random;
-use zipnet_core::keyring::{Begun, Keyring, Worked};
+use zipnet_core::keyring::Keyring;
 use zipnet_core::layout::params::RoundParams;
-use zipnet_core::machine::{Done, Effect, Input, Job};
+use zipnet_core::machine::{Effect, Input};
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::time::Time;
 use zipnet_facts::ExitCode;
@@ -57,7 +57,7 @@ use self::inbox::{Inbox, LoopEvent};
 use self::last_seen::Remembered;
 use self::links::HELLO_TIMEOUT;
 pub use self::links::{Entry, Gone, Linked, Links};
-use self::records::LastRecord;
+use self::records::LastForms;
 pub use self::start::{RESEND, Startup};
 pub use self::written::Written;
 use crate::config::{Config, PeerAddress};
@@ -72,7 +72,7 @@ use crate::connection::transport::{Address, LinkError};
 use crate::control::{Control, Controls, Exit, NoTransfer};
 use crate::endpoint::driver::Driver;
 use crate::event::Event;
-use crate::host::{Conn, Files, Host, lock, with_files};
+use crate::host::{Conn, Files, Host, with_files};
 use crate::state_files::statement_store::Statements;
 use crate::status::Nodes;
 
@@ -121,7 +121,8 @@ pub struct Endpoint<H: Host> {
     /// The fixed part of this node's hello.
     pub own: Own,
     identity: Identity,
-    keyring: Arc<Mutex<Keyring<H::Checks>>>,
+    keyring: Keyring<H::Checks>,
+    backlog: work::Backlog,
     /// Randomness that need not be secret.
     pub random: Random,
     /// The peers to dial first. A server that has given up its log adds the owner of the other log.
@@ -300,7 +301,7 @@ impl<H: Host> Endpoint<H> {
                 }
                 self.closed(driver, id, None);
             }
-            LoopEvent::Done(done) => self.feed(driver, Input::Done(done)),
+            LoopEvent::Worked(job, worked) => self.worked(driver, &job, worked),
             LoopEvent::AddressesSaved(result) => self.addresses_saved(result),
             LoopEvent::StatementsSaved(result) => self.statements_saved(driver, result),
             LoopEvent::Evidence(news) => self.evidence_news(driver, news),
@@ -363,10 +364,10 @@ impl<H: Host> Endpoint<H> {
     /// Carries out the machine's pending effects, and those that follow from them.
     pub fn run_effects(&mut self, driver: &mut dyn Driver<H>) {
         let mut done = VecDeque::new();
-        let mut last_record = LastRecord::default();
+        let mut last_forms = LastForms::default();
         loop {
             match driver.next_effect(self) {
-                Some(Effect::Send { to, bytes }) => self.send_message(&to, bytes, &mut last_record),
+                Some(Effect::Send { to, bytes }) => self.send_message(&to, bytes, &mut last_forms),
                 Some(Effect::Exchange { to, exchange }) => {
                     self.links.send_on_v2(&to, &Frame::Exchange((*exchange).clone()))
                 }
@@ -386,25 +387,6 @@ impl<H: Host> Endpoint<H> {
                 },
             }
         }
-    }
-
-    /// Returns the result of a quick job. A slow one runs on all threads, without holding the keyring's lock.
-    fn work(&self, job: Job) -> Option<Done> {
-        let begun = lock(&self.keyring).begin(&job, self.host.threads(), || self.host.entropy());
-        let shares = match begun {
-            Begun::Done(result) => return Some(result),
-            Begun::Shared(shares) => shares,
-        };
-        let (keyring, sender) = (Arc::clone(&self.keyring), self.inbox.sender.clone());
-        drop(H::Runtime::spawn(async move {
-            let working = shares.into_iter().map(|share| H::Runtime::spawn_blocking(move || share.work()));
-            let worked: Result<Vec<Worked>, _> = join_all(working).await.into_iter().collect();
-            if let Ok(worked) = worked {
-                let result = lock(&keyring).finish(&job, worked);
-                drop(sender.unbounded_send(LoopEvent::Done(result)));
-            }
-        }));
-        None
     }
 
     fn housekeep(&mut self, driver: &mut dyn Driver<H>, now: Time) {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use zipnet_core::wire::relay::RelayMessage;
-use zipnet_core::{wire, wire::compact};
+use zipnet_core::wire::{self, abridged, compact};
 
 use crate::consensus::codec;
 use crate::frame::Frame;
@@ -69,7 +69,7 @@ pub fn name(channel: Channel, message: &[u8]) -> &'static str {
         Channel::Protocol if compact::is_compact(message) => Some("record"),
         Channel::Protocol => match RelayMessage::decode(message) {
             Some(message) => message.ok().map(|message| message.name()),
-            None => wire::decode(message).ok().map(|message| wire::name(&message)),
+            None => abridged::name(message).or_else(|| Some(wire::name(&wire::decode(message).ok()?))),
         },
         Channel::Datagram => Some(GOSSIP),
     };

@@ -5,13 +5,13 @@
 //! depends: see [`Keyring::perform`] and section 10 of `docs/protocol.md`.
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::marker::PhantomData;
 
 use zeroize::Zeroizing;
 
+use self::pairs::Pairs;
 use crate::checks::{Check, Checks, Mixed, Mixture, Strict};
 use crate::crypto::key::{Identity, NodeSecret, PublicKey, RoundSecret, Signature};
 use crate::crypto::pad::{PadParty, PairKey, pair_key};
@@ -32,14 +32,9 @@ use crate::wire::message::{
 };
 use crate::wire::registry::ClientRegistry;
 
+mod pairs;
 mod round_keys;
 mod sealing;
-
-/// The capacity of the pair key cache: twice the largest client registry.
-const PAIRS_MAX: usize = 2 << 18;
-
-/// A pair key is wiped after this many partials or envelopes were made without it.
-const KEEP_ROUNDS: u64 = 16;
 
 /// The fewest clients that justify a thread of their own.
 const SHARE_MIN: usize = 256;
@@ -64,7 +59,7 @@ pub struct Keyring<C = Strict> {
     /// Present if the platform can attest this process. It signs every round key, and makes the countersignatures.
     boot: Option<BootKey>,
     round: Option<RoundKeys>,
-    /// The key that [`Job::PrepareKey`] made. It has no pair keys and no promise.
+    /// The key that [`Job::PrepareKey`] made. It has no promise, and only [`Job::Agree`] can use it.
     next: Option<RoundKeys>,
     keys: Random,
     slots: Random,
@@ -105,14 +100,6 @@ enum Given {
     Partial,
     /// The server has declared that it made no partial and never will.
     Disclaimer,
-}
-
-/// A cache of one group's pair keys by the other party, each with the number of the last job that used it.
-#[derive(Debug, Default)]
-struct Pairs {
-    group: GroupId,
-    keys: BTreeMap<PadParty, (PairKey, u64)>,
-    job: u64,
 }
 
 impl Keyring {
@@ -216,7 +203,8 @@ impl<C: Checks> Keyring<C> {
     /// Performs a cheap job at once, or splits an expensive one into at most `threads` shares.
     ///
     /// Shares do not borrow the keyring, so they can run in parallel. The caller passes all their results to
-    /// [`Keyring::finish`], in the same order.
+    /// [`Keyring::finish`], in the same order. It must finish one expensive job before it begins another with the same
+    /// [`Job::expensive_key`], or both may compute the same key agreements.
     #[must_use]
     #[expect(clippy::wildcard_enum_match_arm, reason = "`quick` matches every job")]
     pub fn begin(&mut self, job: &Job, threads: usize, entropy: impl FnOnce() -> [u8; 32]) -> Begun<C> {
@@ -239,7 +227,7 @@ impl<C: Checks> Keyring<C> {
                 if let Some(keys) = self.round.as_mut().filter(|_| starts_series) {
                     keys.first = Some((digest, Arc::clone(clients)));
                 }
-                let mixing = Some((header.params, digest));
+                let mixing = Some((header.params, digest, registry));
                 let listed = promised && self.is_listed(header);
                 let shares = listed.then(|| self.shares(*key_epoch, header.group, mixing, clients, threads));
                 let withheld = Done::Withheld { round: header.round, header: digest };
@@ -258,9 +246,10 @@ impl<C: Checks> Keyring<C> {
     #[expect(clippy::wildcard_enum_match_arm, reason = "`begin` makes shares of no other job")]
     pub fn finish(&mut self, job: &Job, worked: Vec<Worked>) -> Done {
         match job {
-            Job::Agree { .. } => {
+            Job::Agree { key_epoch, .. } => {
                 self.keep(worked);
-                Done::Agreed
+                let is_next = self.next.as_ref().is_some_and(|next| next.announced_by(*key_epoch));
+                if is_next { Done::NextKeyAgreed(*key_epoch) } else { Done::Agreed }
             }
             Job::MakePartial { key_epoch, header, aggregate, clients, .. } => {
                 let digest = header.digest();
@@ -522,22 +511,29 @@ impl<C: Checks> Keyring<C> {
             && header.servers.iter().any(|server| server.peer == me && Some(server.round_key) == key)
     }
 
-    /// Splits the work for these clients into at most `threads` shares. `None` if the round key is not that of `epoch`.
+    /// Splits the work for these clients into at most `threads` shares. `None` without a round key of `epoch`. The next
+    /// key serves only for agreements, without `mixing`.
     fn shares(
         &mut self,
         epoch: Epoch,
         group: GroupId,
-        mixing: Option<(RoundParams, Digest)>,
+        mixing: Option<(RoundParams, Digest, &ClientRegistry)>,
         clients: &[PadParty],
         threads: usize,
     ) -> Option<Vec<Share<C>>> {
         let me = self.peer();
-        let round = self.round.as_mut().filter(|keys| keys.announced_by(epoch))?;
+        let next = self.next.as_mut().filter(|_| mixing.is_none());
+        let round = self.round.iter_mut().chain(next).find(|keys| keys.announced_by(epoch))?;
+        let (mixing, registry) =
+            mixing.map(|(params, header, registry)| ((params, header), registry)).unzip();
         let own = end(&self.checks, PadParty { peer: me, round_key: round.public });
         let common =
             Arc::new(Common { secret: round.secret.clone(), public: round.public, own, group, mixing });
         let ends = clients.iter().map(|client| end(&self.checks, *client));
-        let known = round.pairs.known(group, ends, mixing.is_some());
+        let known = match registry {
+            Some(registry) => round.pairs.known(group, ends, registry),
+            None => round.pairs.unknown(group, ends),
+        };
         if C::OBSERVES && mixing.is_some() && self.checks.enforce(Check::PadEnds) {
             round.pairs.check_state_of_lookup(&known);
         }
@@ -559,7 +555,12 @@ impl<C: Checks> Keyring<C> {
         let mut mixed = Some(Vec::new());
         for worked in worked {
             let common = &worked.common;
-            let round = self.round.as_mut().filter(|round| round.public == common.public)?;
+            let round =
+                self.round.iter_mut().chain(&mut self.next).find(|keys| keys.public == common.public)?;
+            if C::OBSERVES && self.checks.enforce(Check::KeyDrawn) {
+                let repeated = worked.fresh.iter().filter(|(end, _)| round.pairs.has(end)).count();
+                assert!(repeated == 0, "{repeated} key agreements were computed twice");
+            }
             round.pairs.add(common.group, worked.fresh);
             if let (Some(mixed), Some(mix)) = (&mut mixed, worked.mix) {
                 mixed.push(mix);
@@ -575,7 +576,7 @@ impl<C: Checks> Keyring<C> {
         let Some(round) = self.round.as_ref().filter(|_| self.checks.enforce(Check::PromiseKept)) else {
             return;
         };
-        let is_cached = |party: &PadParty| round.pairs.keys.contains_key(&end(&self.checks, *party));
+        let is_cached = |party: &PadParty| round.pairs.has(&end(&self.checks, *party));
         assert!(parties.iter().all(is_cached), "a pair key in use is not cached");
     }
 }
@@ -682,128 +683,5 @@ impl<C: Checks> Share<C> {
             (body, heads.pads())
         });
         Worked { common, fresh, mix }
-    }
-}
-
-impl Pairs {
-    /// Starts a job. A different group empties the cache, and a job that `uses` keys for pads ages the entries.
-    fn turn(&mut self, group: GroupId, uses: bool) {
-        if self.group != group {
-            *self = Self { group, ..Self::default() };
-        }
-        if uses {
-            self.job = self.job.saturating_add(1);
-        }
-    }
-
-    fn wipe(&mut self) {
-        let job = self.job;
-        self.keys.retain(|_, (_, used)| job.saturating_sub(*used) < KEEP_ROUNDS);
-    }
-
-    /// Looks up each party's cached pair key, then wipes the stale entries. Sorted input takes a single pass.
-    fn known(
-        &mut self,
-        group: GroupId,
-        ends: impl Iterator<Item = PadParty>,
-        uses: bool,
-    ) -> Vec<(PadParty, Option<PairKey>)> {
-        self.turn(group, uses);
-        let job = self.job;
-        let take = |(pair, used): &mut (PairKey, u64)| {
-            *used = job;
-            pair.clone()
-        };
-        let ends: Vec<PadParty> = ends.collect();
-        let pairs: Vec<Option<PairKey>> = if ends.is_sorted() {
-            let mut keys = self.keys.iter_mut().peekable();
-            let find = |end| {
-                while keys.next_if(|(key, _)| *key < end).is_some() {}
-                keys.next_if(|(key, _)| *key == end).map(|(_, kept)| take(kept))
-            };
-            ends.iter().map(find).collect()
-        } else {
-            ends.iter().map(|end| self.keys.get_mut(end).map(take)).collect()
-        };
-        self.wipe();
-        ends.into_iter().zip(pairs).collect()
-    }
-
-    /// Asserts that a job has found every cached key that it needs, and that only those count as used.
-    fn check_state_of_lookup(&self, known: &[(PadParty, Option<PairKey>)]) {
-        let mut missed = known.iter().filter(|(_, pair)| pair.is_none());
-        assert!(missed.all(|(end, _)| !self.keys.contains_key(end)), "a cached pair key is derived again");
-        self.check_state(known.iter().filter(|(_, pair)| pair.is_some()).map(|(end, _)| *end));
-    }
-
-    /// Asserts that the last job has used the keys of exactly these parties, and that no stale key is left.
-    fn check_state(&self, parties: impl Iterator<Item = PadParty>) {
-        let age = |used: &u64| self.job.saturating_sub(*used);
-        assert!(self.keys.values().all(|(_, used)| age(used) < KEEP_ROUNDS), "a stale pair key is not wiped");
-        let used = self.keys.iter().filter(|(_, (_, used))| age(used) == 0).map(|(end, _)| *end);
-        assert!(used.eq(parties.collect::<BTreeSet<_>>()), "the age of a pair key is wrong");
-    }
-
-    /// Caches pair keys that a share derived.
-    fn add(&mut self, group: GroupId, fresh: Vec<(PadParty, PairKey)>) {
-        if self.group == group {
-            let job = self.job;
-            self.keys.extend(fresh.into_iter().map(|(end, pair)| (end, (pair, job))));
-            // Entries age only when a partial is made, so clients that keep changing keys could otherwise exhaust the
-            // memory. An evicted key is derived again when it is needed.
-            while self.keys.len() > PAIRS_MAX {
-                self.keys.pop_first();
-            }
-        }
-    }
-
-    /// Returns each party's pair key in order, deriving the missing ones, then wipes the stale entries. `None` if a
-    /// party's round key has small order.
-    fn with(
-        &mut self,
-        secret: &RoundSecret,
-        group: GroupId,
-        ends: impl Iterator<Item = PadParty>,
-        derive: impl Fn(&[u8; 32], &PadParty) -> PairKey,
-    ) -> Option<Vec<PairKey>> {
-        self.turn(group, true);
-        let job = self.job;
-        let mut pairs = Vec::with_capacity(ends.size_hint().0);
-        for end in ends {
-            if let Some((pair, used)) = self.keys.get_mut(&end) {
-                *used = job;
-                pairs.push(pair.clone());
-            } else {
-                let pair = derive(&*secret.agree(&end.round_key)?, &end);
-                self.keys.insert(end, (pair.clone(), job));
-                pairs.push(pair);
-            }
-        }
-        self.wipe();
-        Some(pairs)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn clients_that_come_with_new_keys_without_end_fill_no_memory() {
-        let end = |number: u64| {
-            let mut peer = PeerId::default();
-            peer.0[..8].copy_from_slice(&number.to_be_bytes());
-            PadParty { peer, round_key: PublicKey([9; 32]) }
-        };
-        let me = PadParty { peer: PeerId([1; 32]), round_key: PublicKey([8; 32]) };
-        let pair = pair_key(&[7; 32], &end(0), &me, &GroupId::default());
-        let mut pairs = Pairs::default();
-        let batch = u64::try_from(PAIRS_MAX / 4).expect("few");
-        for turn in 0..9 {
-            let fresh = (0..batch).map(|number| (end(turn * batch + number), pair.clone()));
-            pairs.add(GroupId::default(), fresh.collect());
-            assert!(pairs.keys.len() <= PAIRS_MAX, "in turn {turn}");
-        }
-        assert!(pairs.keys.contains_key(&end(9 * batch - 1)), "the newest are there");
     }
 }

@@ -298,7 +298,7 @@ pub enum Job {
     },
     /// Server: derives pair keys with clients before a round needs them. This job is expensive.
     Agree {
-        /// The epoch of this server's current bundle.
+        /// The epoch of this server's current bundle, or of its next one.
         key_epoch: Epoch,
         /// The clients that were added to the registry.
         clients: Arc<[PadParty]>,
@@ -447,6 +447,18 @@ pub enum Job {
     },
 }
 
+impl Job {
+    /// The epoch of the round key that an expensive job uses. `None` for a cheap job.
+    #[must_use]
+    pub const fn expensive_key(&self) -> Option<Epoch> {
+        if let Self::Agree { key_epoch, .. } | Self::MakePartial { key_epoch, .. } = self {
+            Some(*key_epoch)
+        } else {
+            None
+        }
+    }
+}
+
 /// The result of a [`Job`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Done {
@@ -464,6 +476,8 @@ pub enum Done {
     HeaderSigned(HeaderSignature),
     /// [`Job::Agree`] is complete.
     Agreed,
+    /// [`Job::Agree`] is complete for the next key, which has this epoch.
+    NextKeyAgreed(Epoch),
     /// The partial from [`Job::MakePartial`].
     PartialMade(Box<Partial>),
     /// The signature from [`Job::SignRecord`].

@@ -13,6 +13,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use self::agreements::Agreements;
 use self::allow_list::AllowList;
 use self::countersigning::Countersigning;
 use self::divergence::Divergence;
@@ -41,6 +42,7 @@ use crate::wire::message::{
 };
 use crate::wire::registry::ClientRegistry;
 
+mod agreements;
 mod allow_list;
 mod countersigning;
 mod divergence;
@@ -253,8 +255,8 @@ pub struct Server<C> {
     own_opening: Option<Digest>,
     /// The bundle of this process's current round key, once made.
     bundle: Option<Bundle>,
-    /// The epoch of the round key, and the registry for whose clients key agreement was last requested.
-    agreed: Option<(Epoch, ClientRegistry)>,
+    /// Those of the current round key.
+    agreements: Agreements,
     rekeying: Rekeying,
     held: HeldRegistrations,
     promises: Promises,
@@ -361,7 +363,7 @@ impl<C: Checks> Server<C> {
             divergence: Divergence::default(),
             own_opening: None,
             bundle: None,
-            agreed: None,
+            agreements: Agreements::default(),
             rekeying: Rekeying::default(),
             held: HeldRegistrations::default(),
             promises: Promises::default(),
@@ -746,6 +748,7 @@ impl<C: Checks> Server<C> {
             Done::Agreed | Done::Countersigned(None) | Done::KeyActivated | Done::FloorSet => {}
             Done::Countersigned(Some(own)) => self.countersigned(own, out),
             Done::KeyPrepared(bundle) => self.key_prepared(bundle, out),
+            Done::NextKeyAgreed(epoch) => self.next_key_agreed(epoch, out),
             Done::BundleMade(bundle) => {
                 if bundle.boot.is_some() {
                     self.countersigning.get_or_insert_default();

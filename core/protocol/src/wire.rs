@@ -13,6 +13,7 @@
 //! The kind is postcard's variant index, which takes one byte below 128. [`kind`] and [`command_kind`] pin these
 //! numbers, so reordering the variants breaks a test instead of the network.
 
+pub mod abridged;
 pub mod broadcast;
 pub mod compact;
 pub mod message;

@@ -1,5 +1,6 @@
 //! Tests of keys, pads, layouts, signatures and encodings through the public API.
 
+pub(crate) mod abridged;
 mod algebra;
 mod bitmaps;
 pub(crate) mod coded;

@@ -11,16 +11,20 @@ use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::types::id::{Counter, Digest, Epoch, PeerId, Round};
 use zipnet_core::types::refused::Refused;
 use zipnet_core::wire;
+use zipnet_core::wire::abridged::{self, Rosters};
 use zipnet_core::wire::compact;
 use zipnet_core::wire::message::{ClientRefusal, Command, Message};
 use zipnet_core::wire::relay::{Assignment, RegistryChange, RelayMessage, Sum};
 
 use crate::Verdict;
-use crate::memory::bounded;
+use crate::memory::{bounded, bounded_besides};
 use crate::network::{self, peer};
 
 /// Asserts that an accepted message is canonical, and that verifying it never panics.
 pub(crate) fn message(bytes: &[u8]) -> Verdict {
+    if abridged::name(bytes).is_some() {
+        return abridged_message(bytes);
+    }
     if compact::is_compact(bytes) {
         return compact_record(bytes);
     }
@@ -47,6 +51,14 @@ fn compact_record(bytes: &[u8]) -> Verdict {
     let Ok(record) = bounded(bytes, || compact::expand(&params, bytes)) else { return Verdict::Refused };
     assert_eq!(compact::compress(&params, &record).as_deref(), Some(bytes), "a record has two compact forms");
     message(&record)
+}
+
+/// A few bytes can stand for a whole bitmap of each server, which is then held in up to four copies.
+fn abridged_message(bytes: &[u8]) -> Verdict {
+    let params = RoundParams::new(10, 2, 1).expect("the tag is shorter than a slot");
+    let bitmaps = 4 * wire::SERVERS_MAX * (wire::registry::CLIENTS_MAX as usize / 8);
+    let restored = bounded_besides(bitmaps, bytes, || Rosters::default().restore(&params, bytes));
+    restored.map_or(Verdict::Refused, |restored| message(&restored))
 }
 
 fn relay_message(message: &RelayMessage, bytes: &[u8]) -> Verdict {
@@ -161,7 +173,15 @@ pub(crate) fn message_seeds() -> Vec<(String, Vec<u8>)> {
     let vectors = published("wire.json", "message").into_iter().enumerate();
     let vectors = vectors.map(|(place, bytes)| (format!("vector-{place}"), bytes));
     let compact = published("compact.json", "compact").into_iter().map(|bytes| ("compact".to_owned(), bytes));
-    seeds.chain(vectors).chain(compact).chain([cut(&wire::encode(&Message::RegistryWanted))]).collect()
+    let abridged = published("abridged.json", "first")
+        .into_iter()
+        .map(|bytes| (format!("abridged-{}", bytes[1]), bytes));
+    seeds
+        .chain(vectors)
+        .chain(compact)
+        .chain(abridged)
+        .chain([cut(&wire::encode(&Message::RegistryWanted))])
+        .collect()
 }
 
 /// The values of one field in a file of test vectors.

@@ -134,11 +134,12 @@ impl Connection for SeenConnection {
     }
 
     async fn receive(&self) -> Result<(Channel, Bytes), LinkError> {
-        // The watch reads full records, so requests for compact ones are dropped.
-        let compact = (Channel::Control, Bytes::from(Frame::CompactRecordsWanted.encode()));
+        // The watch reads full messages, so requests for shorter forms are dropped.
+        let requests = [Frame::CompactRecordsWanted, Frame::AbridgedWanted]
+            .map(|frame| (Channel::Control, Bytes::from(frame.encode())));
         loop {
             let received = self.real.receive().await?;
-            if received != compact {
+            if !requests.contains(&received) {
                 return Ok(received);
             }
         }

@@ -19,7 +19,7 @@
 //! - `key_scan`: round keys that can be recovered from a disk
 //! - `submissions`: the messages of workloads
 //! - `answers`: what clients tell the steps that publish, which a silent run replays
-//! - `expanding`: compact records, for adversaries
+//! - `expanding`: shortened messages, for adversaries
 //! - `readers`, `archive`: the applications of readers, and an archive's folder and web server
 //! - `migration`: a start from state format 1
 //! - `checkpoints`: what members send to the witnesses of their audit logs

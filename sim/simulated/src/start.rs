@@ -241,7 +241,7 @@ impl Machines {
         let behind = Arc::new(Observed { collector, node, liar, inner: behind });
         let params = self.get(node).build.params;
         let behind: Arc<dyn Tap> =
-            if self.compact_records { Arc::new(Expanding { params, inner: behind }) } else { behind };
+            if self.compact_records { Arc::new(Expanding::new(params, behind)) } else { behind };
         match (leaking, self.cast.get(node).role) {
             (Some(leaking), _) => leaking,
             (None, Role::Server) => {

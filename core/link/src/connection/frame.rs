@@ -17,6 +17,7 @@
 //! | peers-wanted, peers, members, reach, quotes-wanted, quote, checkpoint, vitals | | | | | | read |
 //! | countersignatures, countersignatures-wanted, statements-known, statement | | | | | | read |
 //! | compact-records-wanted, relay-wanted, relay-offered, lists, statement-digests | | | | | | read |
+//! | abridged-wanted | | | | | | read |
 //!
 //! A welcome is sent only once, so it is also read while this end is still verifying the peer's evidence or choosing
 //! between two connections. In the second case the peer may already use the connection, and ping this node over it. A
@@ -147,6 +148,9 @@ pub enum Frame {
     /// The operator, sequence number and digest of each statement that the sender has in force, at most twice
     /// [`OPERATORS_MAX`]. The receiver answers with its other ones of the same numbers. Only on `zipnet/2`.
     StatementDigests(BTreeSet<(PeerId, u64, Digest)>),
+    /// The sender accepts [abridged messages](zipnet_core::wire::abridged) on this link, and knows no roster. Only on
+    /// `zipnet/2`.
+    AbridgedWanted,
 }
 
 /// Which allow-lists a node has.
@@ -298,6 +302,7 @@ const RELAY_WANTED: u8 = 20;
 const RELAY_OFFERED: u8 = 21;
 const LISTS: u8 = 22;
 const STATEMENT_DIGESTS: u8 = 23;
+const ABRIDGED_WANTED: u8 = 24;
 
 impl Frame {
     /// As many [`Frame::Peers`] as these entries need.
@@ -331,6 +336,7 @@ impl Frame {
             Self::Statement(statement) => body(STATEMENT, statement),
             Self::Welcome => body(WELCOME, &()),
             Self::CompactRecordsWanted => body(COMPACT_RECORDS_WANTED, &()),
+            Self::AbridgedWanted => body(ABRIDGED_WANTED, &()),
             Self::Lists(lists) => body(LISTS, lists),
             Self::StatementDigests(digests) => body(STATEMENT_DIGESTS, digests),
             Self::Members { log, index, voters } => body(MEMBERS, &(log, index, voters)),
@@ -402,6 +408,7 @@ impl Frame {
             STATEMENTS_KNOWN if link > LinkVersion::V1 => Self::StatementsKnown(fields(rest, link)?),
             STATEMENT if link > LinkVersion::V1 => Self::Statement(Box::new(fields(rest, link)?)),
             COMPACT_RECORDS_WANTED if link > LinkVersion::V1 => Self::CompactRecordsWanted,
+            ABRIDGED_WANTED if link > LinkVersion::V1 => Self::AbridgedWanted,
             RELAY_WANTED if link > LinkVersion::V1 => {
                 fields(rest, link).map(|()| Self::Exchange(Exchange::RelayWanted))?
             }
@@ -423,6 +430,7 @@ impl Frame {
             Self::HelloRefused { .. } => "hello-refused",
             Self::Welcome => "welcome",
             Self::CompactRecordsWanted => "compact-records-wanted",
+            Self::AbridgedWanted => "abridged-wanted",
             Self::Lists(_) => "lists",
             Self::Ping { .. } => "ping",
             Self::Pong { .. } => "pong",
@@ -462,6 +470,7 @@ impl Frame {
             | Self::Checkpoint { .. }
             | Self::Vitals(_)
             | Self::CompactRecordsWanted
+            | Self::AbridgedWanted
             | Self::Lists(_)
             | Self::Exchange(_)
             | Self::StatementsKnown(_)
@@ -493,6 +502,7 @@ impl Frame {
             | Self::HelloRefused { .. }
             | Self::Welcome
             | Self::CompactRecordsWanted
+            | Self::AbridgedWanted
             | Self::Lists(_)
             | Self::Ping { .. }
             | Self::Pong { .. }

@@ -7,6 +7,7 @@ use futures_channel::mpsc;
 use futures_util::SinkExt;
 use zipnet_core::machine::Input;
 use zipnet_core::types::id::{PeerId, RaftId, Role};
+use zipnet_core::wire::abridged::Rosters;
 
 use super::Endpoint;
 use super::inbox::LoopEvent;
@@ -85,9 +86,12 @@ impl<H: Host> Endpoint<H> {
             Channel::Protocol if self.is_read_only(id) && !is_readers_message(&message) => {
                 self.refuse_as_client(driver, id, peer);
             }
-            Channel::Protocol if self.reader_awaits_statements() => {}
             Channel::Protocol => {
-                self.feed(driver, Input::Received { from: peer, bytes: self.expand_record(id, message) })
+                // Later messages may depend on the roster of one that is dropped.
+                let bytes = self.restore_message(id, message);
+                if !self.reader_awaits_statements() {
+                    self.feed(driver, Input::Received { from: peer, bytes });
+                }
             }
             Channel::Datagram if role == Role::Client => self.rejected("gossip", "wrong-role", peer),
             // Not counted as a rejection: an aggregator that is not approved yet may be honest.
@@ -150,7 +154,12 @@ impl<H: Host> Endpoint<H> {
             }
             Frame::CompactRecordsWanted => {
                 if let Some(entry) = self.links.get_mut(id) {
-                    entry.wants_compact_records = true;
+                    entry.forms.wants_compact_records = true;
+                }
+            }
+            Frame::AbridgedWanted => {
+                if let Some(entry) = self.links.get_mut(id) {
+                    entry.forms.sent = Some(Rosters::default());
                 }
             }
             Frame::Lists(lists) => {

@@ -378,7 +378,7 @@ impl<H: Host> Endpoint<H> {
             self.links.send(id, &Frame::PeersWanted { have: self.book.digest() });
         }
         self.request_statements(&peer);
-        self.request_compact_records(id);
+        self.request_shorter_forms(id);
         self.announce_lists(id, role);
         driver.linked(self, id, peer, role);
         self.feed(driver, Input::Linked { peer, role });

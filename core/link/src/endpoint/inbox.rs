@@ -10,7 +10,8 @@ use bytes::Bytes;
 use futures_channel::mpsc;
 use futures_util::{Stream, StreamExt as _};
 use openraft_rt::AsyncRuntime;
-use zipnet_core::machine::Done;
+use zipnet_core::keyring::Worked;
+use zipnet_core::machine::Job;
 
 use super::evidence::News;
 use crate::connection::admit::ConnectionId;
@@ -19,6 +20,7 @@ use crate::host::{Conn, Host, lock};
 
 /// An input of the event loop.
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "few events are queued at a time")]
 pub(super) enum LoopEvent<N> {
     /// Another node opened a connection.
     Accepted(N),
@@ -28,8 +30,8 @@ pub(super) enum LoopEvent<N> {
     Received { id: ConnectionId, channel: Channel, message: Bytes },
     /// A connection broke or was closed.
     Closed(ConnectionId, LinkError),
-    /// The keyring finished a job.
-    Done(Done),
+    /// All shares of a keyring's job are computed.
+    Worked(Box<Job>, Vec<Worked>),
     /// A write of the address book finished.
     AddressesSaved(io::Result<()>),
     /// A write of the operators' statements finished.

@@ -13,6 +13,7 @@ use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::{LogId, PeerId, Role};
 use zipnet_core::types::time::Time;
 
+use super::records::Forms;
 use crate::connection::admit::evidence::{Judged, Question};
 use crate::connection::admit::{Admitted, ConnectionId, Heard};
 use crate::connection::frame::{Farewell, Frame, Hello, Lists, Stage};
@@ -37,8 +38,7 @@ pub struct Entry<N> {
     pub quote: Option<Arc<[u8]>>,
     /// The peer's round parameters, if its hello was refused for them.
     pub(super) other_params: Option<RoundParams>,
-    /// Whether the peer has sent [`Frame::CompactRecordsWanted`].
-    pub(super) wants_compact_records: bool,
+    pub(super) forms: Forms,
     /// The allow-lists that the peer claims to have.
     pub(super) lists: Lists,
     progress: Progress,
@@ -247,7 +247,7 @@ impl<N: Connection> Links<N> {
                 farewell: None,
                 quote: None,
                 other_params: None,
-                wants_compact_records: false,
+                forms: Forms::default(),
                 lists: Lists::default(),
                 progress: Progress::Fresh,
                 welcomed: false,
@@ -268,6 +268,10 @@ impl<N: Connection> Links<N> {
     /// The link with a peer.
     pub fn link(&self, peer: &PeerId) -> Option<&Entry<N>> {
         self.entries.get(self.links.get(peer)?)
+    }
+
+    pub(super) fn link_mut(&mut self, peer: &PeerId) -> Option<&mut Entry<N>> {
+        self.entries.get_mut(self.links.get(peer)?)
     }
 
     /// Whether there is a link with this peer.

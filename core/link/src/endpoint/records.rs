@@ -1,62 +1,98 @@
-//! Sends protocol messages, and uses [compact records](zipnet_core::wire::compact) on the links that have asked for
-//! them.
+//! Sends protocol messages in the shortest form that a link has asked for, and restores those that arrive. The forms are
+//! [abridged messages](abridged) and, for peers that do not have those, [compact records](compact).
 
 use std::sync::Arc;
 
 use bytes::Bytes;
+use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::{PeerId, Role};
+use zipnet_core::wire::abridged::{self, Abridged, Rosters};
 use zipnet_core::wire::compact;
 
 use super::Endpoint;
 use crate::connection::admit::ConnectionId;
 use crate::connection::frame::Frame;
 use crate::connection::transport::{Channel, Connection, LinkVersion};
-use crate::host::{Conn, Host};
+use crate::host::Host;
 
-/// Caches the shortest form of the last record. A record is sent to all clients in a row, so it is compressed once.
+/// The forms that the two ends of a link have asked for.
 #[derive(Debug, Default)]
-pub(super) struct LastRecord(Option<(Arc<[u8]>, Bytes)>);
+pub(super) struct Forms {
+    /// Whether the peer has sent [`Frame::CompactRecordsWanted`].
+    pub(super) wants_compact_records: bool,
+    /// Set once the peer has sent [`Frame::AbridgedWanted`].
+    pub(super) sent: Option<Rosters>,
+    /// Set once this node has asked for shorter forms.
+    received: Option<Rosters>,
+}
 
-impl<H: Host> Endpoint<H> {
-    fn wants_compact_records(&self, connection: &Conn<H>) -> bool {
-        self.own.role == Role::Client
-            && self.own.params.code().is_none()
-            && connection.version() >= LinkVersion::V2
-            && connection.allows_compression()
+/// Caches the forms of the last message. It is sent to all clients in a row, so each form is computed once.
+#[derive(Debug, Default)]
+pub(super) struct LastForms {
+    abridged: Option<Abridged>,
+    compact: Option<(Arc<[u8]>, Option<Bytes>)>,
+}
+
+impl LastForms {
+    fn abridge(&mut self, params: &RoundParams, message: &[u8], sent: &mut Rosters) -> Option<Vec<u8>> {
+        let cached = self.abridged.as_ref().and_then(|abridged| sent.send(abridged, message));
+        cached.or_else(|| sent.send(self.abridged.insert(Abridged::new(params, message)?), message))
     }
 
-    /// Asks the peer of a new link for compact records. A release that does not have them skips the frame.
-    pub(super) fn request_compact_records(&self, id: ConnectionId) {
-        if self.links.get(id).is_some_and(|entry| self.wants_compact_records(&entry.connection)) {
-            self.links.send(id, &Frame::CompactRecordsWanted);
+    fn compress(&mut self, params: &RoundParams, record: &Arc<[u8]>) -> Option<Bytes> {
+        self.compact.take_if(|(last, _)| !Arc::ptr_eq(last, record));
+        let (_, compact) = self.compact.get_or_insert_with(|| {
+            let compact = compact::compress(params, record).filter(|it| it.len() < record.len());
+            (Arc::clone(record), compact.map(Bytes::from))
+        });
+        compact.clone()
+    }
+}
+
+impl<H: Host> Endpoint<H> {
+    /// A client or reader asks the peer of a new link for shorter forms. A release that lacks one skips its frame.
+    pub(super) fn request_shorter_forms(&mut self, id: ConnectionId) {
+        let Some(entry) = self.links.get_mut(id).filter(|_| self.own.role == Role::Client) else { return };
+        if entry.connection.version() >= LinkVersion::V2 && entry.connection.allows_compression() {
+            entry.forms.received = Some(Rosters::default());
+            if self.own.params.code().is_none() {
+                self.links.send(id, &Frame::CompactRecordsWanted);
+            }
+            self.links.send(id, &Frame::AbridgedWanted);
         }
     }
 
     /// Sends a message of the machine. Delivery is best effort: the machine retries.
-    pub(super) fn send_message(&self, to: &PeerId, message: Arc<[u8]>, last: &mut LastRecord) {
-        let Some(entry) = self.links.link(to) else { return };
-        let bytes = if entry.wants_compact_records && compact::is_record(&message) {
-            last.0.take_if(|(record, _)| !Arc::ptr_eq(record, &message));
-            let (_, shortest) = last.0.get_or_insert_with(|| {
-                let compact =
-                    compact::compress(&self.own.params, &message).filter(|it| it.len() < message.len());
-                (Arc::clone(&message), compact.map_or_else(|| Bytes::from_owner(message), Bytes::from))
-            });
-            shortest.clone()
-        } else {
-            Bytes::from_owner(message)
+    pub(super) fn send_message(&mut self, to: &PeerId, message: Arc<[u8]>, last: &mut LastForms) {
+        let Some(entry) = self.links.link_mut(to) else { return };
+        let (params, forms) = (&self.own.params, &mut entry.forms);
+        let shorter = match &mut forms.sent {
+            Some(sent) => last.abridge(params, &message, sent).map(Bytes::from),
+            None if forms.wants_compact_records && compact::is_record(&message) => {
+                last.compress(params, &message)
+            }
+            None => None,
         };
-        entry.connection.send(Channel::Protocol, bytes).unwrap_or_default();
+        let bytes = shorter.unwrap_or_else(|| Bytes::from_owner(message));
+        if let (Err(_), Some(sent)) = (entry.connection.send(Channel::Protocol, bytes), &mut forms.sent) {
+            // The lost message may have had a roster.
+            *sent = Rosters::default();
+        }
     }
 
-    /// Restores a compact record. One that is malformed or unrequested stays as it is, and the machine rejects it.
-    pub(super) fn expand_record(&self, id: ConnectionId, message: Bytes) -> Bytes {
-        let is_requested = compact::is_compact(&message)
-            && self.links.get(id).is_some_and(|entry| self.wants_compact_records(&entry.connection));
-        if is_requested {
-            compact::expand(&self.own.params, &message).map_or(message, Bytes::from)
-        } else {
-            message
+    /// Restores the full form. A message that is malformed or unrequested stays as it is, and the machine rejects it.
+    pub(super) fn restore_message(&mut self, id: ConnectionId, message: Bytes) -> Bytes {
+        let Some(received) = self.links.get_mut(id).and_then(|entry| entry.forms.received.as_mut()) else {
+            return message;
+        };
+        if abridged::name(&message).is_none() {
+            return compact::expand(&self.own.params, &message).map_or(message, Bytes::from);
         }
+        let restored = received.restore(&self.own.params, &message);
+        if restored.is_err() {
+            // The peer then sends its rosters again.
+            self.links.send(id, &Frame::AbridgedWanted);
+        }
+        restored.map_or(message, Bytes::from_owner)
     }
 }

@@ -2,7 +2,7 @@
 //! queue.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_channel::mpsc;
@@ -184,7 +184,8 @@ impl<H: Host> Startup<H> {
             config,
             own,
             identity,
-            keyring: Arc::new(Mutex::new(keyring)),
+            keyring,
+            backlog: BTreeMap::new(),
             random,
             bootstrap,
             uplinks: Vec::new(),

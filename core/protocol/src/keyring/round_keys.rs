@@ -1,7 +1,7 @@
 //! Generates, announces and replaces a node's round keys.
 //!
 //! Besides its current key, a keyring may hold a *next* one, so that the node can keep working while it announces that
-//! one. No job can use the next key before [`Job::ActivateKey`](crate::machine::Job::ActivateKey) has wiped the other.
+//! one. No pad or promise uses the next key before [`Job::ActivateKey`](crate::machine::Job::ActivateKey) has wiped the other.
 
 use zeroize::Zeroizing;
 
@@ -32,12 +32,13 @@ impl<C: Checks> Keyring<C> {
 
     /// Replaces the current key by the next one, if that was prepared under `epoch`.
     pub(super) fn activate_key(&mut self, epoch: Epoch) {
-        if let Some(next) = self.next.as_ref().filter(|next| next.announced_by(epoch)) {
+        if let Some(next) = self.next.as_mut().filter(|next| next.announced_by(epoch)) {
             // The promise has no secret. It stays for the record of a round that has this server's partial already.
             let promise = self.round.as_mut().and_then(|keys| keys.promise.take());
+            let pairs = core::mem::take(&mut next.pairs);
             // A move would leave a copy of the secret behind. The assignment wipes it in place.
             self.round =
-                Some(RoundKeys { promise, ..RoundKeys::new(next.secret.clone(), next.public, epoch) });
+                Some(RoundKeys { promise, pairs, ..RoundKeys::new(next.secret.clone(), next.public, epoch) });
             self.next = None;
         }
     }

@@ -1,11 +1,13 @@
 //! Replaces a server's round key, and with it the participant floor in its bundle, without losing a round.
 //!
-//! The server prepares the next key, and keeps signing with the current one until it applies its own registration. A
+//! The server prepares the next key, and completes its key agreements with the registered clients before it signs the
+//! registration. It keeps signing with the current key until it applies that registration. A
 //! registration abandons a round that lacks the server's partial, so it is sent right behind a partial, or at a time
 //! when no opening can overtake it. It also ends a series, which `held_registrations` prevents.
 
 use alloc::boxed::Box;
 
+use super::agreements::Agreements;
 use super::{ANSWER, Server};
 use crate::checks::{Check, Checks};
 use crate::committee::OpenRound;
@@ -28,10 +30,13 @@ pub(super) struct Rekeying {
 }
 
 /// The key of the epoch [`Rekeying::prepared`], and the parts of its registration that the keyring has returned.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct NextKey {
     made: Time,
     bundle: Option<Bundle>,
+    agreements: Agreements,
+    /// Whether its agreements with the clients of the time of its creation are complete.
+    is_agreed: bool,
     announcement: Option<Announcement>,
     /// The earliest time at which the registration is sent again without a partial.
     resend_at: Time,
@@ -50,7 +55,7 @@ impl<C: Checks> Server<C> {
         } else if is_due && self.overlaps_keys() && self.rekeying.next.is_none() {
             let current = self.bundle.as_ref().map(|bundle| bundle.epoch).unwrap_or_default();
             let epoch = self.begin_key(current, out);
-            let next = NextKey { made: self.now, bundle: None, announcement: None, resend_at: self.now };
+            let next = NextKey { made: self.now, resend_at: self.now, ..NextKey::default() };
             (self.rekeying.prepared, self.rekeying.next) = (epoch, Some(Box::new(next)));
             out.push(Effect::Work(Job::PrepareKey { epoch }));
         } else if self.registers_at() <= self.now
@@ -92,16 +97,36 @@ impl<C: Checks> Server<C> {
             lifetime = lifetime.saturating_sub(step.saturating_mul(bundle.round_key.0[0].into()));
         }
         self.rekeying.current = Some((self.now, self.now.after(lifetime)));
-        self.bundle = Some(bundle);
+        (self.bundle, self.agreements) = (Some(bundle), Agreements::default());
     }
 
-    /// Takes the next key's bundle, unless that key was wiped meanwhile, and has its registration signed.
+    /// Takes the next key's bundle, unless that key was wiped meanwhile, and starts its key agreements.
     pub(super) fn key_prepared(&mut self, bundle: Bundle, out: &mut Outbox) {
         let epoch = bundle.epoch;
         let Some(next) = self.rekeying.next.as_mut().filter(|_| epoch == self.rekeying.prepared) else {
             return;
         };
         next.bundle = Some(bundle);
+        if !next.agreements.request(epoch, self.committee.clients(), out) {
+            self.next_key_agreed(epoch, out);
+        }
+    }
+
+    /// Keeps the agreements of both round keys up to date with the client registry.
+    pub(super) fn agree(&mut self, out: &mut Outbox) {
+        let Some(bundle) = self.bundle.as_ref().filter(|_| self.caught_up) else { return };
+        self.agreements.request(bundle.epoch, self.committee.clients(), out);
+        if let Some(next) = self.rekeying.next.as_mut().filter(|next| next.bundle.is_some()) {
+            next.agreements.request(self.rekeying.prepared, self.committee.clients(), out);
+        }
+    }
+
+    /// Has the next key's registration signed after its first agreements. Waiting for later ones too would let
+    /// clients that keep registering delay it.
+    pub(super) fn next_key_agreed(&mut self, epoch: Epoch, out: &mut Outbox) {
+        let is_first = |next: &&mut NextKey| !next.is_agreed && epoch == self.rekeying.prepared;
+        let Some(next) = self.rekeying.next.as_deref_mut().filter(is_first) else { return };
+        next.is_agreed = true;
         if let (Some(log), Some(entry)) =
             (self.committee.log(), self.committee.servers().get(&self.config.me))
         {
@@ -137,7 +162,7 @@ impl<C: Checks> Server<C> {
         if let Some(next) = self.rekeying.next.take_if(|next| next.bundle.as_ref() == Some(&entry.bundle)) {
             out.push(Effect::Work(Job::ActivateKey { epoch: entry.bundle.epoch }));
             self.rekeying.current = Some((next.made, next.made.after(self.config.rekey_after)));
-            self.bundle = next.bundle;
+            (self.bundle, self.agreements) = (next.bundle, next.agreements);
         }
     }
 

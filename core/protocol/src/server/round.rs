@@ -1,7 +1,6 @@
 //! A server's part in a round: it validates and signs the header and contributes its partial. The leader also decides
 //! when to open or abandon a round, and chooses its roster.
 
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -169,7 +168,11 @@ impl<C: Checks> Server<C> {
             while judged.next_if(|(known, _)| *known < client).is_some() {}
             judged.next_if(|(known, _)| *known == client).map(|(_, admitted)| *admitted)
         };
-        clients.bundles().iter().map(PadParty::from).filter(|client| is(verdict(client))).collect()
+        clients
+            .iter()
+            .map(|(_, client)| PadParty::from(client))
+            .filter(|client| is(verdict(client)))
+            .collect()
     }
 
     /// Whether a round allows fewer participants than this server's present floor. A repeat has those of its first round.
@@ -214,27 +217,6 @@ impl<C: Checks> Server<C> {
                 out.push(Effect::Work(Job::SignHeader { key_epoch, log, round, header, refused }));
                 self.countersign(Request::Header(header), out);
             }
-        }
-    }
-
-    /// Requests key agreement with added clients, or with all clients after a key change. An agreement costs as much as
-    /// many pads, so it is done ahead of time instead of delaying a partial.
-    pub(super) fn agree(&mut self, out: &mut Outbox) {
-        let Some(bundle) = self.bundle.as_ref().filter(|_| self.caught_up) else { return };
-        let (key_epoch, clients) = (bundle.epoch, self.committee.clients());
-        let known = self.agreed.as_ref().filter(|(epoch, _)| *epoch == key_epoch).map(|(_, clients)| clients);
-        if known == Some(clients) {
-            return;
-        }
-        let mut before = known.into_iter().flat_map(ClientRegistry::bundles).map(PadParty::from).peekable();
-        let is_new = |client: &PadParty| {
-            while before.next_if(|known| known.peer < client.peer).is_some() {}
-            before.peek() != Some(client)
-        };
-        let fresh: Arc<[PadParty]> = clients.bundles().iter().map(PadParty::from).filter(is_new).collect();
-        self.agreed = Some((key_epoch, clients.clone()));
-        if !fresh.is_empty() {
-            out.push(Effect::Work(Job::Agree { key_epoch, clients: fresh }));
         }
     }
 

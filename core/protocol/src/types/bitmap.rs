@@ -94,6 +94,18 @@ impl Bitmap {
         })
     }
 
+    /// The set of all other places.
+    #[must_use]
+    pub fn complement(&self) -> Self {
+        let mut bytes = Vec::from_iter(self.bytes.iter().map(|byte| !byte));
+        bytes.resize(bytes_for(self.len), u8::MAX);
+        if let (used @ 1.., Some(last)) = (self.len % 8, bytes.last_mut()) {
+            *last &= !(u8::MAX << used);
+        }
+        while bytes.pop_if(|byte| *byte == 0).is_some() {}
+        Self { len: self.len, bytes }
+    }
+
     /// Adds the set places of another bitmap.
     ///
     /// # Panics

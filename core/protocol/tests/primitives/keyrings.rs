@@ -496,6 +496,33 @@ fn keys_that_were_agreed_on_ahead_are_not_agreed_on_in_a_round() {
 }
 
 #[test]
+fn the_next_key_keeps_its_agreements_and_makes_no_partial_before_it_is_current() {
+    let (mut server, header, clients) = crowd(3);
+    let (epoch, agree) = (Epoch(2), Job::Agree { key_epoch: Epoch(2), clients: Arc::clone(&clients) });
+    assert!(matches!(server.perform(&Job::PrepareKey { epoch }, || [7; 32]), Done::KeyPrepared(_)));
+    assert_eq!(server.perform(&agree, || [0; 32]), Done::NextKeyAgreed(epoch));
+    assert_eq!(server.perform(&partial_job(2, &header, &clients), || [0; 32]), withheld(&header));
+    assert_eq!(server.perform(&Job::ActivateKey { epoch }, || [0; 32]), Done::KeyActivated);
+    assert_eq!(begun(&mut server, &agree, 1)[0].missing(), 0);
+}
+
+#[test]
+fn an_absent_client_keeps_its_pair_key_only_while_it_is_registered() {
+    let (mut server, mut header, strangers) = crowd(2);
+    let (key_epoch, registry) = (Epoch(1), story().registry);
+    let agree = Job::Agree { key_epoch, clients: [&ends(&registry)[..], &strangers].concat().into() };
+    assert_eq!(server.perform(&agree, || [0; 32]), Done::Agreed);
+    for _ in 0..40 {
+        header = later(&header, 1);
+        promised(&mut server, 1, &header);
+        let (header, aggregate, registry) = (Arc::clone(&header), header.digest(), registry.clone());
+        let partial = Job::MakePartial { key_epoch, header, aggregate, clients: [].into(), registry };
+        assert!(matches!(server.perform(&partial, || [0; 32]), Done::PartialMade(_)));
+    }
+    assert_eq!(begun(&mut server, &agree, 1)[0].missing(), strangers.len());
+}
+
+#[test]
 fn nothing_comes_of_work_whose_key_was_forgotten_or_promised_elsewhere_meanwhile() {
     type Meanwhile = fn(&mut Keyring, &Header);
     let cases: [(Meanwhile, bool); 4] = [

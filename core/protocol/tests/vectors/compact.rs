@@ -1,9 +1,12 @@
-//! The test vector of a compact record.
+//! The test vectors of compact records and abridged messages.
 
 use serde_json::json;
+use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::wire::compact::compress;
+use zipnet_core::wire::encode;
 
 use super::{check, hex};
+use crate::primitives::abridged::{forms, round};
 use crate::primitives::compact::{record_message, small};
 
 #[test]
@@ -19,4 +22,20 @@ fn compact() {
         "compact": hex(&compress(&small(), &message).expect("it is a slot record")),
     });
     check("compact.json", &vector);
+}
+
+#[test]
+fn abridged() {
+    let absent = Bitmap::from_ones(300, [2, 3, 200]).expect("within the length");
+    let messages = round(2, absent.complement()).map(|message| {
+        let [first, again] = forms(&small(), &message);
+        json!({ "message": hex(&encode(&message)), "first": hex(&first), "again": hex(&again) })
+    });
+    let vector = json!({
+        "_comment": "Abridged messages, in section 13 of docs/protocol.md. Each is sent twice on a new link.",
+        "num_slots": small().num_slots(),
+        "slot_bytes": small().slot_bytes(),
+        "messages": messages,
+    });
+    check("abridged.json", &vector);
 }

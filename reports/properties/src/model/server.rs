@@ -101,8 +101,8 @@ struct Told {
 struct Own {
     key: Option<(Bundle, Time)>,
     has_boot_key: bool,
-    /// The epoch of the key and the clients for which it has last requested key agreement.
-    agreed: Option<(Epoch, ClientRegistry)>,
+    /// By the epoch of each key, the clients for which it has last requested key agreement.
+    agreed: BTreeMap<Epoch, ClientRegistry>,
     /// It has seen its own registration, and has installed no snapshot since.
     has_joined: bool,
     round_is_news: bool,
@@ -324,6 +324,7 @@ impl Server {
                 self.hurry(|deed| *deed == Deed::Announce(AnnouncedState::Registered));
             }
             Done::KeyPrepared(bundle) => return self.take_next_key(bundle, turn),
+            Done::NextKeyAgreed(epoch) => return self.judge_announcement(*epoch, true, turn),
             Done::Announced(said) if said.standing == AnnouncedState::Registered => {
                 if self.keys.signed(said.epoch) {
                     return Ok(());
@@ -596,27 +597,6 @@ impl Server {
         let due = if self.own.has_boot_key { turn.effects.iter().filter(is_due).count() } else { 0 };
         let requested = turn.jobs().filter(|job| matches!(job, Job::Countersign(_))).count();
         need(requested == due, "requests other countersignatures than those of what it has made")
-    }
-
-    /// Once it has caught up, it agrees on a key with each client, once for each of its own keys.
-    fn judge_agreement(&mut self, turn: &Turn<'_>) -> Verdict {
-        let (clients, mut due) = (&self.log.clients, Vec::new());
-        if let Some((Bundle { epoch, .. }, _)) = self.own.key.as_ref().filter(|_| self.told.caught_up) {
-            let known =
-                self.own.agreed.replace((*epoch, clients.clone())).filter(|it| it.0 == *epoch).map(|it| it.1);
-            if known.as_ref() != Some(clients) {
-                let before = |client: &PadParty| known.as_ref()?.get(&client.peer).map(PadParty::from);
-                due.extend(clients.bundles().iter().map(PadParty::from).filter(|it| before(it) != Some(*it)));
-            }
-        }
-        let requested = turn.jobs().find_map(|job| match job {
-            Job::Agree { clients, .. } => Some(&clients[..]),
-            _ => None,
-        });
-        need(
-            requested == (!due.is_empty()).then_some(&due[..]),
-            "does not agree on keys with exactly the new clients",
-        )
     }
 
     fn judge_stop(&mut self, turn: &Turn<'_>) -> Verdict {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::Message;
-use zipnet_core::wire::{self, compact};
+use zipnet_core::wire::{self, abridged, compact};
 use zipnet_link::connection::allowance::{Allowance, Throttle};
 use zipnet_link::connection::transport::Violation;
 use zipnet_node::kinds::{GOSSIP, Kinds, name};
@@ -1030,7 +1030,9 @@ impl State {
         let is_exempt = self.config.compact_records
             && self.recorder.view() == View::Outside
             && channel == Channel::Protocol
-            && (compact::is_record(message) || compact::is_compact(message));
+            && (compact::is_record(message)
+                || compact::is_compact(message)
+                || abridged::name(message) == Some("record"));
         if is_exempt { &[] } else { message }
     }
 }

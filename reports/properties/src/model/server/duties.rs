@@ -180,7 +180,7 @@ impl Server {
         let mut deeds =
             Vec::from_iter(turn.effects.iter().filter_map(|effect| Deed::of(effect, self.config.me)));
         // `keys` checks the registration of the next key.
-        if let Some(machine::Input::Done(Done::KeyPrepared(_))) = turn.common
+        if let Some(machine::Input::Done(Done::KeyPrepared(_) | Done::NextKeyAgreed(_))) = turn.common
             && self.keys.next.is_some()
         {
             deeds.retain(|(deed, _)| *deed != Deed::Announce(AnnouncedState::Registered));

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use zipnet_core::crypto::pad::PadParty;
 use zipnet_core::machine::{Done, Effect, Input, Job};
 use zipnet_core::types::id::{Digest, Epoch, PeerId};
 use zipnet_core::types::time::Time;
@@ -36,6 +37,7 @@ pub(super) struct Keys {
 pub(super) struct Next {
     made: Time,
     bundle: Option<Bundle>,
+    is_agreed: bool,
     is_signed: bool,
     resend_at: Time,
 }
@@ -71,17 +73,58 @@ impl Server {
         let lifetime = self.config.rekey_after;
         let cut = if self.keys.due.is_none() { bundle.round_key.0[0].into() } else { 0 };
         self.keys.due = Some(now.after(lifetime.saturating_sub(lifetime / 512 * cut)));
+        self.own.agreed.clear();
         (self.own.key, self.own.has_boot_key) = (Some((bundle.clone(), now)), bundle.boot.is_some());
     }
 
     pub(super) fn take_next_key(&mut self, bundle: &Bundle, turn: &Turn<'_>) -> Verdict {
-        let next = self.keys.next.as_mut().filter(|_| bundle.epoch == self.keys.prepared);
-        let is_held = next.map(|next| next.bundle = Some(bundle.clone())).is_some();
-        exactly(
-            &[(is_held, "it has wiped that key"), (self.standing().is_some(), "it is not a member")],
-            turn.jobs().any(|job| matches!(job, Job::Announce { epoch, .. } if *epoch == bundle.epoch)),
-            "sign the registration of its next key",
-        )
+        if let Some(next) = self.keys.next.as_mut().filter(|_| bundle.epoch == self.keys.prepared) {
+            next.bundle = Some(bundle.clone());
+        }
+        self.judge_announcement(bundle.epoch, self.log.clients.is_empty(), turn)
+    }
+
+    /// It signs the registration of its next key once, as soon as that key `is_agreed` with the clients.
+    pub(super) fn judge_announcement(&mut self, key: Epoch, is_agreed: bool, turn: &Turn<'_>) -> Verdict {
+        let next = self.keys.next.as_mut().filter(|next| key == self.keys.prepared && !next.is_agreed);
+        let conditions = [
+            (next.map(|next| next.is_agreed = is_agreed).is_some(), "it has wiped that key or signed for it"),
+            (is_agreed, "the next partial would have to wait for the key agreements"),
+            (self.standing().is_some(), "it is not a member"),
+        ];
+        let signs = turn.jobs().any(|job| {
+            matches!(job, Job::Announce { epoch, standing: AnnouncedState::Registered, .. } if *epoch == key)
+        });
+        exactly(&conditions, signs, "sign the registration of its next key")
+    }
+
+    /// Once it has caught up, it agrees on a key with each client, once for each of its own keys. It starts on its next
+    /// key at once.
+    pub(super) fn judge_agreement(&mut self, turn: &Turn<'_>) -> Verdict {
+        let current = self.own.key.as_ref().map(|(bundle, _)| bundle.epoch);
+        let next = self.keys.next.as_ref().and_then(|next| Some(next.bundle.as_ref()?.epoch));
+        self.own.agreed.retain(|epoch, _| [current, next].contains(&Some(*epoch)));
+        for epoch in current.into_iter().chain(next) {
+            let (clients, mut due) = (&self.log.clients, Vec::new());
+            if self.told.caught_up || Some(epoch) == next && !self.own.agreed.contains_key(&epoch) {
+                let known = self.own.agreed.insert(epoch, clients.clone());
+                if known.as_ref() != Some(clients) {
+                    let before = |client: &PadParty| known.as_ref()?.get(&client.peer).map(PadParty::from);
+                    due.extend(
+                        clients.iter().map(|(_, it)| PadParty::from(it)).filter(|it| before(it) != Some(*it)),
+                    );
+                }
+            }
+            let requested = turn.jobs().filter_map(|job| match job {
+                Job::Agree { key_epoch, clients } if *key_epoch == epoch => Some(&clients[..]),
+                _ => None,
+            });
+            need(
+                requested.eq((!due.is_empty()).then_some(&due[..])),
+                "does not agree on keys with exactly the new clients",
+            )?;
+        }
+        Ok(())
     }
 
     /// It activates its next key when it applies that very bundle, after all that it owes with the old key.
@@ -140,7 +183,7 @@ impl Server {
         let used = self.own.key.as_ref().map(|(bundle, _)| bundle.epoch).max(Some(self.keys.prepared));
         self.keys.next = None;
         if let Job::PrepareKey { .. } = job {
-            let next = Next { made: now, bundle: None, is_signed: false, resend_at: now };
+            let next = Next { made: now, bundle: None, is_agreed: false, is_signed: false, resend_at: now };
             (self.keys.next, self.keys.prepared) = (Some(next), *epoch);
         }
         need(used < Some(*epoch), "makes a round key under the epoch of another one")?;

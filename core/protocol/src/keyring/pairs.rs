@@ -1,0 +1,170 @@
+//! Caches the pair keys of one round key, so that each costs one key agreement.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+
+use crate::crypto::key::RoundSecret;
+use crate::crypto::pad::{PadParty, PairKey};
+use crate::types::id::GroupId;
+use crate::wire::registry::ClientRegistry;
+
+/// The capacity of the pair key cache: twice the largest client registry.
+const PAIRS_MAX: usize = 2 << 18;
+
+/// A pair key is wiped after this many partials or envelopes were made without it, unless its client is registered.
+const KEEP_ROUNDS: u64 = 16;
+
+/// A cache of one group's pair keys by the other party, each with the number of the last job that used it.
+#[derive(Debug, Default)]
+pub(super) struct Pairs {
+    group: GroupId,
+    keys: BTreeMap<PadParty, (PairKey, u64)>,
+    job: u64,
+}
+
+impl Pairs {
+    /// Starts a job. A different group empties the cache, and a job that `uses` keys for pads ages the entries.
+    fn turn(&mut self, group: GroupId, uses: bool) {
+        if self.group != group {
+            *self = Self { group, ..Self::default() };
+        }
+        if uses {
+            self.job = self.job.saturating_add(1);
+        }
+    }
+
+    /// Wipes the stale entries. One that `is_needed` starts to age again.
+    fn wipe(&mut self, is_needed: impl Fn(&PadParty) -> bool) {
+        let job = self.job;
+        self.keys.retain(|end, (_, used)| {
+            if job.saturating_sub(*used) >= KEEP_ROUNDS && is_needed(end) {
+                *used = job.saturating_sub(1);
+            }
+            job.saturating_sub(*used) < KEEP_ROUNDS
+        });
+    }
+
+    pub(super) fn has(&self, end: &PadParty) -> bool {
+        self.keys.contains_key(end)
+    }
+
+    /// The parties without a cached pair key, in the form of [`Self::known`].
+    pub(super) fn unknown(
+        &mut self,
+        group: GroupId,
+        ends: impl Iterator<Item = PadParty>,
+    ) -> Vec<(PadParty, Option<PairKey>)> {
+        self.turn(group, false);
+        ends.filter(|end| !self.has(end)).map(|end| (end, None)).collect()
+    }
+
+    /// Looks up each party's cached pair key for a partial over this registry, then wipes the stale entries. Sorted input
+    /// takes a single pass.
+    pub(super) fn known(
+        &mut self,
+        group: GroupId,
+        ends: impl Iterator<Item = PadParty>,
+        registry: &ClientRegistry,
+    ) -> Vec<(PadParty, Option<PairKey>)> {
+        self.turn(group, true);
+        let job = self.job;
+        let take = |(pair, used): &mut (PairKey, u64)| {
+            *used = job;
+            pair.clone()
+        };
+        let ends: Vec<PadParty> = ends.collect();
+        let pairs: Vec<Option<PairKey>> = if ends.is_sorted() {
+            let mut keys = self.keys.iter_mut().peekable();
+            let find = |end| {
+                while keys.next_if(|(key, _)| *key < end).is_some() {}
+                keys.next_if(|(key, _)| *key == end).map(|(_, kept)| take(kept))
+            };
+            ends.iter().map(find).collect()
+        } else {
+            ends.iter().map(|end| self.keys.get_mut(end).map(take)).collect()
+        };
+        self.wipe(|end| registry.get(&end.peer).is_some_and(|it| it.round_key == end.round_key));
+        ends.into_iter().zip(pairs).collect()
+    }
+
+    /// Asserts that a job has found every cached key that it needs, and that only those count as used.
+    pub(super) fn check_state_of_lookup(&self, known: &[(PadParty, Option<PairKey>)]) {
+        let mut missed = known.iter().filter(|(_, pair)| pair.is_none());
+        assert!(missed.all(|(end, _)| !self.keys.contains_key(end)), "a cached pair key is derived again");
+        self.check_state(known.iter().filter(|(_, pair)| pair.is_some()).map(|(end, _)| *end));
+    }
+
+    /// Asserts that the last job has used the keys of exactly these parties, and that no stale key is left.
+    pub(super) fn check_state(&self, parties: impl Iterator<Item = PadParty>) {
+        let age = |used: &u64| self.job.saturating_sub(*used);
+        assert!(self.keys.values().all(|(_, used)| age(used) < KEEP_ROUNDS), "a stale pair key is not wiped");
+        let used = self.keys.iter().filter(|(_, (_, used))| age(used) == 0).map(|(end, _)| *end);
+        assert!(used.eq(parties.collect::<BTreeSet<_>>()), "the age of a pair key is wrong");
+    }
+
+    /// Caches pair keys that a share derived.
+    pub(super) fn add(&mut self, group: GroupId, fresh: Vec<(PadParty, PairKey)>) {
+        if self.group == group {
+            let job = self.job;
+            self.keys.extend(fresh.into_iter().map(|(end, pair)| (end, (pair, job))));
+            // Entries age only when a partial is made, so clients that keep changing keys could otherwise exhaust the
+            // memory. An evicted key is derived again when it is needed.
+            while self.keys.len() > PAIRS_MAX {
+                self.keys.pop_first();
+            }
+        }
+    }
+
+    /// Returns each party's pair key in order, deriving the missing ones, then wipes the stale entries. `None` if a
+    /// party's round key has small order.
+    pub(super) fn with(
+        &mut self,
+        secret: &RoundSecret,
+        group: GroupId,
+        ends: impl Iterator<Item = PadParty>,
+        derive: impl Fn(&[u8; 32], &PadParty) -> PairKey,
+    ) -> Option<Vec<PairKey>> {
+        self.turn(group, true);
+        let job = self.job;
+        let mut pairs = Vec::with_capacity(ends.size_hint().0);
+        for end in ends {
+            if let Some((pair, used)) = self.keys.get_mut(&end) {
+                *used = job;
+                pairs.push(pair.clone());
+            } else {
+                let pair = derive(&*secret.agree(&end.round_key)?, &end);
+                self.keys.insert(end, (pair.clone(), job));
+                pairs.push(pair);
+            }
+        }
+        self.wipe(|_| false);
+        Some(pairs)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::crypto::key::PublicKey;
+    use crate::crypto::pad::pair_key;
+    use crate::types::id::PeerId;
+
+    #[test]
+    fn clients_that_come_with_new_keys_without_end_fill_no_memory() {
+        let end = |number: u64| {
+            let mut peer = PeerId::default();
+            peer.0[..8].copy_from_slice(&number.to_be_bytes());
+            PadParty { peer, round_key: PublicKey([9; 32]) }
+        };
+        let me = PadParty { peer: PeerId([1; 32]), round_key: PublicKey([8; 32]) };
+        let pair = pair_key(&[7; 32], &end(0), &me, &GroupId::default());
+        let mut pairs = Pairs::default();
+        let batch = u64::try_from(PAIRS_MAX / 4).expect("few");
+        for turn in 0..9 {
+            let fresh = (0..batch).map(|number| (end(turn * batch + number), pair.clone()));
+            pairs.add(GroupId::default(), fresh.collect());
+            assert!(pairs.keys.len() <= PAIRS_MAX, "in turn {turn}");
+        }
+        assert!(pairs.keys.contains_key(&end(9 * batch - 1)), "the newest are there");
+    }
+}
