@@ -59,6 +59,23 @@ fn load_with_relays_has_full_rounds_and_the_cost_of_each_relay() {
 }
 
 #[test]
+fn synthetic_clients_take_part_in_every_round_while_they_change_their_keys() {
+    let ended = bench(
+        "load --clients 3 --servers 2 --synthetic-clients 1500 --synthetic-relays 2 --key-lifetime 2m --period 500ms \
+         --warm-up 0 --rounds 8 --writers 1 --format json",
+    );
+    ended.assert_code(0);
+    let cost = ended.json();
+    assert_eq!((&cost["rounds_full"], &cost["participants_min"]), (&8.into(), &1503.into()), "{cost}");
+    assert!(is_positive(&cost["messages"]["landed"]), "{cost}");
+    assert!(
+        ["records_checked", "client_key_changes"].iter().all(|it| is_positive(&cost["synthetic"][it])),
+        "{cost}"
+    );
+    assert!(cost["client_bytes_sent_per_round"].as_f64() > Some(8192.0), "{cost}");
+}
+
+#[test]
 fn a_sweep_measures_each_shape_once_and_draws_three_charts() {
     let folder = tempfile::tempdir().unwrap();
     let out = folder.path().join("cost.svg");
@@ -94,6 +111,7 @@ fn live_keeps_its_fields() {
 fn invalid_options_are_refused() {
     for (arguments, code, text) in [
         ("load --clients 1", 78, "--clients"),
+        ("load --synthetic-relays 2", 78, "--synthetic-clients"),
         ("load --writers 101%", 78, "a share from 0% to 100%"),
         ("load --slot-bytes 20", 1, "the benchmark sends 32 bytes"),
         ("load --servers 257", 1, "at most 256 servers"),

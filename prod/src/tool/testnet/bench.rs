@@ -5,7 +5,8 @@
 //! - `sweep`: `load` at several sizes, as a chart
 //! - `instance`: the node processes; `rounds`: what they log about rounds
 //! - `generator`: the clients, which run in this process; `workers`: their threads and addresses; `ledger`: their
-//!   messages
+//!   messages; `host`: their environment
+//! - `synthetic`: relays that stand in for further clients
 //! - `usage`: what the operating system reports about a process; `activity`: its rates per round and idle second
 
 use std::collections::BTreeMap;
@@ -27,6 +28,7 @@ mod activity;
 mod cost;
 mod generator;
 mod growth;
+mod host;
 mod instance;
 mod ledger;
 mod live;
@@ -34,6 +36,7 @@ mod load;
 mod reference;
 mod rounds;
 mod sweep;
+mod synthetic;
 mod usage;
 mod workers;
 
@@ -70,6 +73,11 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let shape = Shape {
         servers: count(matches, "servers"),
         clients: count(matches, "clients"),
+        synthetic: matches
+            .try_get_one::<u32>("synthetic-clients")
+            .ok()
+            .flatten()
+            .map_or(0, |it| *it as usize),
         period: time(matches, "period"),
         params,
     };
@@ -92,9 +100,18 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Shape {
     servers: usize,
+    /// The clients that have a connection.
     clients: usize,
+    /// The clients of synthetic relays.
+    synthetic: usize,
     period: Duration,
     params: RoundParams,
+}
+
+impl Shape {
+    const fn all_clients(&self) -> usize {
+        self.clients + self.synthetic
+    }
 }
 
 fn count_option(name: &'static str, least: i64, default: &'static str, help: &'static str) -> Arg {

@@ -136,7 +136,7 @@ impl Network {
     }
 
     /// The secret of a node, which need not have started yet.
-    fn secret(&mut self, name: &str) -> &str {
+    pub(super) fn secret(&mut self, name: &str) -> &str {
         self.secrets.entry(name.to_owned()).or_insert_with(|| fresh_secret().trim().to_owned())
     }
 

@@ -62,6 +62,14 @@ impl QuicConnection {
         }
         Some(connection)
     }
+
+    /// The bytes sent and received so far, including the IP and UDP headers.
+    #[must_use]
+    pub fn ip_bytes(&self) -> [u64; 2] {
+        let (quic, stats) = (&self.0.quic, self.0.quic.stats());
+        let headers = if quic.remote_address().ip().to_canonical().is_ipv4() { 28 } else { 48 };
+        [stats.udp_tx, stats.udp_rx].map(|udp| udp.bytes + udp.datagrams * headers)
+    }
 }
 
 impl fmt::Debug for QuicConnection {

@@ -5,12 +5,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use zipnet_reports::words::counted_len;
 
 use super::Shape;
 use super::activity::{Activity, Counted};
 use super::ledger::Ledger;
 use super::reference::Reference;
 use super::rounds::Rounds;
+use super::synthetic::{LIMITS, Seen};
 
 /// The names of processes.
 pub(super) const AGGREGATOR: &str = "aggregator-1";
@@ -34,6 +36,58 @@ pub(super) struct Window {
     pub(super) counts: Counted,
     /// How much the aggregator has grown since it had no clients.
     pub(super) aggregator_kib: f64,
+    /// The most resident memory at the opening of a round, by process name.
+    pub(super) memory_kib: BTreeMap<String, f64>,
+    /// The IP bytes that one client has sent and received.
+    pub(super) traffic: [u64; 2],
+    /// How many rounds were opened until one listed all clients. With synthetic ones, it counts from their start.
+    pub(super) registration_rounds: usize,
+    pub(super) synthetic: Vec<Seen>,
+}
+
+/// What the synthetic relays have seen in the measured rounds.
+#[derive(Debug, Deserialize, Serialize)]
+struct Synthetic {
+    relays: usize,
+    clients: usize,
+    /// By each relay.
+    records_checked: usize,
+    client_key_changes: usize,
+    /// Of the server with the fewest.
+    server_key_changes_min: usize,
+    limits: String,
+}
+
+impl Synthetic {
+    fn new(Window { shape, synthetic, .. }: &Window) -> Option<Self> {
+        let changed = &synthetic.first()?.server_keys;
+        let fewest = changed.values().copied().min().filter(|_| changed.len() == shape.servers);
+        Some(Self {
+            relays: synthetic.len(),
+            clients: shape.synthetic,
+            records_checked: synthetic.iter().map(|seen| seen.records).min()?,
+            client_key_changes: synthetic.iter().map(|seen| seen.client_keys).sum(),
+            server_key_changes_min: fewest.unwrap_or(0),
+            limits: LIMITS.to_owned(),
+        })
+    }
+}
+
+impl fmt::Display for Synthetic {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { clients, client_key_changes: of_clients, server_key_changes_min: of_server, .. } = self;
+        let (relays, records) =
+            (counted_len(self.relays, "relay"), counted_len(self.records_checked, "record"));
+        writeln!(f, "synthetic     {clients} of the clients, behind {relays}; {records} checked")?;
+        writeln!(f, "key changes   {of_clients} of synthetic clients, at least {of_server} of each server")?;
+        writeln!(f, "{}", labelled("limits", &self.limits))
+    }
+}
+
+/// Wraps a text behind its label.
+fn labelled(label: &str, text: &str) -> String {
+    let (first, further) = (format!("{label:<14}"), " ".repeat(14));
+    textwrap::fill(text, textwrap::Options::new(80).initial_indent(&first).subsequent_indent(&further))
 }
 
 /// The figures per client and round.
@@ -60,6 +114,12 @@ pub(super) struct Cost {
     ratio_to_bare_quinn: f64,
     aggregator_kib_per_client: f64,
     bare_quinn_kib_per_client: f64,
+    memory_mib: BTreeMap<String, f64>,
+    client_bytes_sent_per_round: f64,
+    client_bytes_received_per_round: f64,
+    client_mb_per_day: f64,
+    registration_rounds: usize,
+    synthetic: Option<Synthetic>,
     #[serde(default)]
     activity: Activity,
     counts: Counted,
@@ -69,20 +129,21 @@ pub(super) struct Cost {
 impl Cost {
     pub(super) fn new(window: &Window, reference: &Reference) -> Self {
         let Window { shape, opened, rounds, .. } = window;
-        let clients = shape.clients as f64;
+        let (clients, connected) = (shape.all_clients() as f64, shape.clients as f64);
+        let [sent, received] = window.traffic.map(|bytes| bytes as f64);
         let us_per_round = |time: Duration| time.as_secs_f64() * 1e6 / *opened as f64;
-        let shared = window.cpu.iter().map(|(name, time)| (name.as_str(), *time));
-        let shared = shared.filter(|(name, _)| *name != CLIENT).chain([(BARE_QUINN, reference.cpu)]);
-        let cpu: BTreeMap<_, _> =
-            shared.map(|(name, time)| (name.to_owned(), us_per_round(time) / clients)).collect();
-        let full = rounds.participants.iter().filter(|count| **count == shape.clients as u64).count();
+        let shared = window.cpu.iter().filter(|(name, _)| *name != CLIENT);
+        let mut cpu =
+            BTreeMap::from_iter(shared.map(|(name, time)| (name.clone(), us_per_round(*time) / clients)));
+        cpu.insert(BARE_QUINN.to_owned(), us_per_round(reference.cpu) / connected);
+        let full = rounds.participants.iter().filter(|count| **count == shape.all_clients() as u64).count();
         let (messages, mut failures) = window.ledger.settle();
         if full < *opened {
             failures.push(format!("only {full} of {opened} rounds were finalized with all clients"));
         }
         Self {
             servers: shape.servers,
-            clients: shape.clients,
+            clients: shape.all_clients(),
             writers: window.writers,
             vector_bytes: shape.params.vector_bytes(),
             period_ms: shape.period.as_millis(),
@@ -102,7 +163,13 @@ impl Cost {
             ratio_to_bare_quinn: cpu[AGGREGATOR] / cpu[BARE_QUINN],
             cpu_us_per_client_round: cpu,
             aggregator_kib_per_client: window.aggregator_kib / clients,
-            bare_quinn_kib_per_client: reference.kib / clients,
+            bare_quinn_kib_per_client: reference.kib / connected,
+            memory_mib: window.memory_kib.iter().map(|(name, kib)| (name.clone(), kib / 1024.0)).collect(),
+            client_bytes_sent_per_round: sent / *opened as f64,
+            client_bytes_received_per_round: received / *opened as f64,
+            client_mb_per_day: (sent + received) / window.elapsed.as_secs_f64() * 86_400.0 / 1e6,
+            registration_rounds: window.registration_rounds,
+            synthetic: Synthetic::new(window),
             activity: window.activity.clone(),
             counts: window.counts.clone(),
             failures,
@@ -134,9 +201,14 @@ impl fmt::Display for Cost {
         let outcomes =
             Vec::from_iter(self.messages.iter().map(|(outcome, count)| format!("{count} {outcome}")));
         let outcomes = if outcomes.is_empty() { "none".to_owned() } else { outcomes.join(", ") };
-        let options =
-            textwrap::Options::new(80).initial_indent("messages      ").subsequent_indent("              ");
-        writeln!(f, "{}", textwrap::fill(&outcomes, options))?;
+        writeln!(f, "{}", labelled("messages", &outcomes))?;
+        writeln!(f, "registration  {}", counted_len(self.registration_rounds, "round"))?;
+        writeln!(
+            f,
+            "a client      {:.0} B sent and {:.0} B received per round, {:.1} MB per day",
+            self.client_bytes_sent_per_round, self.client_bytes_received_per_round, self.client_mb_per_day
+        )?;
+        self.synthetic.iter().try_for_each(|synthetic| write!(f, "{synthetic}"))?;
         writeln!(f, "CPU time per client and round")?;
         for (name, micros) in &self.cpu_us_per_client_round {
             write!(f, "  {name:<13} {micros:8.1} µs")?;
@@ -148,6 +220,8 @@ impl fmt::Display for Cost {
         writeln!(f, "CPU time per round\n  {:<13} {:8.1} µs", "zipnet-client", self.client_cpu_us_per_round)?;
         writeln!(f, "memory per client\n  {AGGREGATOR:<13} {:8.1} KiB", self.aggregator_kib_per_client)?;
         writeln!(f, "  {BARE_QUINN:<13} {:8.1} KiB", self.bare_quinn_kib_per_client)?;
+        writeln!(f, "memory")?;
+        self.memory_mib.iter().try_for_each(|(name, mib)| writeln!(f, "  {name:<13} {mib:8.1} MiB"))?;
         write!(f, "{}{}", self.activity, self.counts)
     }
 }
@@ -165,7 +239,13 @@ mod tests {
         rounds.participants = vec![10_000, 9_000];
         let cpu = [(AGGREGATOR, 6_000), ("server-1", 100), (GENERATOR, 8_000), (CLIENT, 2)];
         let window = Window {
-            shape: Shape { servers: 1, clients: 10_000, period: ms(500), params: RoundParams::DEFAULT },
+            shape: Shape {
+                servers: 1,
+                clients: 10_000,
+                synthetic: 0,
+                period: ms(500),
+                params: RoundParams::DEFAULT,
+            },
             writers: 0,
             opened: 2,
             elapsed: ms(8_000),
@@ -175,6 +255,10 @@ mod tests {
             activity: Activity::default(),
             counts: Counted::default(),
             aggregator_kib: 640_000.0,
+            memory_kib: [(AGGREGATOR.to_owned(), 655_360.0)].into(),
+            traffic: [36_000, 4_000],
+            registration_rounds: 5,
+            synthetic: Vec::new(),
         };
         let cost = Cost::new(&window, &Reference { cpu: ms(3_000), kib: 320_000.0 });
         assert_eq!(cost.failures, ["only 1 of 2 rounds were finalized with all clients"]);
@@ -185,6 +269,8 @@ participants  min 9000, mean 9500.0
 interval      4000 ms, with a period of 500 ms
 duration      p50 0.0 ms, p99 0.0 ms, max 0.0 ms
 messages      none
+registration  5 rounds
+a client      18000 B sent and 2000 B received per round, 432.0 MB per day
 CPU time per client and round
   aggregator-1     300.0 µs, 2.00 × bare quinn
   bare-quinn       150.0 µs
@@ -195,6 +281,8 @@ CPU time per round
 memory per client
   aggregator-1      64.0 KiB
   bare-quinn        32.0 KiB
+memory
+  aggregator-1     640.0 MiB
 ";
         assert_eq!(cost.to_string(), text);
     }

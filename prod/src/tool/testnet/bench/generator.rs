@@ -1,33 +1,26 @@
 //! The load generator: many clients in one process.
 //!
 //! Each client runs the production driver with its own keys, socket and QUIC connection, so nodes cannot tell it from a
-//! `zipnet-client`. The clients share threads and the results of signature verification, and have no log or state
-//! folder.
+//! `zipnet-client`. The clients share threads and the results of signature verification.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use std::time::Instant;
 
-use zipnet_core::crypto::key::{Identity, NodeSecret};
+use zipnet_core::crypto::key::NodeSecret;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{Report, RequestId};
 use zipnet_core::types::id::Role;
-use zipnet_core::types::time::Time;
-use zipnet_link::config::{Build, Config, Part};
+use zipnet_link::config::{Config, Part};
 use zipnet_link::connection::limits::STRANGERS_MAX;
 use zipnet_link::control::{Fate, Handle, control};
 use zipnet_link::event::Event;
-use zipnet_link::host::Host;
-use zipnet_reports::remembered::Remembering;
-use zipnet_transport::folder::StateFolder;
-use zipnet_transport::network::{Limits, QuicLink};
-use zipnet_transport::runtime::Runtime;
 use zipnet_transport::system;
 
+use super::host::{self, BenchHost};
 use super::ledger::{Ledger, MESSAGE};
 use super::usage::allow_sockets;
-use super::workers::{Workers, bind_client};
+use super::workers::Workers;
 use crate::error::CliError;
 
 /// The most clients that connect at once. With more pending handshakes, a node answers with a QUIC retry.
@@ -41,6 +34,7 @@ pub(super) struct Generator {
     config: Config,
     wanted: usize,
     clients: Vec<Handle>,
+    first: Option<BenchHost>,
     requests: u64,
     shared: Arc<Shared>,
     workers: Workers,
@@ -68,10 +62,9 @@ impl Generator {
     /// Prepares `wanted` clients with these settings. [`Self::ramp_up`] starts them.
     pub(super) fn new(variables: &BTreeMap<String, String>, wanted: usize) -> Result<Self, CliError> {
         allow_sockets(wanted)?;
-        let (config, _) = Config::from_env(Role::Client, variables, Build::CURRENT)
-            .map_err(|mistakes| Vec::from_iter(mistakes.iter().map(ToString::to_string)).join("; "))?;
         Ok(Self {
-            config,
+            config: host::config(Role::Client, variables)?,
+            first: None,
             wanted,
             clients: Vec::new(),
             requests: 0,
@@ -93,32 +86,28 @@ impl Generator {
 
     fn start_client(&mut self) -> Result<(), CliError> {
         let number = self.clients.len();
-        let secret = NodeSecret::from_bytes(system::random());
-        let identity = Identity::from_secret(&secret);
         let mut config = self.config.clone();
-        config.secret = Some(Arc::new(secret));
-        let params = config.build.params;
-        let limits = Limits { vector_bytes: params.vector_bytes() };
+        config.secret = Some(Arc::new(NodeSecret::from_bytes(system::random())));
+        let (params, progress, shared) = (config.build.params, Progress::default(), Arc::clone(&self.shared));
         let _runtime = self.workers.handle().enter();
-        let link = bind_client(number, |source| QuicLink::bind(&identity, source, None, limits))?;
-        link.only_dial();
-        let host = ClientHost {
-            link,
-            params,
-            started: Instant::now(),
-            progress: Arc::default(),
-            shared: Arc::clone(&self.shared),
-        };
+        let host = BenchHost::bind(number, &config, move |event| progress.observe(&shared, &params, event))?;
+        self.first.get_or_insert_with(|| host.clone());
+        let shared = Arc::clone(&self.shared);
         let (handle, mut controls) = control();
         drop(tokio::spawn(async move {
             let Part::Client(part) = &config.part else { unreachable!("it was read for a client") };
             let running =
                 zipnet_link::drivers::client::run(&host, &config, part, &mut controls, Box::new(|_| {}));
             let (Ok(exit) | Err(exit)) = running.await;
-            host.shared.exit.get_or_init(|| format!("client {number} exited: {}", exit.reason));
+            shared.exit.get_or_init(|| format!("client {number} exited: {}", exit.reason));
         }));
         self.clients.push(handle);
         Ok(())
+    }
+
+    /// The IP bytes that the first client has sent and received.
+    pub(super) fn traffic(&self) -> [u64; 2] {
+        self.first.as_ref().map(BenchHost::traffic).unwrap_or_default()
     }
 
     /// Fails once a client has exited.
@@ -162,58 +151,18 @@ struct Progress {
     enrolled: AtomicBool,
 }
 
-#[derive(Clone)]
-struct ClientHost {
-    link: QuicLink,
-    params: RoundParams,
-    started: Instant,
-    progress: Arc<Progress>,
-    shared: Arc<Shared>,
-}
-
-impl Host for ClientHost {
-    type Runtime = Runtime;
-    type Link = QuicLink;
-    type Files = Option<StateFolder>;
-    type Checks = Remembering;
-
-    fn link(&self) -> &QuicLink {
-        &self.link
-    }
-
-    fn files(&self) -> Option<StateFolder> {
-        None
-    }
-
-    fn checks(&self) -> &Remembering {
-        &Remembering
-    }
-
-    fn now(&self) -> Time {
-        system::time_since(self.started)
-    }
-
-    fn wall_clock(&self) -> u64 {
-        system::wall_clock()
-    }
-
-    fn entropy(&self) -> [u8; 32] {
-        system::random()
-    }
-
-    fn observe(&self, event: Event) {
+impl Progress {
+    fn observe(&self, shared: &Shared, params: &RoundParams, event: Event) {
         let count_once = |is_counted: &AtomicBool, counter: &AtomicUsize| {
             if !is_counted.swap(true, Ordering::Relaxed) {
                 counter.fetch_add(1, Ordering::Relaxed);
             }
         };
         match event {
-            Event::Linked { .. } => count_once(&self.progress.linked, &self.shared.linked),
-            Event::Core(Report::Enrolled { .. }) => {
-                count_once(&self.progress.enrolled, &self.shared.enrolled)
-            }
+            Event::Linked { .. } => count_once(&self.linked, &shared.linked),
+            Event::Core(Report::Enrolled { .. }) => count_once(&self.enrolled, &shared.enrolled),
             Event::Core(Report::RecordSeen { record, confirmed: true, .. }) => {
-                self.shared.ledger().confirmed(&self.params, &record);
+                shared.ledger().confirmed(params, &record);
             }
             _ => {}
         }

@@ -1,12 +1,14 @@
 //! The node processes of a benchmark.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
 use serde_json::Value;
 use tokio::time::timeout;
 use zipnet_core::layout::params::RoundParams;
-use zipnet_facts::variable::{KEY_LIFETIME, RELAY_OF, RELAYS};
+use zipnet_core::types::id::Role;
+use zipnet_facts::variable::{BOOTSTRAP, INSTANCE, KEY_LIFETIME, RELAY_OF, RELAYS, SECRET};
 use zipnet_link::config::parameter_settings;
 use zipnet_link::config::tuning::ROUND_DEADLINE;
 use zipnet_reports::words::counted_len;
@@ -14,7 +16,9 @@ use zipnet_reports::words::counted_len;
 use super::Shape;
 use super::cost::AGGREGATOR;
 use super::generator::Generator;
+use super::host;
 use super::rounds::{Rounds, Step};
+use super::synthetic::SyntheticRelay;
 use crate::error::CliError;
 use crate::terminal;
 use crate::tool::node::page;
@@ -33,6 +37,7 @@ pub(super) struct Instance {
     pub(super) patience: Duration,
     /// In the order of their start.
     pub(super) nodes: Vec<Node>,
+    pub(super) synthetic: Vec<SyntheticRelay>,
     pub(super) rounds: Rounds,
 }
 
@@ -67,7 +72,14 @@ impl Instance {
             }
         }
         let patience = DEADLINES_WAITED * round_deadline;
-        Ok(Self { network, shape, patience, nodes: Vec::new(), rounds: Rounds::default() })
+        Ok(Self {
+            network,
+            shape,
+            patience,
+            nodes: Vec::new(),
+            synthetic: Vec::new(),
+            rounds: Rounds::default(),
+        })
     }
 
     /// Starts `count` nodes, named `<role>-1` and so on.
@@ -78,12 +90,12 @@ impl Instance {
         Ok(())
     }
 
-    /// Starts the aggregator and its relays, and lists the relays for all clients that start later.
-    pub(super) async fn start_aggregator(&mut self, relays: usize) -> Result<(), CliError> {
-        if relays == 0 {
+    /// Starts the aggregator and its relays, and lists the real relays for all clients that start later.
+    pub(super) async fn start_aggregator(&mut self, relays: usize, synthetic: usize) -> Result<(), CliError> {
+        if relays + synthetic == 0 {
             return self.start("aggregator", 1).await;
         }
-        let names = Vec::from_iter((1..=relays).map(|number| format!("relay-{number}")));
+        let names = Vec::from_iter((1..=relays + synthetic).map(|number| format!("relay-{number}")));
         let ids = Vec::from_iter(names.iter().map(|name| self.network.peer(name).to_string()));
         self.network.aggregator.push((RELAYS, ids.join(",")));
         let aggregator = self.network.start("aggregator", AGGREGATOR).await?;
@@ -91,34 +103,57 @@ impl Instance {
         self.network.aggregator.push((RELAY_OF, aggregator.peer.clone()));
         self.nodes.push(aggregator);
         let mut addresses = Vec::new();
-        for name in &names {
+        for name in &names[..relays] {
             let relay = self.network.start("aggregator", name).await?;
             addresses.push(relay.peer.clone());
             self.nodes.push(relay);
         }
-        self.network.clients.push((RELAYS, addresses.join(",")));
+        self.network.clients.extend((relays > 0).then(|| (RELAYS, addresses.join(","))));
         Ok(())
+    }
+
+    /// Starts the `count` synthetic relays that follow the `real` ones, and divides the synthetic clients among them.
+    pub(super) fn start_synthetic(&mut self, real: usize, count: usize) -> Result<(), CliError> {
+        let lifetime = host::config(Role::Client, &self.client_variables(AGGREGATOR)?)?.tuning.rekey();
+        for number in 0..count {
+            let secret = self.network.secret(&format!("relay-{}", real + number + 1)).to_owned();
+            let variables = self.variables(&self.network.aggregator, (SECRET, secret));
+            let clients = (self.shape.synthetic + number) / count;
+            self.synthetic.push(SyntheticRelay::start(
+                &variables,
+                lifetime,
+                clients,
+                self.shape.clients - 1,
+            )?);
+        }
+        Ok(())
+    }
+
+    /// The settings of a node in this process: those of its role, and one of its own.
+    fn variables(&self, of_role: &[(&str, String)], own: (&str, String)) -> BTreeMap<String, String> {
+        let all = of_role.iter().cloned().chain([(INSTANCE, self.network.instance().to_owned()), own]);
+        all.map(|(name, value)| (name.to_owned(), value)).collect()
     }
 
     /// A generator whose clients have the settings of a client process, and bootstrap from the running node `entry`.
     pub(super) fn generator(&self, clients: usize, entry: &str) -> Result<Generator, CliError> {
+        Generator::new(&self.client_variables(entry)?, clients)
+    }
+
+    fn client_variables(&self, entry: &str) -> Result<BTreeMap<String, String>, CliError> {
         let entry = self
             .nodes
             .iter()
             .find(|node| node.name == entry)
             .ok_or_else(|| format!("{entry} is not running"))?;
-        let own = [
-            ("ZIPNET_INSTANCE", self.network.instance().to_owned()),
-            ("ZIPNET_BOOTSTRAP", entry.peer.clone()),
-        ];
-        let variables = own.into_iter().chain(self.network.clients.iter().cloned());
-        Generator::new(&variables.map(|(name, value)| (name.to_owned(), value)).collect(), clients)
+        Ok(self.variables(&self.network.clients, (BOOTSTRAP, entry.peer.clone())))
     }
 
     /// Waits briefly for a log line, and returns what it reports about a round. Fails once a node has exited.
     /// Cancel-safe.
     pub(super) async fn poll(&mut self) -> Result<Option<Step>, CliError> {
         self.nodes.iter_mut().try_for_each(Node::check)?;
+        self.synthetic.iter().try_for_each(SyntheticRelay::check)?;
         let said = timeout(POLL, self.network.log_lines.recv()).await.ok().flatten();
         Ok(said.and_then(|(name, line)| self.rounds.hear(&name, &line)))
     }
@@ -138,9 +173,11 @@ impl Instance {
         Err(self.stalled("no round opened or ended").await)
     }
 
-    /// Starts the generator's clients, and waits until rounds are finalized and list all servers and clients.
-    pub(super) async fn enroll(&mut self, generator: &mut Generator) -> Result<(), CliError> {
-        let Shape { servers, clients, .. } = self.shape;
+    /// Starts the generator's clients, and waits until rounds are finalized and list all servers and clients, including
+    /// those of the synthetic relays that have started. Returns how many rounds were opened meanwhile.
+    pub(super) async fn enroll(&mut self, generator: &mut Generator) -> Result<usize, CliError> {
+        let (servers, mut opened) = (self.shape.servers, 0);
+        let clients = if self.synthetic.is_empty() { self.shape.clients } else { self.shape.all_clients() };
         terminal::to_stderr(&format!(
             "registering {clients} clients with {}",
             counted_len(servers, "server")
@@ -149,7 +186,7 @@ impl Instance {
         loop {
             let waiting = generator.ramp_up()?;
             if waiting == 0 && listed == (servers, clients) && self.rounds.finalized() > 0 {
-                return Ok(());
+                return Ok(opened);
             }
             if progress.replace((waiting, listed)) != Some((waiting, listed)) {
                 since = Instant::now();
@@ -159,7 +196,7 @@ impl Instance {
                 return Err(self.stalled(&format!("registration stayed at {counts}")).await);
             }
             if let Some(Step::Opened { servers, clients }) = self.poll().await? {
-                listed = (servers, clients);
+                (listed, opened) = ((servers, clients), opened + 1);
             }
         }
     }

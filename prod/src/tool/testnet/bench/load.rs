@@ -18,6 +18,7 @@ use super::generator::Generator;
 use super::instance::Instance;
 use super::ledger::MESSAGE;
 use super::rounds::Step;
+use super::synthetic::{LIMITS, SyntheticRelay};
 use super::usage::{allow_sockets, cpu_time, resident_kib};
 use super::{
     Interrupt, Shape, count, count_option, reference, report, time, time_option, unless_interrupted,
@@ -29,10 +30,24 @@ use crate::{flags, terminal};
 /// The most rounds in which the nodes' own counters are read, before the timed ones.
 const COUNTED_ROUNDS: usize = 3;
 
+/// With the connected clients and one batch of new keys, these fit into a registry.
+const SYNTHETIC_MAX: i64 = 250_000;
+
 pub(super) fn command() -> Command {
     Command::new("load")
         .about("Measure CPU time and memory per client on loopback, and compare them with bare quinn")
         .args(arguments())
+        .arg(
+            flags::option("synthetic-clients", "N")
+                .value_parser(clap::value_parser!(u32).range(0..=SYNTHETIC_MAX))
+                .help("Number of further clients, for which synthetic relays stand in"),
+        )
+        .arg(
+            count_option("synthetic-relays", 1, "1", "Number of synthetic relays")
+                .value_parser(clap::value_parser!(u16).range(1..=64))
+                .requires("synthetic-clients"),
+        )
+        .after_help(LIMITS)
 }
 
 /// The options that describe one measurement.
@@ -92,6 +107,7 @@ pub(super) async fn run(matches: &ArgMatches, shape: Shape, mut interrupt: Inter
     let plan = Plan {
         shape,
         relays: count(matches, "relays"),
+        synthetic_relays: count(matches, "synthetic-relays").min(shape.synthetic),
         writers,
         warm_up: count(matches, "warm-up"),
         rounds: count(matches, "rounds"),
@@ -109,6 +125,7 @@ pub(super) async fn run(matches: &ArgMatches, shape: Shape, mut interrupt: Inter
 struct Plan {
     shape: Shape,
     relays: usize,
+    synthetic_relays: usize,
     writers: usize,
     warm_up: usize,
     rounds: usize,
@@ -117,12 +134,16 @@ struct Plan {
 async fn measure_instance(plan: &Plan, instance: &mut Instance) -> Result<Window, CliError> {
     let Shape { servers, clients, params, .. } = plan.shape;
     instance.start("server", servers).await?;
-    instance.start_aggregator(plan.relays).await?;
+    instance.start_aggregator(plan.relays, plan.synthetic_relays).await?;
     instance.start("client", 1).await?;
     let aggregator = processes(instance)[AGGREGATOR];
     let idle_kib = resident_kib(aggregator)?;
     let mut generator = instance.generator(clients - 1, AGGREGATOR)?;
-    instance.enroll(&mut generator).await?;
+    let mut registration_rounds = instance.enroll(&mut generator).await?;
+    if plan.synthetic_relays > 0 {
+        instance.start_synthetic(plan.relays, plan.synthetic_relays)?;
+        registration_rounds = instance.enroll(&mut generator).await?;
+    }
     probe(instance, &mut generator).await?;
 
     // A message fills its slot, so that a record's size depends only on the number of used slots.
@@ -152,11 +173,17 @@ async fn measure_instance(plan: &Plan, instance: &mut Instance) -> Result<Window
     let mut watch = Watch::start(Source::System, &instance.nodes).await;
     let (started, before) = (Instant::now(), cpu_times(instance)?);
     terminal::to_stderr(&format!("measuring {}", counted_len(plan.rounds, "round")));
-    let mut loaded_kib = idle_kib;
+    let (mut memory_kib, traffic) = (BTreeMap::<String, f64>::new(), load.generator.traffic());
+    instance.synthetic.iter().for_each(|relay| drop(relay.take()));
     for _ in 0..plan.rounds {
         load.until_round_opens(instance, Some(&mut watch)).await?;
-        loaded_kib = loaded_kib.max(resident_kib(aggregator)?);
+        for (name, process) in processes(instance) {
+            let most = memory_kib.entry(name.to_owned()).or_default();
+            *most = most.max(resident_kib(process)?);
+        }
     }
+    let traffic = [0, 1].map(|direction| generator.traffic()[direction] - traffic[direction]);
+    let synthetic = instance.synthetic.iter().map(SyntheticRelay::take).collect();
     let (elapsed, mut cpu) = (started.elapsed(), cpu_times(instance)?);
     cpu.iter_mut().for_each(|(name, time)| *time = time.saturating_sub(before[name]));
     // The generator is this process, which also takes the readings.
@@ -177,7 +204,11 @@ async fn measure_instance(plan: &Plan, instance: &mut Instance) -> Result<Window
         cpu,
         activity,
         counts,
-        aggregator_kib: loaded_kib - idle_kib,
+        aggregator_kib: (memory_kib[AGGREGATOR] - idle_kib).max(0.0),
+        memory_kib,
+        traffic,
+        registration_rounds,
+        synthetic,
     })
 }
 
