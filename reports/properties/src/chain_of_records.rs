@@ -29,6 +29,9 @@ pub struct ChainOfRecords {
     told: LiteMap<usize, (LogId, Round)>,
     /// By node: the last record that it finalized while it was Byzantine. Perhaps no honest node has reported it.
     unverified: LiteMap<usize, Digest>,
+    /// All records that Byzantine nodes have reported, and the nodes that may have skipped them with a snapshot.
+    claimed: BTreeSet<Digest>,
+    installed: BTreeSet<usize>,
     /// The nodes whose start was observed.
     started: BTreeSet<usize>,
     /// By reader: the rounds whose records it has shown, in the log of the last one, and whether they may be forged.
@@ -65,7 +68,8 @@ impl ChainOfRecords {
             ));
         }
         let told = self.told.insert(subject.node, (end.log, end.round));
-        let resumes = self.unverified.remove(&subject.node) == Some(end.previous);
+        let skips = self.installed.remove(&subject.node) && self.claimed.contains(&end.previous);
+        let resumes = self.unverified.remove(&subject.node) == Some(end.previous) || skips;
         let known = self.known.entry(end.log).or_default();
         let (last, before) =
             known.last_key_value().map(|(round, digest)| (*round, *digest)).unwrap_or_default();
@@ -127,7 +131,11 @@ impl Property for ChainOfRecords {
                 return self.shown(subject, *log, *round, is_forged);
             }
             // After these, the node skips records without reporting them.
-            Some(Fact::Restored { .. } | Fact::SnapshotInstalled { .. } | Fact::LogYielded { .. }) => {
+            Some(Fact::SnapshotInstalled { .. }) => {
+                self.told.remove(&subject.node);
+                self.installed.insert(subject.node);
+            }
+            Some(Fact::Restored { .. } | Fact::LogYielded { .. }) => {
                 self.told.remove(&subject.node);
             }
             Some(Fact::LogStarted { log }) if !subject.liar => {
@@ -138,7 +146,10 @@ impl Property for ChainOfRecords {
                 self.missing |= !self.started.contains(&subject.node);
                 return self.judge(subject, end);
             }
-            Some(Fact::RoundFinalized { end }) => _ = self.unverified.insert(subject.node, end.record),
+            Some(Fact::RoundFinalized { end }) => {
+                self.unverified.insert(subject.node, end.record);
+                self.claimed.insert(end.record);
+            }
             _ => {}
         }
         Ok(())
@@ -225,6 +236,19 @@ mod tests {
             let mut judge = judge();
             judge.fact("server-1", first.finalized()).expect("the first");
             judge.lie("server-1", second.finalized()).expect("it is not judged");
+            assert_eq!(judge.fact("server-1", record(3, previous).finalized()).is_ok(), is_fine);
+        }
+    }
+
+    #[test]
+    fn a_snapshot_may_skip_a_record_that_only_byzantine_servers_have_reported() {
+        let first = record(1, Digest::default());
+        let second = record(2, first.0.digest());
+        for (previous, is_fine) in [(second.0.digest(), true), (Digest([1; 32]), false)] {
+            let mut judge = judge();
+            judge.fact("server-1", first.finalized()).expect("the first");
+            judge.lie("server-2", second.finalized()).expect("it is not judged");
+            judge.fact("server-1", Fact::SnapshotInstalled { index: 9 }).expect("a snapshot");
             assert_eq!(judge.fact("server-1", record(3, previous).finalized()).is_ok(), is_fine);
         }
     }
