@@ -17,7 +17,7 @@ use zipnet_core::wire::message::{ClientRefusal, Command, Message};
 use zipnet_core::wire::relay::{Assignment, RegistryChange, RelayMessage, Sum};
 
 use crate::Verdict;
-use crate::memory::{bounded, bounded_besides};
+use crate::memory::bounded;
 use crate::network::{self, peer};
 
 /// Asserts that an accepted message is canonical, and that verifying it never panics.
@@ -53,11 +53,9 @@ fn compact_record(bytes: &[u8]) -> Verdict {
     message(&record)
 }
 
-/// A few bytes can stand for a whole bitmap of each server, which is then held in up to four copies.
 fn abridged_message(bytes: &[u8]) -> Verdict {
     let params = RoundParams::new(10, 2, 1).expect("the tag is shorter than a slot");
-    let bitmaps = 4 * wire::SERVERS_MAX * (wire::registry::CLIENTS_MAX as usize / 8);
-    let restored = bounded_besides(bitmaps, bytes, || Rosters::default().restore(&params, bytes));
+    let restored = bounded(bytes, || Rosters::default().restore(&params, bytes));
     restored.map_or(Verdict::Refused, |restored| message(&restored))
 }
 

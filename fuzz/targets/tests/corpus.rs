@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use zipnet_core::wire::message::Message;
+use zipnet_core::wire::{append, decode};
 use zipnet_fuzz_targets::memory::{Meter, bounded};
 use zipnet_fuzz_targets::{TARGETS, Target, Verdict, target};
 use zipnet_node::consensus::codec::{Frame, Request, encode_frame};
@@ -160,6 +162,16 @@ fn many_short_entries_are_refused_before_they_are_all_there() {
     let request = Request::Append { vote, prev: None, entries, commit: None };
     let bytes = encode_frame(&Frame::Request(1, request));
     assert_eq!((target("consensus_frame").run)(&bytes), Verdict::Refused);
+}
+
+/// A missing signature takes one byte in an abridged record, and 65 in memory.
+#[test]
+fn many_missing_signatures_are_refused_before_they_are_decoded() {
+    let message = target("wire_message");
+    let parts = append(&vec![0_u8; 1 << 20], vec![0; 3 + 32]);
+    let record = corpus(&message).into_values().find(|it| matches!(decode(it), Ok(Message::Record { .. })));
+    let bytes = [append(&parts, vec![1, 0xcb, 0, 1, 0]), record.expect("every kind has a seed")].concat();
+    assert_eq!((message.run)(&bytes), Verdict::Refused);
 }
 
 #[test]

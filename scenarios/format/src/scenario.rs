@@ -261,7 +261,7 @@ pub struct Network {
     pub reorder: Share,
     /// The bandwidth from one node to another in KiB per second, or 0 for unlimited. Excess data is queued.
     pub bandwidth_kib: Draw<Int<0, BANDWIDTH_KIB_MAX>>,
-    /// Whether clients and readers of the slot layout ask for compact records, as they do on real links.
+    /// Whether clients and readers ask for compact records and abridged messages, as they do on real links.
     pub compact_records: bool,
 }
 

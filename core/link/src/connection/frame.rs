@@ -669,6 +669,13 @@ mod tests {
     }
 
     #[test]
+    fn abridged_messages_exist_only_on_version_2() {
+        assert_eq!(Frame::AbridgedWanted.encode(), [1, 24]);
+        assert_eq!(Frame::decode_on(LinkVersion::V2, &[1, 24]), Ok(Some(Frame::AbridgedWanted)));
+        assert_eq!(Frame::decode(&[1, 24]), Err(FrameError::Kind(24)));
+    }
+
+    #[test]
     fn compact_records_exist_only_on_version_2() {
         let frame = Frame::CompactRecordsWanted;
         assert_eq!(frame.encode(), [1, 19]);

@@ -20,7 +20,6 @@ use crate::host::{Conn, Host, lock};
 
 /// An input of the event loop.
 #[derive(Debug)]
-#[expect(clippy::large_enum_variant, reason = "few events are queued at a time")]
 pub(super) enum LoopEvent<N> {
     /// Another node opened a connection.
     Accepted(N),
@@ -31,7 +30,7 @@ pub(super) enum LoopEvent<N> {
     /// A connection broke or was closed.
     Closed(ConnectionId, LinkError),
     /// All shares of a keyring's job are computed.
-    Worked(Box<Job>, Vec<Worked>),
+    Worked(Job, Vec<Worked>),
     /// A write of the address book finished.
     AddressesSaved(io::Result<()>),
     /// A write of the operators' statements finished.

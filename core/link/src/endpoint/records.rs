@@ -66,13 +66,10 @@ impl<H: Host> Endpoint<H> {
     pub(super) fn send_message(&mut self, to: &PeerId, message: Arc<[u8]>, last: &mut LastForms) {
         let Some(entry) = self.links.link_mut(to) else { return };
         let (params, forms) = (&self.own.params, &mut entry.forms);
-        let shorter = match &mut forms.sent {
-            Some(sent) => last.abridge(params, &message, sent).map(Bytes::from),
-            None if forms.wants_compact_records && compact::is_record(&message) => {
-                last.compress(params, &message)
-            }
-            None => None,
-        };
+        let abridged = forms.sent.as_mut().and_then(|sent| last.abridge(params, &message, sent));
+        let may_compress = forms.wants_compact_records && compact::is_record(&message);
+        let shorter =
+            abridged.map(Bytes::from).or_else(|| may_compress.then(|| last.compress(params, &message))?);
         let bytes = shorter.unwrap_or_else(|| Bytes::from_owner(message));
         if let (Err(_), Some(sent)) = (entry.connection.send(Channel::Protocol, bytes), &mut forms.sent) {
             // The lost message may have had a roster.

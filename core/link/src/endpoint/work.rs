@@ -21,7 +21,12 @@ impl<H: Host> Endpoint<H> {
     /// Returns the result of a job that ends at once. Any other ends in [`Self::worked`].
     pub(super) fn work(&mut self, job: Job) -> Option<Done> {
         if let Some(waiting) = job.expensive_key().and_then(|key| self.backlog.get_mut(&key)) {
-            waiting.push_back(job);
+            // A round waits for its partial, which needs no agreements with later clients.
+            if matches!(job, Job::MakePartial { .. }) {
+                waiting.push_front(job)
+            } else {
+                waiting.push_back(job)
+            }
             return None;
         }
         let shares = match self.keyring.begin(&job, self.host.threads(), || self.host.entropy()) {
@@ -34,7 +39,7 @@ impl<H: Host> Endpoint<H> {
             let working = shares.into_iter().map(|share| H::Runtime::spawn_blocking(move || share.work()));
             // A share fails only while the process ends.
             if let Ok(worked) = join_all(working).await.into_iter().collect() {
-                drop(sender.unbounded_send(LoopEvent::Worked(Box::new(job), worked)));
+                drop(sender.unbounded_send(LoopEvent::Worked(job, worked)));
             }
         }));
         None

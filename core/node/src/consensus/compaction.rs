@@ -15,6 +15,9 @@ use crate::world::World;
 /// A snapshot up to this size costs no more than the log writes of one round.
 const SMALL_SNAPSHOT: usize = 256 << 10;
 
+/// The least that a command counts for. A small one can be slow to apply, so this limits how many a restart replays.
+const COMMAND_BYTES_MIN: usize = 4 << 10;
+
 /// The size of the newest snapshot, and of the commands that were applied since.
 #[derive(Debug, Default)]
 pub(super) struct Growth {
@@ -27,11 +30,11 @@ impl Growth {
         Self { snapshot: snapshot.len(), commands: 0 }
     }
 
-    pub(super) const fn add(&mut self, command: &[u8]) {
-        self.commands = self.commands.saturating_add(command.len());
+    pub(super) fn add(&mut self, command: &[u8]) {
+        self.commands = self.commands.saturating_add(command.len().max(COMMAND_BYTES_MIN));
     }
 
-    /// Whether the log has grown by about the size of a snapshot. Snapshots then at most double the bytes written,
+    /// Whether the log has grown by about the size of a snapshot. Snapshots then write about as much as the log,
     /// however large the client registry is. openraft asks once in [`Tuning::snapshot_every`] entries.
     pub(super) const fn repays_snapshot(&self) -> bool {
         self.commands.saturating_add(SMALL_SNAPSHOT) >= self.snapshot
@@ -86,6 +89,18 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+
+    #[test]
+    fn snapshots_of_a_large_registry_write_about_as_much_as_the_log() {
+        let (snapshot, interval) = (vec![0; 16 << 20], vec![0; 3 << 20]);
+        let mut growth = Growth::since(&snapshot);
+        let intervals = (1..).find(|_| {
+            growth.add(&interval);
+            growth.repays_snapshot()
+        });
+        assert_eq!(intervals, Some(6));
+        assert!(Growth::since(&snapshot[..SMALL_SNAPSHOT]).repays_snapshot());
+    }
 
     #[test]
     fn only_a_follower_that_answers_and_is_a_little_behind_delays_a_purge() {

@@ -10,6 +10,9 @@ use crate::types::time::Time;
 use crate::wire::message::{ClientBatch, ClientSet};
 use crate::wire::registry::ClientRegistry;
 
+/// After this many changes since the newest header, a batch that is not full waits for the next header.
+const SMALL_BATCHES: usize = 7;
+
 #[derive(Debug, Default)]
 pub(super) struct Replicas {
     /// The newest version and some before it, oldest first.
@@ -92,9 +95,9 @@ impl Replicas {
         let is_large = index(self.newest()?.len()) > ClientBatch::LEN_MAX;
         let pause = match fresh {
             _ if is_full && fresh < REPLICAS_KEPT - 1 => return None,
-            7.. => resend.saturating_mul(CHANGE_PAUSE),
+            SMALL_BATCHES.. => resend.saturating_mul(CHANGE_PAUSE),
             _ if is_large => resend,
-            3..7 => resend.checked_div(128 >> fresh)?,
+            3..SMALL_BATCHES => resend.checked_div(1 << SMALL_BATCHES >> fresh)?,
             0..3 => return None,
         };
         Some(self.changed_at.after(pause))

@@ -1085,8 +1085,8 @@ fn keys_are_agreed_on_when_clients_come_and_when_the_key_is_fresh() {
     // Removing a client requires no key agreement.
     assert!(agreements(&play.change_clients(vec![], vec![(newcomer.peer, newcomer.epoch)])).is_empty());
     let everybody = all(&play);
-    assert!(agreements(&play.wait(REKEY)).is_empty(), "the next key can do nothing yet");
-    assert_eq!(agreements(&play.settle()), [everybody], "a fresh key, all of them, once");
+    assert_eq!(agreements(&play.wait(REKEY)), [everybody], "the next key is not agreed in advance");
+    assert!(agreements(&play.settle()).is_empty(), "the agreements are repeated for the current key");
 }
 
 #[test]

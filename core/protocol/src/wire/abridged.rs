@@ -77,8 +77,7 @@ impl Abridged {
         let (roster, lacking, rest) = match decode(message).ok()? {
             Message::LiveFor { mut live, .. } => {
                 original = ShownHeader::new(&live).0;
-                let signed =
-                    take(&mut live.signatures).into_iter().map(|it| (Places::of(it.refused), it.signature));
+                let signed = take(&mut live.signatures).into_iter().map(|it| (it.refused, it.signature));
                 let roster = bytes(&take(&mut live.header.servers));
                 (roster, bytes(&Vec::from_iter(signed)), ShownHeader::new(&live).0)
             }
@@ -160,31 +159,32 @@ fn complete(mut message: Message, roster: &[u8], lacking: &[u8]) -> Option<Messa
         Message::LiveFor { live, .. } => {
             live.header.servers = value(roster).ok()?;
             let (log, round, header) = (live.header.log, live.header.round, live.header.digest());
-            let signed: Vec<(Places, Signature)> = value(lacking).ok()?;
-            for (server, (refused, signature)) in by_server(&live.header.servers, signed)? {
-                let (server, refused) = (server.peer, refused.bitmap()?);
+            for (server, (refused, signature)) in by_server(&live.header.servers, lacking)? {
+                let server = server.peer;
                 live.signatures.push(HeaderSignature { log, round, header, server, refused, signature });
             }
         }
         Message::Record { record, signatures } => {
-            let (participants, digest, signed): (Places, Digest, Vec<Option<Signature>>) =
-                value(lacking).ok()?;
+            let ((participants, digest), signed): ((Places, Digest), _) =
+                postcard::take_from_bytes(lacking).ok()?;
             (record.participants, record.servers) = (participants.bitmap()?, value(roster).ok()?);
             let Record { log, round, messages, .. } = *record;
-            signatures.extend(by_server(&record.servers, signed)?.filter_map(|(server, signature)| {
-                Some(RecordSignature {
-                    log,
-                    round,
-                    record: digest,
-                    messages,
-                    server: *server,
-                    signature: signature?,
-                })
-            }));
+            signatures.extend(by_server::<_, Option<Signature>>(&record.servers, signed)?.filter_map(
+                |(server, signature)| {
+                    Some(RecordSignature {
+                        log,
+                        round,
+                        record: digest,
+                        messages,
+                        server: *server,
+                        signature: signature?,
+                    })
+                },
+            ));
         }
         Message::RecordSigned { signatures } => {
             let (first, servers): (_, Vec<PeerId>) = (*signatures.first()?, value(roster).ok()?);
-            let others = by_server(&servers, value(lacking).ok()?)?;
+            let others = by_server(&servers, lacking)?;
             signatures.extend(others.map(|(server, signature)| RecordSignature {
                 server: *server,
                 signature,
@@ -196,7 +196,13 @@ fn complete(mut message: Message, roster: &[u8], lacking: &[u8]) -> Option<Messa
     Some(message)
 }
 
-/// Pairs each server with its item. `None` unless each has exactly one, and the roster is within its limit.
-fn by_server<S, T>(servers: &[S], items: Vec<T>) -> Option<impl Iterator<Item = (&S, T)>> {
-    (servers.len() == items.len() && servers.len() <= SERVERS_MAX).then(|| servers.iter().zip(items))
+/// Pairs each server with its item of an encoded list. `None` unless each has exactly one, and the roster is within its
+/// limit. The length is checked first, because an item of one byte can take many in memory.
+fn by_server<'a, S, T: Deserialize<'a> + Serialize>(
+    servers: &'a [S],
+    items: &'a [u8],
+) -> Option<impl Iterator<Item = (&'a S, T)>> {
+    let (len, _) = postcard::take_from_bytes::<usize>(items).ok()?;
+    let items: Vec<T> = value((len == servers.len() && len <= SERVERS_MAX).then_some(items)?).ok()?;
+    Some(servers.iter().zip(items))
 }

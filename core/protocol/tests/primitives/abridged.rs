@@ -65,9 +65,9 @@ proptest! {
 }
 
 #[test]
-fn a_further_server_adds_164_bytes_to_a_round() {
+fn a_further_server_adds_163_bytes_to_a_round() {
     let [few, many] = [3, 9].map(|servers| sizes(servers, Bitmap::new(3))[..2].iter().sum::<usize>());
-    assert_eq!((many - few) / 6, 164);
+    assert_eq!((many - few) / 6, 163);
 }
 
 #[test]

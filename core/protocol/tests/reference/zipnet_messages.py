@@ -1042,14 +1042,48 @@ def check_parts(made, published, entries):
         refuses("a record with another " + name, lambda: audit(**dict(given, **{name: value})))
 
 
-def check_compact(v):
-    message, size = unhex(v["record"]), v["slot_bytes"]
+def compact(message, v):
+    size = v["slot_bytes"]
     broadcast = decode(MESSAGE, message)[1]["record"]["broadcast"]
     slots = [broadcast[at:at + size] for at in range(0, len(broadcast), size)]
     occupied = sum(1 << at for at, slot in enumerate(slots) if any(slot))
     packed = occupied.to_bytes((v["num_slots"] + 7) // 8, "little") + b"".join(filter(any, slots))
     before, after = message[2:].split(number(32)[1](len(broadcast)) + broadcast)
-    same("a compact record", bytes([1, 139]) + before + packed + after, v["compact"])
+    return bytes([1, 139]) + before + packed + after
+
+
+def check_compact(v):
+    same("a compact record", compact(unhex(v["record"]), v), v["compact"])
+
+
+def shortest_places(bitmap):
+    present = sorted(ones(bitmap))
+    forms = [b"\0" + BITMAP[1](bitmap)]
+    for kind, places in (b"\1", present), (b"\2", sorted(set(range(bitmap[0])) - set(present))):
+        gaps = [place - before - 1 for before, place in zip([-1, *places], places)]
+        forms.append(kind + SHORT[1](bitmap[0]) + listed(SHORT, 1 << 18)[1](gaps))
+    return min(forms, key=len)
+
+
+def check_abridged(v):
+    for vector in v["messages"]:
+        kind, it = decode(MESSAGE, unhex(vector["message"]))
+        signed, rest = it["signatures"], dict(it, signatures=[])
+        if kind == 4:
+            roster, rest["header"] = listed(ROSTERED, 256)[1](it["header"]["servers"]), dict(it["header"], servers=[])
+            parts = NUMBER[1](len(signed)) + b"".join(BITMAP[1](one["refused"]) + one["signature"] for one in signed)
+        elif kind == 11:
+            record, by_server = it["record"], {one["server"]: one["signature"] for one in signed}
+            roster, rest["record"] = listed(ID, 256)[1](record["servers"]), dict(record, servers=[], participants=(0, b""))
+            parts = shortest_places(record["participants"]) + signed[0]["record"]
+            parts += listed(optional(SIGNATURE), 256)[1]([by_server.get(server) for server in record["servers"]])
+        else:
+            roster, rest["signatures"] = listed(ID, 256)[1]([one["server"] for one in signed[1:]]), signed[:1]
+            parts = listed(SIGNATURE, 256)[1]([one["signature"] for one in signed[1:]])
+        rest = b"\1" + MESSAGE[1]((kind, rest))
+        tail = BODY[1](parts) + (compact(rest, v) if kind == 11 else rest)
+        same("an abridged message", bytes([1, 192 + kind, 0]) + BODY[1](roster) + tail, vector["first"])
+        same("one without its roster", bytes([1, 192 + kind, 1]) + blake3(roster)[:4] + tail, vector["again"])
 
 
 def check_signatures():
@@ -1081,6 +1115,7 @@ def main():
     check_signatures()
     check_messages(load("messages.json"))
     check_compact(load("compact.json"))
+    check_abridged(load("abridged.json"))
     check_proofs(load("proofs.json"))
     check_machine(load("machine.json"))
     if len(sys.argv) > 2:
