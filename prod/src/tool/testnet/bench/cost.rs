@@ -79,7 +79,10 @@ impl fmt::Display for Synthetic {
         let (relays, records) =
             (counted_len(self.relays, "relay"), counted_len(self.records_checked, "record"));
         writeln!(f, "synthetic     {clients} of the clients, behind {relays}; {records} checked")?;
-        writeln!(f, "key changes   {of_clients} of synthetic clients, at least {of_server} of each server")?;
+        writeln!(
+            f,
+            "key changes   {of_clients} of synthetic clients, {of_server} of the server with the fewest"
+        )?;
         writeln!(f, "{}", labelled("limits", &self.limits))
     }
 }
@@ -127,7 +130,7 @@ pub(super) struct Cost {
 }
 
 impl Cost {
-    pub(super) fn new(window: &Window, reference: &Reference) -> Self {
+    pub(super) fn new(window: &Window, reference: &Reference, reference_rounds: usize) -> Self {
         let Window { shape, opened, rounds, .. } = window;
         let (clients, connected) = (shape.all_clients() as f64, shape.clients as f64);
         let [sent, received] = window.traffic.map(|bytes| bytes as f64);
@@ -135,7 +138,10 @@ impl Cost {
         let shared = window.cpu.iter().filter(|(name, _)| *name != CLIENT);
         let mut cpu =
             BTreeMap::from_iter(shared.map(|(name, time)| (name.clone(), us_per_round(*time) / clients)));
-        cpu.insert(BARE_QUINN.to_owned(), us_per_round(reference.cpu) / connected);
+        cpu.insert(
+            BARE_QUINN.to_owned(),
+            reference.cpu.as_secs_f64() * 1e6 / reference_rounds as f64 / connected,
+        );
         let full = rounds.participants.iter().filter(|count| **count == shape.all_clients() as u64).count();
         let (messages, mut failures) = window.ledger.settle();
         if full < *opened {
@@ -212,7 +218,8 @@ impl fmt::Display for Cost {
         writeln!(f, "CPU time per client and round")?;
         for (name, micros) in &self.cpu_us_per_client_round {
             write!(f, "  {name:<13} {micros:8.1} µs")?;
-            if name == AGGREGATOR {
+            // Bare quinn serves only the connected clients.
+            if name == AGGREGATOR && self.synthetic.is_none() {
                 write!(f, ", {:.2} × bare quinn", self.ratio_to_bare_quinn)?;
             }
             writeln!(f)?;
@@ -260,7 +267,7 @@ mod tests {
             registration_rounds: 5,
             synthetic: Vec::new(),
         };
-        let cost = Cost::new(&window, &Reference { cpu: ms(3_000), kib: 320_000.0 });
+        let cost = Cost::new(&window, &Reference { cpu: ms(3_000), kib: 320_000.0 }, 2);
         assert_eq!(cost.failures, ["only 1 of 2 rounds were finalized with all clients"]);
         let text = "\
 10000 clients, 1 servers, 16384-byte vectors, 0 writers per round

@@ -29,6 +29,8 @@ use crate::{flags, terminal};
 
 /// The most rounds in which the nodes' own counters are read, before the timed ones.
 const COUNTED_ROUNDS: usize = 3;
+/// The most rounds on bare quinn, so that a long measurement does not take twice its time.
+const REFERENCE_ROUNDS: usize = 20;
 
 /// With the connected clients and one batch of new keys, these fit into a registry.
 const SYNTHETIC_MAX: i64 = 250_000;
@@ -117,8 +119,10 @@ pub(super) async fn run(matches: &ArgMatches, shape: Shape, mut interrupt: Inter
     let measured = unless_interrupted(interrupt.as_mut(), measure_instance(&plan, &mut instance)).await;
     let window = instance.stop(measured).await?;
     terminal::to_stderr("measuring bare quinn");
-    let reference = reference::measure(shape, plan.warm_up, plan.rounds, patience);
-    let cost = Cost::new(&window, &unless_interrupted(interrupt, reference).await?);
+    let rounds = plan.rounds.min(REFERENCE_ROUNDS);
+    let reference =
+        unless_interrupted(interrupt, reference::measure(shape, plan.warm_up, rounds, patience)).await?;
+    let cost = Cost::new(&window, &reference, rounds);
     Ok(report(matches, &cost, &cost.failures))
 }
 
