@@ -39,6 +39,7 @@ mod set;
 mod settings;
 mod statements;
 mod steps;
+mod traffic;
 mod writes;
 
 use std::collections::BTreeMap;
@@ -192,9 +193,11 @@ fn summarize(deployment: &mut Deployment, installs: bool) -> Result<String, CliE
     }
     review::below_defaults(next).iter().for_each(|note| report.note(file::NAME, note));
     founding::warn_of_stalls(next);
-    let settings = settings::SHARED
-        .map(|it| format!("{} {}", it.key(), next.settings.get(it.variable).map_or("unset", String::as_str)))
-        .join(", ");
+    let shown = |it: &settings::Shared| {
+        let value = next.settings.get(it.variable).map(String::as_str);
+        Some(format!("{} {}", it.key(), value.or((!settings::is_optional(it.variable)).then_some("unset"))?))
+    };
+    let settings = Vec::from_iter(settings::SHARED.iter().filter_map(shown)).join(", ");
     let (instance, counts, promise) = (next.instance(), founding::counts(next), founding::promise(next));
     Ok(format!(
         "instance: {instance}\n{counts}\nfloors: {}\nsettings: {settings}\n{}\n\n{promise}\n\n",

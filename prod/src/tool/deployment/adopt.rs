@@ -13,7 +13,7 @@ use super::description::Description;
 use super::node::{self, Kind, Node};
 use super::node_folder::NodeFolder;
 use super::plan::protections::weakens;
-use super::settings::{SHARED, Shared};
+use super::settings::{SHARED, Shared, is_optional};
 use crate::error::CliError;
 
 /// Describes a folder that has only a descriptor and nodes.
@@ -42,7 +42,7 @@ pub(super) fn import(descriptor: &Descriptor, folders: &[NodeFolder]) -> Result<
             description.include(described(folders, kind, peer))?;
         }
     }
-    for shared in &SHARED {
+    for shared in SHARED.iter().filter(|it| !is_optional(it.variable)) {
         let is_weaker = |old: &str, new: &str| {
             weakens(shared.kinds[0], shared.variable, Some(old), Some(new), description.listed())
         };
@@ -85,7 +85,7 @@ pub(super) fn edits(
             next.include(described(folders, kind, peer))?;
         }
     }
-    for shared in &SHARED {
+    for shared in SHARED.iter().filter(|it| !is_optional(it.variable)) {
         let (variable, mut all) = (shared.variable, BTreeSet::from_iter(values(folders, shared)));
         let old = applied.settings.get(variable);
         if let (Some(Some(value)), true) = (all.pop_first(), all.is_empty())

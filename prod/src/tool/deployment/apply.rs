@@ -86,7 +86,9 @@ fn merge(deployment: &mut Deployment, other: &Description, keeps_settings: bool)
     // With equal revisions, the other operator has not seen this list, and so has not removed anything from it.
     if next.revisions.get("archives") == other.revisions.get("archives") {
         let dropped = next.descriptor.archives.iter().filter(|it| !merged.descriptor.archives.contains(it));
-        risks.extend(dropped.map(|url| format!("both copies have changed the archives, and the other lacks {}", redacted(url))));
+        risks.extend(dropped.map(|url| {
+            format!("both copies have changed the archives, and the other lacks {}", redacted(url))
+        }));
     }
     if !kept.is_empty() {
         report.note(

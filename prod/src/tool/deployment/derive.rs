@@ -8,9 +8,10 @@ use std::rc::Rc;
 
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::{
-    ADVERTISE, ALLOWED_CLIENTS, BOOTSTRAP, DESCRIPTOR, INSTANCE, MIN_PARTICIPANTS, RELAYS, SEND_DELAY,
-    SERVERS,
+    ADVERTISE, ALLOWED_CLIENTS, BOOTSTRAP, DESCRIPTOR, INSTANCE, MIN_PARTICIPANTS, RELAYS, ROUND_DEADLINE,
+    ROUND_PERIOD, SEND_DELAY, SERVERS,
 };
+use zipnet_link::config::{parse_duration, tuning};
 use zipnet_node::config::{PARAMETER_VARIABLES, PeerAddress, parse_peer_addresses};
 use zipnet_node::descriptor::Descriptor;
 
@@ -20,7 +21,7 @@ use super::node::{Kind, list_value};
 use super::node_folder::inside;
 use super::plan::protections::weakens;
 use super::report::short_ids;
-use super::settings::SHARED;
+use super::settings::{SHARED, is_optional};
 use crate::error::{CliError, bail};
 use crate::tool::descriptor::{self, changes};
 
@@ -28,6 +29,21 @@ use crate::tool::descriptor::{self, changes};
 pub(super) fn variables(kind: Kind) -> impl Iterator<Item = &'static str> {
     let floor = matches!(kind, Kind::Server | Kind::Client).then_some(MIN_PARTICIPANTS);
     floor.into_iter().chain(SHARED.iter().filter(move |it| it.kinds.contains(&kind)).map(|it| it.variable))
+}
+
+/// Those of [`variables`] that this description does not leave to the operators.
+pub(super) fn described(description: &Description, kind: Kind) -> impl Iterator<Item = &'static str> {
+    variables(kind).filter(|it| !is_optional(it) || description.settings.contains_key(it))
+}
+
+/// Raises a server's round deadline to its period, without which it would not start.
+fn fit_deadline(node: &mut Configuration) {
+    let deadline = node.settings.get(ROUND_DEADLINE).map_or(Some(tuning::ROUND_DEADLINE), parse_duration);
+    if let Some(period) =
+        node.settings.get(ROUND_PERIOD).filter(|it| parse_duration(it) > deadline).map(str::to_owned)
+    {
+        node.settings.set(ROUND_DEADLINE, &period);
+    }
 }
 
 /// The configuration that all nodes of a kind have in common.
@@ -44,6 +60,7 @@ pub(super) fn common(description: &Description, kind: Kind) -> Configuration {
             &floor.or_else(|| description.settings.get(variable).cloned()).unwrap_or_default(),
         );
     }
+    fit_deadline(&mut common);
     for list in lists_of(kind) {
         let mut entries = description.entries(list.members);
         if list.has_addresses {
@@ -98,6 +115,7 @@ impl<'a> Derivation<'a> {
                 node.settings.set(variable, value.unwrap_or_default());
             }
         }
+        fit_deadline(node);
         node.files.clone_from(&wanted.files);
         node.descriptor.clone_from(&wanted.descriptor);
         if matches!(kind, Kind::Server | Kind::Aggregator) {
@@ -120,7 +138,7 @@ impl<'a> Derivation<'a> {
         // A node that was removed has missed the changes since then.
         let overwrites = self.overrides.everything || peer.is_some_and(|peer| self.before.is_removed(peer));
         let [former, wanted] = &self.common[&kind];
-        for variable in variables(kind) {
+        for variable in described(self.after, kind) {
             let (own, [old, new]) =
                 (node.settings.get(variable), [former, wanted].map(|it| it.settings.get(variable)));
             let is_weaker = |than, value| weakens(kind, variable, than, value, self.after.listed());
@@ -128,6 +146,7 @@ impl<'a> Derivation<'a> {
             let is_raised = self.overrides.weaker_floors && variable == MIN_PARTICIPANTS;
             if own != new && (is_named || own == old || (old != new || is_raised) && !is_weaker(own, new)) {
                 node.settings.set(variable, new.unwrap_or_default());
+                fit_deadline(node);
             }
         }
         lists_of(kind).try_for_each(|list| self.update_list(list, node, overwrites))?;
@@ -239,7 +258,7 @@ impl<'a> Derivation<'a> {
     /// How a node differs from the description. Each text follows the node's name.
     pub(super) fn differences(&self, kind: Kind, node: &Configuration) -> Vec<String> {
         let ([_, wanted], mut found) = (&self.common[&kind], Vec::new());
-        for variable in variables(kind) {
+        for variable in described(self.after, kind) {
             let [own, new] = [node, wanted].map(|it| it.settings.get(variable).unwrap_or("unset"));
             found.extend((own != new).then(|| format!("{variable} is {own} instead of {new}")));
         }

@@ -23,7 +23,7 @@ pub(super) fn count_flag(name: &'static str, least: i64) -> Arg {
 }
 
 pub(super) fn arguments() -> impl Iterator<Item = Arg> {
-    let [absent, others @ ..] = &SHARED;
+    let [absent, others @ .., period] = &SHARED;
     let floors = [
         count_flag("min-participants", 2).help(
             "Fixed participant floor of servers and clients [default: half of the clients, at least 2]",
@@ -37,6 +37,7 @@ pub(super) fn arguments() -> impl Iterator<Item = Arg> {
     floors
         .into_iter()
         .chain(others.iter().map(|it| it.argument().default_value(it.default)))
+        .chain([period.argument().help(format!("{} [default: {}]", period.help, period.default))])
         .chain(parameters::arguments())
 }
 

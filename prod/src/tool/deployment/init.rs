@@ -9,9 +9,10 @@ use std::path::Path;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use zipnet_core::signatures::descriptor::{Declaration, ENTRIES_MAX, Statement};
 use zipnet_core::types::instance::Instance;
-use zipnet_facts::variable::COMMITTEE_SECRET_FILE;
+use zipnet_facts::variable::{COMMITTEE_SECRET_FILE, NUM_SLOTS, ROUND_PERIOD};
 use zipnet_node::descriptor::{Descriptor, statement_text};
 
+use super::description::Description;
 use super::folder::Deployment;
 use super::founding::{self, count_flag};
 use super::new_node::fresh_identity;
@@ -19,6 +20,7 @@ use super::node::{self, Kind, Node, address};
 use super::node_folder::NodeFolder;
 use super::report::fill;
 use super::statements::OFFLINE;
+use super::traffic::{Group, MESSAGES, Rounds};
 use super::writes::{Files, Mode};
 use super::{folder_argument, root};
 use crate::error::{CliError, Outcome, bail};
@@ -54,6 +56,13 @@ pub(in crate::tool) fn command() -> Command {
         .arg(count_flag("clients", 2).required(true).help("Number of clients; only these may take part"))
         .arg(count_flag("operators", 1).default_value("1").help("Number of operator keys; servers are assigned in turn"))
         .args(founding::arguments())
+        .arg(
+            flags::option("metered", "MB")
+                .value_parser(clap::value_parser!(u32))
+                .conflicts_with_all([NUM_SLOTS, "round-period"])
+                .help("Choose the round period and the number of slots for a budget of megabytes per client and day"),
+        )
+        .arg(count_flag("per-day", 1).default_value(MESSAGES.to_string()).help("Expected number of messages per member and day"))
         .arg(flags::switch("dry-run").help("Print the summary and the next steps, and write nothing"))
 }
 
@@ -87,13 +96,38 @@ pub(in crate::tool) fn run(matches: &ArgMatches, environment: &BTreeMap<String, 
         // This call created the folder, so it holds nothing else.
         deployment.save().inspect_err(|_| drop(fs::remove_dir_all(folder)))?;
     }
-    terminal::to_stdout(&terminal::escape(&next_steps(&mut deployment, is_dry)));
+    let traffic = group(&deployment.next, matches).summary(Rounds::of(&deployment.next));
+    terminal::to_stdout(&terminal::escape(&next_steps(&mut deployment, &traffic, is_dry)));
     founding::warn_of_stalls(&deployment.next);
     Ok(0)
 }
 
 fn count(matches: &ArgMatches, name: &str) -> usize {
     usize::from(*matches.get_one::<u16>(name).expect("it is required or has a default"))
+}
+
+fn group(description: &Description, matches: &ArgMatches) -> Group {
+    Group::of(description, *matches.get_one("per-day").expect("it has a default"))
+}
+
+/// Sizes the rounds for `--metered`, if that is given.
+fn meter(description: &mut Description, matches: &ArgMatches) -> Result<(), CliError> {
+    let Some(budget) = matches.get_one::<u32>("metered") else { return Ok(()) };
+    if description.descriptor.params.code().is_some() {
+        bail!("--metered needs the slot layout, because the repeats of coded rounds have no fixed cost");
+    }
+    let rounds = match group(description, matches).fit(description.descriptor.params, f64::from(*budget)) {
+        Ok(rounds) => rounds,
+        Err(Some(least)) => bail!(
+            "a client of this group needs at least {} MB per day: raise --metered. The least budget also depends on \
+             --per-day, --slot-bytes, --key-lifetime and the number of servers",
+            least.ceil()
+        ),
+        Err(None) => bail!("no rounds can carry so many messages in time: lower --per-day or --send-delay"),
+    };
+    description.descriptor.params = rounds.params;
+    description.settings.insert(ROUND_PERIOD, format!("{}s", rounds.period_s));
+    Ok(())
 }
 
 fn deployment(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Result<Deployment, CliError> {
@@ -130,7 +164,8 @@ fn deployment(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> R
         files.write(path, secret.clone(), Mode::Secret);
     }
     let statements = operators(&mut files, &nodes, instance, count(matches, "operators"))?;
-    let description = founding::describe(statements, nodes, matches, environment)?;
+    let mut description = founding::describe(statements, nodes, matches, environment)?;
+    meter(&mut description, matches)?;
     Descriptor::parse(&description.descriptor.text())?;
     Ok(Deployment::new(files, description, folders))
 }
@@ -170,7 +205,7 @@ fn operators(
     Ok((0..count).map(sign).collect())
 }
 
-fn next_steps(deployment: &mut Deployment, is_dry: bool) -> String {
+fn next_steps(deployment: &mut Deployment, traffic: &str, is_dry: bool) -> String {
     let description = &deployment.next;
     let mut summary = format!(
         "{} {} for {}\n{}\n",
@@ -207,5 +242,6 @@ fn next_steps(deployment: &mut Deployment, is_dry: bool) -> String {
         "Monitor the servers, aggregators and relays at their ZIPNET_METRICS, which has a status page too.",
         &[],
     );
-    format!("{summary}\n{}\n\n{}\n{}", founding::promise(description), fill(TRIAL, "", ""), report.steps())
+    let [traffic, trial] = [traffic, TRIAL].map(|text| fill(text, "", ""));
+    format!("{summary}\n{}\n\n{traffic}\n\n{trial}\n{}", founding::promise(description), report.steps())
 }

@@ -1,17 +1,19 @@
 //! `zipnet deployment set`: the settings that all nodes share.
 
 use clap::{ArgMatches, Command};
-use zipnet_facts::variable::MIN_PARTICIPANTS;
+use zipnet_facts::variable::{MIN_PARTICIPANTS, ROUND_PERIOD};
 
+use super::description::file;
 use super::folder::Deployment;
 use super::settings::{self, SHARED, Shared};
 use super::subcommand;
+use super::traffic::{Group, MESSAGES, Rounds};
 use crate::error::CliError;
 use crate::tool::descriptor::create::{floor_arguments, set_floors};
 use crate::tool::parameters;
 
 pub(super) fn command() -> Command {
-    subcommand("set", "Change the round parameters, the floors, the send delay or the key lifetime")
+    subcommand("set", "Change the round parameters and period, the floors, the send delay or the key lifetime")
         .after_help(
             "What no flag names stays as it is. Without flags, this gives the nodes a descriptor.json that you have \
              edited with zipnet descriptor create --refresh.",
@@ -33,5 +35,10 @@ pub(super) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(
     let flags = SHARED.iter().filter_map(|it| Some(format!(" --{} {}", it.flag, given.get(it.variable)?)));
     report.equivalent = Some(format!("set FOLDER{}", String::from_iter(flags)));
     next.settings.extend(given);
-    next.set_descriptor(descriptor)
+    next.set_descriptor(descriptor)?;
+    if next.settings.contains_key(ROUND_PERIOD) {
+        let megabytes = Group::of(next, MESSAGES).megabytes(Rounds::of(next));
+        report.note(file::NAME, &format!("each client will transfer about {megabytes:.0} MB per day"));
+    }
+    Ok(())
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{Arg, ArgMatches};
 use zipnet_core::server::MaxAbsent;
-use zipnet_facts::variable::{KEY_LIFETIME, MAX_ABSENT, SEND_DELAY, SEND_DELAY_MOST};
+use zipnet_facts::variable::{KEY_LIFETIME, MAX_ABSENT, ROUND_PERIOD, SEND_DELAY, SEND_DELAY_MOST};
 use zipnet_link::config::tuning::{KEY_LIFETIME_MIN, Tuning};
 use zipnet_node::config::parse_duration;
 
@@ -24,8 +24,9 @@ pub(super) struct Shared {
     pub(super) help: &'static str,
 }
 
-/// No other variable can be set through the description, so another operator cannot name files or change timeouts.
-pub(super) const SHARED: [Shared; 3] = [
+/// No other variable can be set through the description, so another operator cannot name files or set
+/// arbitrary timeouts.
+pub(super) const SHARED: [Shared; 4] = [
     Shared {
         variable: MAX_ABSENT,
         flag: "max-absent",
@@ -65,7 +66,30 @@ pub(super) const SHARED: [Shared; 3] = [
         value_name: "TIME",
         help: "Age at which servers and clients replace a round key",
     },
+    Shared {
+        variable: ROUND_PERIOD,
+        flag: "round-period",
+        kinds: &[Kind::Server],
+        default: "3s",
+        parse: |text| {
+            let valid =
+                parse_duration(text).filter(|time| (Duration::from_secs(1)..=PERIOD_MAX).contains(time));
+            valid
+                .map(|_| text.split_whitespace().collect())
+                .ok_or_else(|| "expected a duration from 1s to 30s".to_owned())
+        },
+        value_name: "TIME",
+        help: "Interval between rounds, on all servers",
+    },
 ];
+
+/// The default timeouts of `zipnet publish` and `zipnet wait` do not suit a longer period, and it would save little.
+const PERIOD_MAX: Duration = Duration::from_secs(30);
+
+/// Whether each operator chooses this setting, unless the description has it.
+pub(super) fn is_optional(variable: &str) -> bool {
+    variable == ROUND_PERIOD
+}
 
 impl Shared {
     /// Its name in the description's file.

@@ -311,3 +311,30 @@ fn every_file_gives_the_same_result_however_it_was_saved_or_an_error_that_names_
         assert_eq!(folder.read("server-4/committee-secret"), original.read("server-1/committee-secret"));
     }
 }
+
+#[test]
+fn every_server_gets_a_shared_period_and_a_deadline_that_fits_it() {
+    let deployment = Folder::init(&format!("{ADDRESSES} --clients 50 --metered 20"));
+    deployment.ok("deployment add ./ server new.example:4100");
+    for server in ["server-1", "server-4"] {
+        let settings = deployment.settings(server);
+        assert_eq!([&settings["ROUND_PERIOD"], &settings["ROUND_DEADLINE"]], ["30s"; 2], "{server}");
+    }
+    deployment.edit("server-2/node.env", |text| text.replace("ZIPNET_ROUND_", "#"));
+    deployment.run("deployment check ./").assert_code(1).assert_stdout("ZIPNET_ROUND_PERIOD is unset");
+    deployment.ok("deployment set ./ --round-period 20s").assert_stdout("MB per day");
+    assert_eq!(
+        ["server-1", "server-2"].map(|it| deployment.settings(it)["ROUND_DEADLINE"].clone()),
+        ["30s", "20s"]
+    );
+}
+
+#[test]
+fn a_refusal_shows_the_different_risks_to_all_nodes() {
+    let deployment = Folder::init(&format!("{ADDRESSES} --clients 3"));
+    deployment.edit("client-1/node.env", |text| text.replace("SEND_DELAY=3", "SEND_DELAY=9"));
+    deployment.edit("client-2/node.env", |text| text.replace("LIFETIME=15m", "LIFETIME=5m"));
+    for risk in ["client-1: ZIPNET_SEND_DELAY", "client-2: ZIPNET_KEY_LIFETIME"] {
+        deployment.refuses("deployment apply ./ --overwrite", risk);
+    }
+}

@@ -239,3 +239,11 @@ fn a_request_does_not_overwrite_its_new_key_under_another_path() {
     assert!(world.attempt(0, &request).unwrap_err().contains("choose another name"));
     world.request("new", "server n.example:1 --key k");
 }
+
+#[test]
+fn a_merge_does_not_drop_an_archive_that_was_added_at_the_same_time() {
+    let world = founded();
+    world.must(0, "add o0 archive https://one.example/");
+    world.must(1, "add o1 archive https://other.example/");
+    world.fails(1, "apply o1 o0/deployment.toml", "https://other.example");
+}

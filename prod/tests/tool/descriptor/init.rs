@@ -106,6 +106,9 @@ fn init_lists_aggregators_in_order_and_writes_nothing_after_a_mistake() {
         (three, &["--min-operators", "2"], 1, "between 1 and the number of operators"),
         (three, &["--relays", "127.0.0.1:3"], 1, "127.0.0.1:3 is given twice"),
         (three, &["--key-lifetime", "1s"], 78, "from 2m to 24h"),
+        (three, &["--metered", "5"], 1, "needs at least"),
+        (three, &["--metered", "20", "--layout", "coded"], 1, "needs the slot layout"),
+        (three, &["--metered", "20", "--num-slots", "8"], 2, "cannot be used with"),
         (three, &["--dry-run"], 0, ""),
         (three, &["--operators", "4"], 1, "exceeds the number of servers"),
     ] {

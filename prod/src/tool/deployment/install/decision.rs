@@ -18,6 +18,7 @@ use crate::tool::deployment::node::Kind;
 use crate::tool::deployment::plan::protections::{Changed, weakens};
 use crate::tool::deployment::plan::{Difference, Effect};
 use crate::tool::deployment::report::short_ids;
+use crate::tool::deployment::settings::is_optional;
 
 /// A first installation prints only the length of a longer list.
 const FIRST_IDS_MAX: usize = 20;
@@ -58,7 +59,8 @@ pub(super) struct Decision {
 
 /// The settings that follow from the description.
 fn derived(kind: Kind) -> impl Iterator<Item = &'static str> {
-    derive::variables(kind).chain(lists_of(kind).map(|list| list.variable)).chain([DESCRIPTOR, BOOTSTRAP])
+    let always = derive::variables(kind).filter(|it| !is_optional(it));
+    always.chain(lists_of(kind).map(|list| list.variable)).chain([DESCRIPTOR, BOOTSTRAP])
 }
 
 impl Installed {

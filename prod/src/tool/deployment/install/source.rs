@@ -97,7 +97,9 @@ impl Source {
         let (written, applied) = match (read(file::NAME), read(APPLIED)) {
             (Ok(Some(written)), Ok(Some(applied))) => (written, applied),
             (Err(reason), _) | (_, Err(reason)) => {
-                return vec![format!("this folder cannot be compared with the description beside it: {reason}")];
+                return vec![format!(
+                    "this folder cannot be compared with the description beside it: {reason}"
+                )];
             }
             (Ok(_), Ok(_)) => return Vec::new(),
         };

@@ -54,8 +54,8 @@ impl<'a> Setup<'a> {
                 let is_set = own.settings.get(name).is_some() || lists_of(kind).any(|it| it.variable == name);
                 return peers(name).filter(|_| is_set).map(joined);
             }
-            let is_timing =
-                matches!(variable.holds, Holds::Time) && derive::variables(kind).all(|it| it != name);
+            let is_timing = matches!(variable.holds, Holds::Time)
+                && derive::described(description, kind).all(|it| it != name);
             let source = local.or(similar.filter(|_| is_timing)).unwrap_or(&common);
             source.settings.get(name).map(|value| scaled(topology, name, value))
         };
