@@ -5,7 +5,7 @@
 //! extra minute, and checks on a single instant or a single process are dropped from the faulted step.
 
 use zipnet_scenarios_format::node::{NodeRef, Nodes, Role, Which};
-use zipnet_scenarios_format::scenario::{Expectation, Fault, Placed, Step, StepId};
+use zipnet_scenarios_format::scenario::{Expectation, Fault, Placed, Step, StepId, Until};
 use zipnet_scenarios_format::value::{Draw, Drawn, Int, Span, Spread};
 use zipnet_scenarios_format::verbs::{Check, Condition, Do, FaultDo};
 use zipnet_scenarios_format::words::{DiskFate, Word as _};
@@ -293,6 +293,12 @@ fn relax(step: &mut Step, struck: Option<Trouble>) {
         | Check::Metric { .. }
         | Check::Readiness { .. }
         | Check::Voters { .. } => false,
+        // A server that has just restarted must first read its log.
+        Check::Registry { servers, clients } if trouble.ends() => {
+            let condition = Condition::Registered { servers, clients };
+            step.untils.push(Until { place: check.place, condition, within: span(60_000) });
+            false
+        }
         _ => true,
     });
     if trouble.ends() {

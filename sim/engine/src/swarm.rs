@@ -8,7 +8,9 @@
 
 use zipnet_scenarios_format::env::Setting;
 use zipnet_scenarios_format::node::{NodeRef, Role, Which};
-use zipnet_scenarios_format::scenario::{Deployment, Expectation, Fault, Latency, Placed, Step, StepId};
+use zipnet_scenarios_format::scenario::{
+    Deployment, Expectation, Fault, ForEach, Latency, Placed, Step, StepId,
+};
 use zipnet_scenarios_format::tuning::{MESSAGE_OVERHEAD, MESSAGE_OVERHEAD_MIN};
 use zipnet_scenarios_format::value::{Draw, Drawn, Int, Span};
 use zipnet_scenarios_format::verbs::{Check, Condition, Do, FaultDo, WorkloadDo};
@@ -74,6 +76,15 @@ fn in_any_size(scenario: &Scenario, seed: u64) -> Scenario {
         // A scenario that starts some clients later depends on the client count.
         None if (1..=before).any(|number| !main.starts(Role::Client, number)) => {}
         None => main.clients = before.max(clients),
+    }
+    // A step that names every client, to reach those that are down too, also gets the added ones.
+    let client = |number| NodeRef::new(Role::Client, Which::Number(number));
+    for step in &mut scenario.steps {
+        if let Some(ForEach::Nodes(nodes)) = &mut step.for_each
+            && (1..=before).all(|number| nodes.contains(&client(number)))
+        {
+            nodes.extend((before + 1..=main.clients).map(client));
+        }
     }
     // If half of so many clients write, most rounds deliver nothing. A single slot needs exactly one writer.
     let crowd = if main.params.num_slots == 1 { 2 } else { 8 * main.params.num_slots };
