@@ -48,6 +48,11 @@ impl Dial {
         self.failures
     }
 
+    /// Starts again with the shortest wait.
+    pub(super) fn forget_failures(&mut self, now: Time) {
+        (self.failures, self.next) = (0, self.next.min(now.after(BACKOFF_MIN)));
+    }
+
     fn end(&mut self) {
         assert!(self.is_running, "a dial ended without being started");
         self.is_running = false;
@@ -72,6 +77,15 @@ impl Dial {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_failures_of_an_earlier_outage_do_not_lengthen_the_waits() {
+        let mut dial = Dial { is_running: false, failures: 9, next: Time(0).after(BACKOFF_MAX) };
+        dial.forget_failures(Time(0));
+        let now = Time(0).after(BACKOFF_MIN);
+        assert!(!dial.begin(Time(0)) && dial.begin(now));
+        assert_eq!((dial.failed(now, Duration::ZERO), dial.next), (1, now.after(BACKOFF_MIN)));
+    }
 
     #[test]
     fn failed_dials_back_off_exponentially() {

@@ -401,6 +401,9 @@ impl<H: Host> Endpoint<H> {
         let Some(gone) = self.links.close(id, reason) else { return };
         let peer = gone.peer;
         self.stay_active(self.host.now());
+        if gone.role != Role::Client {
+            self.forget_failed_dials(peer);
+        }
         driver.unlinked(self, &gone);
         self.host.observe(Event::Unlinked { peer, role: gone.role, farewell: gone.farewell });
         if self.listener.as_mut().is_some_and(|listener| listener.contacts.remove(&peer)) {

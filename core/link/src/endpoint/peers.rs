@@ -282,6 +282,15 @@ impl<H: Host> Endpoint<H> {
         self.dials.get(address).is_some_and(Dial::has_failed)
     }
 
+    /// Resets the backoff for a peer whose link has ended. The failures at its addresses came before it dialed this
+    /// node, or were those of an earlier identity.
+    pub(super) fn forget_failed_dials(&mut self, peer: PeerId) {
+        let failed = self.dials.iter().filter(|(it, dial)| dial.has_failed() && self.is_listed_at(it, peer));
+        for address in Vec::from_iter(failed.map(|(address, _)| address.clone())) {
+            self.dials.entry(address).and_modify(|dial| dial.forget_failures(self.host.now()));
+        }
+    }
+
     /// The addresses known at startup, from the configuration and from an earlier process.
     fn initial_addresses(&self) -> impl Iterator<Item = (PeerId, &Address)> {
         let named = self.bootstrap.iter().filter_map(|named| Some((named.peer, named.address.as_ref()?)));
