@@ -341,6 +341,10 @@ impl<C: Checks> Reader<C> {
         if seen.is_some() && !prevails {
             return self.contradicted(log, round, digest, theirs, out);
         }
+        if signed.provisional() && !is_trusted {
+            // Honest nodes send a record as soon as any majority has signed it. The reader asks for it again.
+            return Err(("early-record", Refused::BadSignature));
+        }
         flaw.map_or(Ok(()), refused)?;
         self.answered = true;
         if !self.chains.contains_key(&log) {

@@ -373,7 +373,11 @@ fn strangers_in_a_roster_do_not_outvote_those_who_are_trusted() {
     // Pinned: server 1. The other three sign without it.
     let mut play = linked(|cast, config| config.pins = vec![cast.server(0)]);
     let record = record(&mut play.cast, 1, Digest::default(), &[0, 1, 2, 3]);
-    assert_eq!(refusals(&hear_signed_by(&mut play, &record, &[1, 2, 3])), [Refused::BadSignature]);
+    let early = hear_signed_by(&mut play, &record, &[1, 2, 3]);
+    assert_eq!(refusals(&early), [Refused::BadSignature]);
+    assert!(
+        early.iter().any(|it| matches!(it, Effect::Report(Report::Refused { kind: "early-record", .. })))
+    );
     assert_eq!(seen(&hear_signed_by(&mut play, &record, &[0, 1, 2, 3])), [(1, true)]);
 }
 
