@@ -227,7 +227,7 @@ impl<C: Checks> Keyring<C> {
                 if let Some(keys) = self.round.as_mut().filter(|_| starts_series) {
                     keys.first = Some((digest, Arc::clone(clients)));
                 }
-                let mixing = Some((header.params, digest, registry));
+                let mixing = Some(((header.params, digest), registry));
                 let listed = promised && self.is_listed(header);
                 let shares = listed.then(|| self.shares(*key_epoch, header.group, mixing, clients, threads));
                 let withheld = Done::Withheld { round: header.round, header: digest };
@@ -517,15 +517,14 @@ impl<C: Checks> Keyring<C> {
         &mut self,
         epoch: Epoch,
         group: GroupId,
-        mixing: Option<(RoundParams, Digest, &ClientRegistry)>,
+        mixing: Option<((RoundParams, Digest), &ClientRegistry)>,
         clients: &[PadParty],
         threads: usize,
     ) -> Option<Vec<Share<C>>> {
         let me = self.peer();
         let next = self.next.as_mut().filter(|_| mixing.is_none());
         let round = self.round.iter_mut().chain(next).find(|keys| keys.announced_by(epoch))?;
-        let (mixing, registry) =
-            mixing.map(|(params, header, registry)| ((params, header), registry)).unzip();
+        let (mixing, registry) = mixing.unzip();
         let own = end(&self.checks, PadParty { peer: me, round_key: round.public });
         let common =
             Arc::new(Common { secret: round.secret.clone(), public: round.public, own, group, mixing });

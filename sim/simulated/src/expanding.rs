@@ -47,7 +47,7 @@ impl Expanding {
         let Some(kind) = abridged::name(message) else { return true };
         let mut peers = lock(&self.peers);
         let unreadable = &mut peers.entry(to).or_default().unreadable;
-        let has_roster = Rosters::default().restore(&self.params, message).is_ok();
+        let has_roster = abridged::has_roster(message);
         if has_roster && is_passed {
             unreadable.remove(kind);
         } else if has_roster {

@@ -30,13 +30,25 @@ pub(super) struct Forms {
 #[derive(Debug, Default)]
 pub(super) struct LastForms {
     abridged: Option<Abridged>,
+    /// The last message that was abridged, and its bytes, if its link knew the roster.
+    without_roster: Option<(Arc<[u8]>, Bytes)>,
     compact: Option<(Arc<[u8]>, Option<Bytes>)>,
 }
 
 impl LastForms {
-    fn abridge(&mut self, params: &RoundParams, message: &[u8], sent: &mut Rosters) -> Option<Vec<u8>> {
+    fn abridge(&mut self, params: &RoundParams, message: &Arc<[u8]>, sent: &mut Rosters) -> Option<Bytes> {
+        if let (Some(abridged), Some((last, bytes))) = (&self.abridged, &self.without_roster)
+            && Arc::ptr_eq(last, message)
+            && sent.knows(abridged)
+        {
+            return Some(bytes.clone());
+        }
         let cached = self.abridged.as_ref().and_then(|abridged| sent.send(abridged, message));
-        cached.or_else(|| sent.send(self.abridged.insert(Abridged::new(params, message)?), message))
+        let bytes = Bytes::from(
+            cached.or_else(|| sent.send(self.abridged.insert(Abridged::new(params, message)?), message))?,
+        );
+        self.without_roster = (!abridged::has_roster(&bytes)).then(|| (Arc::clone(message), bytes.clone()));
+        Some(bytes)
     }
 
     fn compress(&mut self, params: &RoundParams, record: &Arc<[u8]>) -> Option<Bytes> {
@@ -68,8 +80,7 @@ impl<H: Host> Endpoint<H> {
         let (params, forms) = (&self.own.params, &mut entry.forms);
         let abridged = forms.sent.as_mut().and_then(|sent| last.abridge(params, &message, sent));
         let may_compress = forms.wants_compact_records && compact::is_record(&message);
-        let shorter =
-            abridged.map(Bytes::from).or_else(|| may_compress.then(|| last.compress(params, &message))?);
+        let shorter = abridged.or_else(|| may_compress.then(|| last.compress(params, &message))?);
         let bytes = shorter.unwrap_or_else(|| Bytes::from_owner(message));
         if let (Err(_), Some(sent)) = (entry.connection.send(Channel::Protocol, bytes), &mut forms.sent) {
             // The lost message may have had a roster.

@@ -44,6 +44,12 @@ pub fn name(bytes: &[u8]) -> Option<&'static str> {
     kind_of(bytes, ABRIDGED).map(|kind| KINDS[kind].1)
 }
 
+/// Whether these bytes of an abridged message include its roster, so that they need no earlier message.
+#[must_use]
+pub fn has_roster(bytes: &[u8]) -> bool {
+    matches!(postcard::take_from_bytes(bytes.get(2..).unwrap_or_default()), Ok((Roster::New(_), _)))
+}
+
 #[derive(Serialize, Deserialize)]
 enum Roster<'a> {
     /// The encoded list.
@@ -116,6 +122,12 @@ fn bytes(value: &impl Serialize) -> Vec<u8> {
 pub struct Rosters([Option<Arc<[u8]>>; KINDS.len()]);
 
 impl Rosters {
+    /// Whether the link has carried the roster of this message. All such links get the same bytes for it.
+    #[must_use]
+    pub fn knows(&self, abridged: &Abridged) -> bool {
+        self.0[abridged.kind].as_ref() == Some(&abridged.roster)
+    }
+
     /// The bytes to send for a message. `None` unless that is the one that was abridged, apart from its registry proof.
     #[must_use]
     pub fn send(&mut self, abridged: &Abridged, message: &[u8]) -> Option<Vec<u8>> {
