@@ -124,7 +124,7 @@ impl Server {
                 "does not agree on keys with exactly the new clients",
             )?;
         }
-        Ok(())
+        judge_epochs(current, next, turn)
     }
 
     /// It activates its next key when it applies that very bundle, after all that it owes with the old key.
@@ -276,5 +276,36 @@ const fn registered(effect: &Effect) -> Option<PeerId> {
         Some(bundle.peer)
     } else {
         None
+    }
+}
+
+/// A server agrees on keys only with a round key that it has.
+fn judge_epochs(current: Option<Epoch>, next: Option<Epoch>, turn: &Turn<'_>) -> Verdict {
+    // A next key may be wiped in the step that takes it.
+    let prepared = match turn.common {
+        Some(Input::Done(Done::KeyPrepared(bundle))) => Some(bundle.epoch),
+        _ => None,
+    };
+    let is_stray = |job: &Job| matches!(job, Job::Agree { key_epoch, .. } if ![current, next, prepared].contains(&Some(*key_epoch)));
+    need(!turn.jobs().any(is_stray), "agrees on keys for an epoch of which it has no round key")
+}
+
+#[cfg(test)]
+mod tests {
+    use zipnet_core::machine::Outbox;
+    use zipnet_core::step;
+
+    use super::*;
+
+    #[test]
+    fn an_agreement_needs_the_current_or_the_next_key() {
+        let (input, mut effects) = (step::Input::Common(Input::Tick), Outbox::new());
+        effects.push(Effect::Work(Job::Agree { key_epoch: Epoch(2), clients: [].into() }));
+        let turn = Turn::new(Time(10), &input, &effects, Time(20));
+        for (current, next, is_right) in
+            [(Some(2), None, true), (Some(1), Some(2), true), (Some(3), Some(4), false), (None, None, false)]
+        {
+            assert_eq!(judge_epochs(current.map(Epoch), next.map(Epoch), &turn).is_ok(), is_right);
+        }
     }
 }
