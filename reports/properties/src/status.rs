@@ -52,6 +52,8 @@ pub struct Statuses {
     forwarded: BTreeSet<Round>,
     /// Whether any server has ever set `ZIPNET_MIN_SERVERS`.
     has_roster_floor: bool,
+    /// The nodes whose clocks drift now. A restart does not end that.
+    drifting: BTreeSet<usize>,
     faults: Faults,
     checked_at: Time,
     rule: &'static str,
@@ -101,8 +103,12 @@ impl Statuses {
             Seen::Configured(config) if !subject.liar => {
                 self.has_roster_floor |=
                     matches!(&config.part, Part::Server(it) if it.floors.servers.is_some());
-                self.processes.insert(subject.node, Process::new(subject, config));
+                let mut process = Process::new(subject, config);
+                process.progress.has_drifted = self.drifting.contains(&subject.node);
+                self.processes.insert(subject.node, process);
             }
+            Seen::Drifts { over: false } => _ = self.drifting.insert(subject.node),
+            Seen::Drifts { over: true } => _ = self.drifting.remove(&subject.node),
             Seen::Fact(Fact::AggregateForwarded { round, .. }) if self.faults.simulated => {
                 self.forwarded.insert(*round);
                 let is_own = |it: &&Opening| (it.round, it.aggregator) == (*round, subject.peer);

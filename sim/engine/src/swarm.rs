@@ -86,8 +86,8 @@ fn in_any_size(scenario: &Scenario, seed: u64) -> Scenario {
             nodes.extend((before + 1..=main.clients).map(client));
         }
     }
-    // If half of so many clients write, most rounds deliver nothing. A single slot needs exactly one writer.
-    let crowd = if main.params.num_slots == 1 { 2 } else { 8 * main.params.num_slots };
+    // After a stall, every client writes. With more than two for each slot, all messages of a short run may collide.
+    let crowd = 2 * main.params.num_slots;
     if let Some(strict) = scenario.strict.as_mut().filter(|_| u64::from(main.clients) > crowd)
         && !strict.leaves.contains(&Leftover::LostMessages)
     {

@@ -43,7 +43,7 @@ pub(super) struct Progress {
     since: Time,
     /// When it last resumed after a freeze, or `Time::NEVER` while it is frozen.
     timely_since: Time,
-    has_drifted: bool,
+    pub(super) has_drifted: bool,
     /// When it logged a stall that has not ended, and whether rounds would end it.
     stall: Option<(Time, bool)>,
 }

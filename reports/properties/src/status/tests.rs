@@ -9,17 +9,21 @@ use crate::sample::{Judge, peer, subject};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// A node that is up, and linked with these nodes.
-fn started(name: &str, links: &[&str]) -> (Judge<Statuses>, View) {
+fn start(judge: &mut Judge<Statuses>, name: &str) {
     let (Subject { peer: me, role, .. }, secret) = (subject(name), "00112233".repeat(8));
     let mut env =
         BTreeMap::from([(INSTANCE.to_owned(), "acme".to_owned()), (SECRET.to_owned(), secret.clone())]);
     env.extend((role == Role::Server).then_some((COMMITTEE_SECRET.to_owned(), secret)));
     let (config, _) = Config::from_env(role, &env, Build::CURRENT).unwrap();
-    let mut judge = Judge::new(Statuses::default());
     judge.see(name, Seen::Configured(&config)).unwrap();
     let (network, instance) = (String::new(), String::new());
     judge.fact(name, Fact::Up { network, instance, peer: me, address: None, role }).unwrap();
+}
+
+/// A node that is up, and linked with these nodes.
+fn started(name: &str, links: &[&str]) -> (Judge<Statuses>, View) {
+    let (Subject { peer: me, role, .. }, mut judge) = (subject(name), Judge::new(Statuses::default()));
+    start(&mut judge, name);
     for other in links {
         judge.fact(name, Fact::Linked { peer: peer(other), role: subject(other).role }).unwrap();
     }
@@ -107,4 +111,15 @@ fn a_stall_is_logged_neither_early_nor_late() {
     judge.see("server-1", Seen::Paused { over: false }).unwrap();
     judge.pass(SECOND);
     judge.see("server-2", Seen::HandsOver).expect("a frozen process logs nothing");
+}
+
+#[test]
+fn a_drifting_clock_excuses_an_early_stall_of_the_next_process_until_it_ends() {
+    for over in [false, true] {
+        let (mut judge, _) = started("server-1", &[]);
+        judge.see("server-1", Seen::Drifts { over: false }).unwrap();
+        judge.see("server-1", Seen::Drifts { over }).unwrap();
+        start(&mut judge, "server-1");
+        assert_eq!(judge.fact("server-1", stalled("no-rounds")).is_err(), over);
+    }
 }
