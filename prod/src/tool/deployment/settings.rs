@@ -1,6 +1,7 @@
 //! The settings that all operators share besides those of the descriptor, and their defaults.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use clap::{Arg, ArgMatches};
@@ -58,11 +59,7 @@ pub(super) const SHARED: [Shared; 4] = [
         // The shortest round figure at which key changes cost every role under 5 % of its CPU time, with 1,000 clients.
         // See `docs/internals/profiles.md`.
         default: "15m",
-        parse: |text| {
-            let is_valid = |time: &Duration| (KEY_LIFETIME_MIN..=Tuning::default().rekey()).contains(time);
-            let valid = parse_duration(text).filter(is_valid).map(|_| text.split_whitespace().collect());
-            valid.ok_or_else(|| "expected a duration from 2m to 24h".to_owned())
-        },
+        parse: |text| duration(text, KEY_LIFETIME_MIN..=Tuning::default().rekey(), "from 2m to 24h"),
         value_name: "TIME",
         help: "Age at which servers and clients replace a round key",
     },
@@ -71,13 +68,7 @@ pub(super) const SHARED: [Shared; 4] = [
         flag: "round-period",
         kinds: &[Kind::Server],
         default: "3s",
-        parse: |text| {
-            let valid =
-                parse_duration(text).filter(|time| (Duration::from_secs(1)..=PERIOD_MAX).contains(time));
-            valid
-                .map(|_| text.split_whitespace().collect())
-                .ok_or_else(|| "expected a duration from 1s to 30s".to_owned())
-        },
+        parse: |text| duration(text, Duration::from_secs(1)..=PERIOD_MAX, "from 1s to 30s"),
         value_name: "TIME",
         help: "Interval between rounds, on all servers",
     },
@@ -85,6 +76,11 @@ pub(super) const SHARED: [Shared; 4] = [
 
 /// The default timeouts of `zipnet publish` and `zipnet wait` do not suit a longer period, and it would save little.
 const PERIOD_MAX: Duration = Duration::from_secs(30);
+
+fn duration(text: &str, range: RangeInclusive<Duration>, in_words: &str) -> Result<String, String> {
+    let valid = parse_duration(text).filter(|time| range.contains(time));
+    valid.map(|_| text.split_whitespace().collect()).ok_or_else(|| format!("expected a duration {in_words}"))
+}
 
 /// Whether each operator chooses this setting, unless the description has it.
 pub(super) fn is_optional(variable: &str) -> bool {

@@ -58,9 +58,9 @@ pub(super) struct Decision {
 }
 
 /// The settings that follow from the description.
-fn derived(kind: Kind) -> impl Iterator<Item = &'static str> {
-    let always = derive::variables(kind).filter(|it| !is_optional(it));
-    always.chain(lists_of(kind).map(|list| list.variable)).chain([DESCRIPTOR, BOOTSTRAP])
+fn derived(kind: Kind, wanted: &EnvFile) -> impl Iterator<Item = &'static str> {
+    let shared = derive::variables(kind).filter(|it| !is_optional(it) || wanted.get(it).is_some());
+    shared.chain(lists_of(kind).map(|list| list.variable)).chain([DESCRIPTOR, BOOTSTRAP])
 }
 
 impl Installed {
@@ -75,7 +75,7 @@ impl Installed {
                 let is_safe = |it: &&str| {
                     wanted.get(it).is_some() && !weakens(kind, it, merged.get(it), wanted.get(it), 0)
                 };
-                derived(kind).filter(is_safe).collect()
+                derived(kind, wanted).filter(|it| !is_optional(it)).filter(is_safe).collect()
             }
         };
         for variable in changed.into_iter().filter(|it| self.node.settings.get(it) != wanted.get(it)) {
@@ -125,7 +125,7 @@ impl Installed {
         history.states.retain(|known| *known != state);
         history.states.push(state);
         history.change = source.changes.last().cloned();
-        let kept = derived(kind).filter(|it| next.settings.get(it) != wanted.get(it)).collect();
+        let kept = derived(kind, wanted).filter(|it| next.settings.get(it) != wanted.get(it)).collect();
         Decision { settings: next.settings, difference, risks, history, updated_files: Vec::new(), kept }
     }
 
