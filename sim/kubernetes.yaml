@@ -1,5 +1,5 @@
 # A sweep on Kubernetes 1.33 or later: an Indexed Job runs the shards, and a second Job merges them.
-# See docs/testing/ci.md. The Job `zipnet-sweep-merge` has the verdict.
+# `kubernetes.sh` submits it and waits for the verdict; see docs/testing/clusters.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -11,6 +11,8 @@ data:
   SHARDS: "4"
   # After this time, missing shards make the sweep inconclusive.
   WAIT_SECONDS: "21600"
+  # The sweep's folder on the volume. It must not hold the results of an earlier sweep.
+  SWEEP: ""
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim
@@ -30,26 +32,39 @@ spec:
   completions: 4
   parallelism: 4
   backoffLimitPerIndex: 2
+  # Two pods of one shard would write to the same file.
+  podReplacementPolicy: Failed
   template:
     spec:
       restartPolicy: Never
       automountServiceAccountToken: false
-      securityContext: { runAsNonRoot: true, runAsUser: 65532, fsGroup: 65532 }
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        fsGroup: 65532
+        seccompProfile: { type: RuntimeDefault }
       volumes:
         - { name: results, persistentVolumeClaim: { claimName: zipnet-sweep } }
       containers:
         - name: shard
-          image: registry.example.com/zipnet-sim:dev
+          image: zipnet-sim
+          imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities: { drop: [ALL] }
           envFrom: [{ configMapRef: { name: zipnet-sweep } }]
           env: [{ name: RESULTS, value: /results }]
           volumeMounts: [{ name: results, mountPath: /results }]
           resources:
+            requests: { cpu: "1" }
             # The simulator starts one run per CPU of the limit.
             limits: { cpu: "2", memory: 1Gi }
           command:
             - sh
             - -c
             - |
+              RESULTS=$RESULTS${SWEEP:+/$SWEEP}
+              mkdir -p "$RESULTS"
               shard=$((JOB_COMPLETION_INDEX + 1))
               zipnet-sim run $ARGUMENTS --shard "$shard/$SHARDS" --format json \
                 --traces "$RESULTS/traces" >"$RESULTS/shard-$shard.part"
@@ -71,12 +86,20 @@ spec:
     spec:
       restartPolicy: Never
       automountServiceAccountToken: false
-      securityContext: { runAsNonRoot: true, runAsUser: 65532, fsGroup: 65532 }
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        fsGroup: 65532
+        seccompProfile: { type: RuntimeDefault }
       volumes:
         - { name: results, persistentVolumeClaim: { claimName: zipnet-sweep } }
       containers:
         - name: merge
-          image: registry.example.com/zipnet-sim:dev
+          image: zipnet-sim
+          imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities: { drop: [ALL] }
           envFrom: [{ configMapRef: { name: zipnet-sweep } }]
           env: [{ name: RESULTS, value: /results }]
           volumeMounts: [{ name: results, mountPath: /results }]
@@ -86,6 +109,8 @@ spec:
             - sh
             - -c
             - |
+              RESULTS=$RESULTS${SWEEP:+/$SWEEP}
+              mkdir -p "$RESULTS"
               # Otherwise every shard fails at once, and this Job would wait for them.
               if ! touch "$RESULTS/report.html"; then
                 echo "error: the volume must be writable for user or group 65532" >&2
@@ -97,5 +122,9 @@ spec:
                 sleep 1
                 waited=$((waited + 1))
               done
+              if [ ! -e "$1" ]; then
+                echo "error: no shard has finished" >&2
+                exit 3
+              fi
               exec zipnet-sim merge "$@" --traces "$RESULTS/traces" \
                 --junit "$RESULTS/junit.xml" --report "$RESULTS/report.html"

@@ -63,3 +63,13 @@ fn the_merge_does_not_wait_on_a_volume_that_it_cannot_write() {
     let said = Said::of(pod(MERGE, &folder, "a.toml").env("RESULTS", "/proc")).exits(78);
     has(&said.err, "the volume must be writable");
 }
+
+#[test]
+fn the_merge_reads_only_the_folder_of_its_own_sweep() {
+    let (folder, arguments) = (Folder::new("kubernetes-earlier", &[]), "a.toml --seeds 2");
+    run_shard(0, &folder, arguments);
+    run_shard(1, &folder, arguments);
+    let mut merge = pod(MERGE, &folder, arguments);
+    let said = Said::of(merge.envs([("SWEEP", "later"), ("WAIT_SECONDS", "0")])).exits(3);
+    has(&said.err, "no shard has finished");
+}
