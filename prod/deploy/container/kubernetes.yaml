@@ -1,4 +1,7 @@
-# Three servers, an aggregator and two clients. Make the Secret and the ConfigMap `zipnet` first; see docs/operating/containers.md.
+# Three servers, an aggregator and two clients. Make the Secret and the ConfigMap `zipnet` first; see docs/operating/kubernetes.md.
+#
+# Round keys must not reach a disk. `prlimit` forbids core dumps, and a container gets no swap if its memory request equals
+# its limit.
 apiVersion: v1
 kind: Service
 metadata:
@@ -56,8 +59,8 @@ spec:
         - name: server
           image: zipnet
           imagePullPolicy: IfNotPresent
-          resources: { requests: { cpu: 100m, memory: 128Mi } }
-          command: [zipnet-server]
+          resources: { requests: { cpu: 100m, memory: 512Mi }, limits: { memory: 512Mi } }
+          command: [prlimit, --core=0, zipnet-server]
           env:
             - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: ZIPNET_CONFIG, value: "/etc/zipnet/$(POD_NAME)" }
@@ -114,8 +117,8 @@ spec:
         - name: aggregator
           image: zipnet
           imagePullPolicy: IfNotPresent
-          resources: { requests: { cpu: 100m, memory: 128Mi } }
-          command: [zipnet-aggregator]
+          resources: { requests: { cpu: 100m, memory: 512Mi }, limits: { memory: 512Mi } }
+          command: [prlimit, --core=0, zipnet-aggregator]
           env:
             - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: ZIPNET_CONFIG, value: "/etc/zipnet/$(POD_NAME)" }
@@ -168,8 +171,8 @@ spec:
         - name: client
           image: zipnet
           imagePullPolicy: IfNotPresent
-          resources: { requests: { cpu: 100m, memory: 128Mi } }
-          command: [zipnet-client]
+          resources: { requests: { cpu: 100m, memory: 512Mi }, limits: { memory: 512Mi } }
+          command: [prlimit, --core=0, zipnet-client]
           env:
             - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: ZIPNET_CONFIG, value: "/etc/zipnet/$(POD_NAME)" }
