@@ -1,5 +1,5 @@
-# An instance on one machine, for trying zipnet out. Run `setup compose INSTANCE instance` in this folder first; see
-# docs/operating/containers.md.
+# An instance on one machine, with its settings in a folder. Run `setup compose INSTANCE instance` here first, or use
+# trial/, which needs no setup. See docs/operating/containers.md.
 name: zipnet
 
 x-node: &node
@@ -9,6 +9,10 @@ x-node: &node
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
+  # Round keys must not reach a disk. Equal limits allow no swap.
+  mem_limit: 2g
+  memswap_limit: 2g
+  ulimits: { core: 0 }
   stop_grace_period: 15s
   # The process answers. Whether rounds finish depends on all other nodes: ask that with `zipnet health`.
   healthcheck:
