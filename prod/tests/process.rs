@@ -590,8 +590,11 @@ fn a_folder_that_can_not_be_written_is_named() {
     let folder = scratch.path().join("read-only");
     let mount = Mount::tmpfs(&folder, "ro");
     if mount.is_none() {
-        // Without the right to mount, permissions make the folder read-only.
+        // Without the right to mount, permissions make the folder read-only, except for root in a container.
         fs::set_permissions(&folder, fs::Permissions::from_mode(0o500)).unwrap();
+        if fs::write(folder.join("probe"), "").is_ok() {
+            return;
+        }
     }
     let environment = server_variables("server", &folder);
     for arguments in [&[] as &[&str], &["check"]] {
