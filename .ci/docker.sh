@@ -23,8 +23,9 @@ need_engine() {
   [[ $(id -u) -eq 0 && -e /etc/debian_version ]] || leave_out "the tests in containers need root and Debian's packages"
   if docker compose version >/dev/null 2>&1 && docker buildx version >/dev/null 2>&1; then return; fi
 
-  local compose=5.5.1 buildx=0.34.1
-  export DOCKER_CONFIG=$PWD/target/tools/docker-$compose-$buildx
+  # This build of Buildx does not know its version, so Compose must use its own builder, which version 5 lacks.
+  local compose=2.40.1 buildx=0.34.1
+  export COMPOSE_BAKE=false DOCKER_CONFIG=$PWD/target/tools/docker-$compose-$buildx
   if [ -e "$DOCKER_CONFIG/cli-plugins" ]; then return; fi
   type micromamba >/dev/null 2>&1 || leave_out "install Docker's Compose and Buildx plugins, or micromamba"
   micromamba create --quiet --yes --prefix "$DOCKER_CONFIG" --channel conda-forge \
@@ -64,7 +65,7 @@ FROM $RUN_IMAGE
 COPY . /usr/local/
 RUN apt-get update && apt-get install --yes --no-install-recommends \
   ca-certificates curl g++ git make procps xz-utils && rm -r /var/lib/apt/lists/*
-ENV RUSTUP_HOME=/usr/local/rustup
+ENV RUSTUP_HOME=/usr/local/rustup PIP_CERT=/etc/ssl/certs/ca-certificates.crt
 RUN rustup default ${toolchain##*/}
 END
   rm -r "$context"
