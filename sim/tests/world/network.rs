@@ -391,8 +391,12 @@ fn links_with_one_bottleneck_wait_for_each_other() {
             });
             sends.await.unwrap();
             connection.send(Channel::Bulk, vec![0; 1_000].into()).unwrap();
+            simulation.network().reset_models();
             sleep(5_000).await;
             assert_eq!(seen.lock().unwrap()[0].0.since(start).as_secs(), seconds);
+            if matches!(bottleneck, Bottleneck::Receiver) {
+                assert_eq!(simulation.network().drained_at(B).since(start).as_secs(), seconds);
+            }
         });
     }
 }

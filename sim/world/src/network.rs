@@ -237,6 +237,12 @@ impl Network {
         });
     }
 
+    /// When the last bytes leave that wait at a node's [`Bottleneck`]. A new model does not send them sooner.
+    #[must_use]
+    pub fn drained_at(&self, node: NodeIndex) -> Time {
+        self.lock().drained_at(node)
+    }
+
     /// Whether messages from one node cannot reach another.
     #[must_use]
     pub fn is_cut(&self, from: NodeIndex, to: NodeIndex) -> bool {

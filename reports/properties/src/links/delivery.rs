@@ -1,7 +1,7 @@
 //! The delivery rule of the `links` property: until the sender loses a link, its messages arrive unchanged and in order.
 //!
 //! A fault of the network delays messages or ends the link, but drops none in between. A message that another one has
-//! overtaken is therefore lost, whatever the faults are.
+//! overtaken is therefore lost, whatever the faults are, unless a fault had let the sender's queue fill.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,11 +9,15 @@ use zipnet_core::machine::{Effect, Input};
 use zipnet_core::step::Step;
 use zipnet_core::types::id::{Digest, PeerId};
 use zipnet_core::types::time::Time;
+use zipnet_link::connection::allowance::Allowance;
 
 use super::WITHIN;
 use super::nodes::{Nodes, Process};
 use crate::model::common_input;
 use crate::{Seen, Subject, hash};
+
+/// The backlog from which a send queue may be full: half of the smallest one, because other channels share it.
+const BACKLOG_BYTES: usize = Allowance::new(0).queue_bytes(false) / 2;
 
 #[derive(Debug, Default)]
 pub(super) struct Delivery {
@@ -35,6 +39,8 @@ struct Sent {
     at: Time,
     digest: Digest,
     len: usize,
+    /// Whether it was sent behind a backlog, during a fault.
+    may_overflow: bool,
 }
 
 impl Delivery {
@@ -66,7 +72,14 @@ impl Delivery {
             let Some(end) = self.ends.get_mut(&(own, *to)) else { continue };
             last.take_if(|(hashed, _)| !core::ptr::eq(*hashed, &**bytes));
             let (_, digest) = *last.get_or_insert_with(|| (bytes, hash(bytes)));
-            end.pending.push_back(Sent { at: now, digest, len: bytes.len() });
+            let is_hindered = |peer: &PeerId| nodes.of(peer).is_some_and(|it| it.healthy_since > now);
+            let mut backlog = 0;
+            let is_long = end.pending.iter().any(|sent| {
+                backlog += sent.len;
+                backlog >= BACKLOG_BYTES
+            });
+            let may_overflow = is_long && (is_hindered(&own) || is_hindered(to));
+            end.pending.push_back(Sent { at: now, digest, len: bytes.len(), may_overflow });
         }
         Ok(())
     }
@@ -81,7 +94,7 @@ impl Delivery {
         // If the match could be discarded, the receiver may have got a later copy instead.
         for copy in pending.iter_mut().filter(|sent| sent.digest == digest) {
             if responsible(nodes, pair, *linked_at, matched).is_none() {
-                copy.at = matched.at;
+                (copy.at, copy.may_overflow) = (matched.at, copy.may_overflow || matched.may_overflow);
             }
         }
         let Some(lost) = overtaken else { return Ok(()) };
@@ -122,5 +135,5 @@ fn responsible(
 ) -> Option<[&Process; 2]> {
     let ends @ [_, receiver] = [nodes.of(&from)?, nodes.of(&to)?];
     let is_intact = ends.iter().all(|end| nodes.is_untampered_since(end, linked_at));
-    (is_intact && !nodes.may_have_discarded(receiver, sent.at)).then_some(ends)
+    (is_intact && !sent.may_overflow && !nodes.may_have_discarded(receiver, sent.at)).then_some(ends)
 }

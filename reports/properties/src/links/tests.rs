@@ -177,3 +177,19 @@ fn a_reader_may_discard_messages_only_until_it_has_the_newest_statements() {
     };
     assert!(holds(false) && !holds(true));
 }
+
+#[test]
+fn a_full_queue_excuses_a_loss_only_behind_a_backlog_during_a_fault() {
+    static BACKLOG: [u8; 1 << 20] = [0; 1 << 20];
+    for (len, over, holds) in
+        [(BACKLOG.len(), false, true), (BACKLOG.len(), true, false), (1_000, false, false)]
+    {
+        let (mut judge, to) = (running(&["server-1", "client-1"]), "client-1");
+        judge.see(to, Seen::Hindered { over }).unwrap();
+        judge.pass(CHECKED_EVERY);
+        let linked = Input::Linked { peer: peer(to), role: Role::Client };
+        step(&mut judge, "server-1", linked, &[(to, &BACKLOG[..len]), (to, b"lost"), (to, b"last")]).unwrap();
+        receive(&mut judge, to, &BACKLOG[..len]).unwrap();
+        assert_eq!(receive(&mut judge, to, b"last").is_ok(), holds);
+    }
+}

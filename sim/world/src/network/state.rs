@@ -947,6 +947,11 @@ impl State {
         link.free_at.since(now())
     }
 
+    pub(super) fn drained_at(&self, node: NodeIndex) -> Time {
+        let queues = [(node, NodeIndex::NOBODY), (NodeIndex::NOBODY, node)];
+        queues.iter().filter_map(|queue| Some(self.links.get(queue)?.free_at)).max().unwrap_or_default()
+    }
+
     pub(super) fn set_model(&mut self, from: NodeIndex, to: NodeIndex, model: Model) {
         self.link(from, to).model = Some(model);
     }
