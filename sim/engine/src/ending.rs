@@ -111,9 +111,12 @@ impl<S: Site> Run<'_, S> {
             return Ok(Err(format!("{instance} cannot deliver a message: no honest client is running")));
         }
         let (attempt, within) = (self.allowed(ATTEMPT), self.allowed(DELIVERY));
-        let landed =
-            |run: &Self| clients.iter().map(|client| run.witness.of(*client).landed()).sum::<usize>();
-        let (mut next, mut end, mut older) = (self.now(), self.now().after(within), landed(self));
+        let counts = |run: &Self| {
+            [Outcome::Landed, Outcome::Collided]
+                .map(|it| clients.iter().map(|client| run.witness.of(*client).count_of(it)).sum::<usize>())
+        };
+        let (mut next, mut end, [mut landed, mut collided]) =
+            (self.now(), self.now().after(within), counts(self));
         let (mut probes, mut turns) = (Vec::<Probe>::new(), clients.iter().copied().cycle());
         while self.now() < end {
             let outcome = |probe: &Probe| self.witness.of(probe.client).outcome(probe.process, probe.request);
@@ -121,6 +124,7 @@ impl<S: Site> Run<'_, S> {
                 return Ok(Ok(()));
             }
             let has_failed = probes.last().is_some_and(|probe| outcome(probe).is_some());
+            collided += probes.iter().filter(|probe| outcome(probe) == Some(Outcome::Collided)).count();
             probes.retain(|probe| outcome(probe).is_none());
             if has_failed || self.now() >= next {
                 next = self.now().after(attempt);
@@ -130,9 +134,13 @@ impl<S: Site> Run<'_, S> {
                 }
             }
             self.pass_for(S::LOOK).await?;
-            // A message waits behind those that workloads have queued.
-            if self.now() >= end && landed(self) > older {
-                (end, older) = (self.now().after(within), landed(self));
+            // A message waits behind those that workloads have queued, and with few slots all of those may collide. One
+            // collision per client does not show a queue.
+            if self.now() >= end
+                && let later = counts(self)
+                && (later[0] > landed || later[1] > collided + clients.len())
+            {
+                (end, [landed, collided]) = (self.now().after(within), later);
             }
         }
         Ok(Err(format!("{instance} delivered no new message in the {} after the procedure", shown(within))))

@@ -324,7 +324,7 @@ impl Witness {
     /// Counts over all nodes.
     pub(super) fn totals(&self) -> Totals {
         let outcomes: usize = self.nodes.iter().map(|known| known.published.len()).sum();
-        let landed = self.nodes.iter().map(Known::landed).sum();
+        let landed = self.nodes.iter().map(|known| known.count_of(Outcome::Landed)).sum();
         Totals {
             landed: count(landed),
             lost: count(outcomes - landed),
@@ -545,9 +545,9 @@ impl Known {
         self.process
     }
 
-    /// How many of its messages have landed.
-    pub(super) fn landed(&self) -> usize {
-        self.published.values().filter(|outcome| **outcome == Outcome::Landed).count()
+    /// How many of its messages have had this outcome.
+    pub(super) fn count_of(&self, outcome: Outcome) -> usize {
+        self.published.values().filter(|it| **it == outcome).count()
     }
 
     /// The outcome of a message that was submitted to this process.
