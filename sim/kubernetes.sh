@@ -20,10 +20,12 @@ main() {
   submit ".metadata.name == \"$sweep-merge\""
   wait_for merge
 
-  local code
-  code=$(verdict) || fail 3 "the merge ended without a verdict"
-  if [ "$code" -ne 0 ]; then print_logs shards --tail 10 --prefix >&2; fi
+  local pods code
+  pods=$(get pods --selector "job-name=$sweep-merge" --output json)
+  code=$(verdict <<<"$pods") || true
+  if [ "$code" != 0 ]; then print_logs shards --tail 10 --prefix >&2; fi
   print_logs merge --tail -1
+  [ -n "$code" ] || fail 3 "the merge ended without a verdict"
   exit "$code"
 }
 
@@ -34,7 +36,7 @@ fail() {
 
 check_arguments() {
   local word
-  if [[ ${1:-} =~ ^(-h|--help)$ ]]; then
+  if [[ " $* " =~ \ (-h|--help)\  ]]; then
     echo "Usage: [IMAGE=NAME] [SHARDS=N] [WAIT_SECONDS=N] [START_SECONDS=N] [MANIFEST=FILE] $0 [ARGUMENT...]"
     echo "Runs \`zipnet-sim run ARGUMENT...\` in kubectl's current namespace, and exits with the verdict."
     exit 0
@@ -44,6 +46,8 @@ check_arguments() {
   done
   for word in "$@"; do
     [[ $word != *[[:space:]]* ]] || fail 2 "the pods would split \`$word\` at its spaces"
+    [[ ! $word =~ ^--(shard|format|traces|junit|report|results|statement|save-baseline)(=|$) ]] ||
+      fail 2 "leave out \`$word\`: this script chooses the shards and their output"
   done
   grep -q SWEEP "$manifest" || fail 2 "$manifest must use the variable SWEEP, as sim/kubernetes.yaml does"
 }
@@ -74,11 +78,21 @@ customize() {
 
 submit() { jq "select($1)" <<<"$objects" | kubectl apply --filename - || fail 69 "failed to submit the sweep"; }
 
+# `kubectl get`, with retries while the API server is unavailable.
+get() {
+  local output deadline=$((SECONDS + start_seconds))
+  until output=$(kubectl get "$@"); do
+    ((SECONDS < deadline)) || fail 69 "the API server has not answered for $start_seconds seconds"
+    sleep 3
+  done
+  echo "$output"
+}
+
 # A Job never ends if its pods are refused or cannot start, so this limits the time without a running pod.
 wait_for() {
   local status progress previous='' active_at=$SECONDS
   while true; do
-    status=$(kubectl get job "$sweep-$1" --ignore-not-found --output 'jsonpath={.status}') || status='{}'
+    status=$(get job "$sweep-$1" --ignore-not-found --output 'jsonpath={.status}')
     [ -n "$status" ] || fail 3 "the Job $sweep-$1 was deleted"
     progress=$(jq --raw-output '"\(.ready // 0) running, \(.succeeded // 0) finished, \(.failed // 0) failed"' <<<"$status")
     if [ "$progress" != "$previous" ]; then echo "$1: $progress"; fi
@@ -105,7 +119,7 @@ print_warnings() {
 
 # The exit code of the last merge pod, unless it was killed. Earlier pods were evicted.
 verdict() {
-  kubectl get pods --selector "job-name=$sweep-merge" --output json | jq --exit-status '
+  jq --exit-status '
     .items | max_by(.metadata.creationTimestamp).status.containerStatuses[]?
     | select(.name == "merge").state.terminated.exitCode | select(. <= 125)' | grep -x '[0-9]*'
 }

@@ -7,7 +7,7 @@ fail() {
   exit "$1"
 }
 
-if [[ ${1:---help} =~ ^(-h|--help)$ ]]; then
+if [[ " ${*:---help} " =~ \ (-h|--help)\  ]]; then
   echo "Usage: [SHARDS=N] [CPUS=N] [RESULTS=FOLDER] $0 ARGUMENT..."
   echo "Runs \`zipnet-sim run ARGUMENT...\` on Slurm, and exits with the verdict."
   exit $(($# ? 0 : 2))
@@ -15,7 +15,12 @@ fi
 for name in SHARDS CPUS; do
   [[ ${!name:-1} =~ ^[1-9][0-9]*$ ]] || fail 2 "expected a positive number in $name, found \`${!name}\`"
 done
+for word in "$@"; do
+  [[ ! $word =~ ^--(shard|format|traces|junit|report|results|statement|save-baseline|jobs)(=|$) ]] ||
+    fail 2 "leave out \`$word\`: this script chooses the shards, their CPUs and their output"
+done
 shards=${SHARDS:-4} results=${RESULTS:-out}
+[[ $results != *[%\\]* ]] || fail 2 "Slurm would replace the \`%\` or \`\\\` in RESULTS"
 simulator=$(type -P zipnet-sim) || fail 69 "zipnet-sim is not on the PATH"
 
 # Each sweep has its own folder, so no other sweep can decide the verdict.
