@@ -23,20 +23,24 @@ services:
     cap_drop: [ALL]
     network_mode: none
     working_dir: /volumes
-    # It may be interrupted or repeated at any point, and never replaces a secret that a node has had.
+    # The image would otherwise get an anonymous volume here.
+    tmpfs: /var/lib/zipnet
+    # It may be interrupted or repeated at any point. It restores lost files, and never replaces an instance.
     command:
       - sh
       - -ec
       - |
-        if [ -e setup/done ]; then exit; fi
-        rm -rf setup/instance
-        zipnet-setup compose trial.demo setup/instance
-        cp setup/instance/settings/* settings
-        for node in zipnet-*; do cp "setup/instance/secrets/$$node" "$$node/node"; done
-        for node in zipnet-server-*; do cp setup/instance/secrets/committee "$$node"; done
-        sync --file-system setup
-        touch setup/done
-        sync setup
+        if [ ! -e setup/instance ]; then
+          if [ -e settings/descriptor.json ]; then exit; fi
+          rm -rf setup/new
+          zipnet-setup compose trial.demo setup/new >/dev/null
+          sync --file-system setup
+          mv setup/new setup/instance
+        fi
+        place() { [ -s "$$2" ] || cp "setup/instance/$$1" "$$2"; }
+        for file in $$(cd setup/instance && ls settings/*); do place "$$file" "$$file"; done
+        for node in zipnet-*; do place "secrets/$$node" "$$node/node"; done
+        for node in zipnet-server-*; do place secrets/committee "$$node/committee"; done
     volumes:
       - setup:/volumes/setup
       - settings:/volumes/settings
