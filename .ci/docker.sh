@@ -1,5 +1,6 @@
 # shellcheck shell=bash
-# Prepares the local Docker engine for tests, and builds images without a registry. Source it in the repository's root.
+# What the tests on engines share: their prerequisites, the manual's commands, and images that need no registry.
+# Source it in the repository's root.
 
 # The Containerfile's base images are replaced by these, which are made once and stay in the engine.
 export RUN_IMAGE=zipnet-test-debian:bookworm
@@ -10,6 +11,13 @@ export BUILD_IMAGE
 leave_out() {
   echo "left out: $1"
   exit 0
+}
+
+# block PAGE HEADING [NUMBER]: prints the first block of commands in that section of the manual, or a later one.
+block() {
+  awk -v heading="## $2" -v number="${3:-1}" '/^##+ / { is_inside = $0 == heading }
+    /^```$/ { is_printed = 0 } is_printed; is_inside && /^```sh$/ { is_printed = ++seen == number }' "$1" | grep . ||
+    { echo "error: $1 lacks the commands under \"$2\"" >&2 && return 1; }
 }
 
 need_packages() {
@@ -66,7 +74,7 @@ COPY . /usr/local/
 RUN apt-get update && apt-get install --yes --no-install-recommends \
   ca-certificates curl g++ git make procps xz-utils && rm -r /var/lib/apt/lists/*
 ENV RUSTUP_HOME=/usr/local/rustup PIP_CERT=/etc/ssl/certs/ca-certificates.crt
-RUN rustup default ${toolchain##*/}
+RUN rustup default ${toolchain##*/} && rustup set auto-self-update disable
 END
   rm -r "$context"
 }

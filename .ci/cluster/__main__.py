@@ -15,7 +15,7 @@ from random import Random
 from . import Failure, attempt, run, wait_for
 from .faults import FAULTS, Episode, schedule, stop
 from .nodes import AGGREGATORS, ARCHIVES, CLIENTS, FLOOR, NODES, READERS, SERVERS, Cluster
-from .verdict import Reading, judge_exits
+from .verdict import Reading, count_exits, judge_exits
 from .workload import Workload
 
 
@@ -42,7 +42,7 @@ class Test:
         began = time.monotonic()
 
         def lacking() -> list[str]:
-            self.check_exits(faults)
+            self.check_exits(faults, is_over=False)
             return sorted(set(CLIENTS) - {it.client for it in self.workload.landed_since(began)})
 
         wait_for("a landed message", lacking)
@@ -52,10 +52,13 @@ class Test:
         wait_for(f"r{last}", lambda: [it for it in READERS if max(self.reading(it).confirmed, default=0) < last])
         wait_for(f"r{last}", lambda: [it for it in ARCHIVES if self.archived(it) < last])
 
-    def check_exits(self, faults: dict[str, str]) -> None:
+    def check_exits(self, faults: dict[str, str], is_over: bool = True) -> None:
         exits = self.cluster.exits()[self.judged_exits :]
-        self.judged_exits += len(exits)
-        if problems := list(judge_exits(exits, faults)):
+        problems = list(judge_exits(exits, faults))
+        if is_over:
+            self.judged_exits += len(exits)
+            problems += count_exits(exits, faults)
+        if problems:
             raise Failure("\n".join(problems))
 
     def recover(self, faults: dict[str, str]) -> None:
@@ -70,8 +73,12 @@ class Test:
             for node, kind in sorted(episode.faults.items(), key=lambda fault: fault[1] != "fill"):
                 stack.enter_context(FAULTS[kind](self.cluster, node))
             time.sleep(episode.seconds)
-        healed = time.monotonic()
+        healed, earlier = time.monotonic(), len(self.cluster.exits())
         self.recover(episode.faults)
+        # One process may still fail because of a write before the end of the fault.
+        for (node, code), count in Counter(self.cluster.exits()[earlier:]).items():
+            if count > 1:
+                raise Failure(f"{node} exited {count} times with {code} after its fault had ended")
         self.say(f"recovered in {time.monotonic() - healed:.0f} s")
 
     def upgrade(self, node: str, image: str) -> None:
@@ -100,6 +107,8 @@ class Test:
         self.check_exits({})
         self.cluster.compose("stop", *READERS, *ARCHIVES, *CLIENTS)
         self.cluster.compose("stop", *AGGREGATORS, *SERVERS)
+        wait_for("an exit", lambda: sorted(set(NODES) - dict(self.cluster.exits()[self.judged_exits :]).keys()))
+        self.check_exits(dict.fromkeys(NODES, "stop"))
         outcomes = Counter(it.outcome for it in messages).most_common()
         self.say("messages: " + ", ".join(f"{count} {outcome}" for outcome, count in outcomes))
         for reader in READERS:
@@ -149,6 +158,9 @@ def main() -> None:
                 del outdated[:3]
                 test.inject(next(episodes))
         test.judge()
+    test.say(f"the network faults dropped {test.cluster.dropped_packets} packets")
+    if not test.cluster.dropped_packets:
+        raise Failure("the network faults had no effect")
 
 
 try:

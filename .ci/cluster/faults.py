@@ -3,6 +3,7 @@
 import errno
 import itertools
 import os
+import re
 import shutil
 import signal
 import time
@@ -49,13 +50,14 @@ def pause(cluster: Cluster, node: str) -> Iterator[None]:
 def dropping(cluster: Cluster, node: str, **conditions: str) -> Iterator[None]:
     """Drops the packets that match a condition at these hooks, in the node's own network namespace."""
     chains = "".join(
-        f"chain {hook} {{ type filter hook {hook} priority 0; ip daddr != 127.0.0.0/8 {condition} drop; }}\n"
+        f"chain {hook} {{ type filter hook {hook} priority 0; ip daddr != 127.0.0.0/8 {condition} counter drop; }}\n"
         for hook, condition in conditions.items()
     )
     with open(f"/proc/{running_pid(cluster, node)}/ns/net") as namespace:
         nft = ("nsenter", f"--net=/proc/{os.getpid()}/fd/{namespace.fileno()}", "nft")
         run(*nft, "--file", "-", stdin=f"table ip fault {{\n{chains}}}\n")
         yield
+        cluster.dropped_packets += sum(map(int, re.findall(r"packets (\d+)", run(*nft, "list table ip fault"))))
         run(*nft, "delete table ip fault")
 
 

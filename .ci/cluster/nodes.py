@@ -34,6 +34,7 @@ class Cluster:
         self.template = {key: service[key] for key in service.keys() - {"secrets", "healthcheck", "environment"}}
         # Compose leaves zeros out of its JSON.
         self.template["ulimits"] = {name: limit or 0 for name, limit in service["ulimits"].items()}
+        self.dropped_packets = 0
         self.spare_addresses: list[str] = []
 
     @contextmanager

@@ -3,7 +3,7 @@ import json
 import unittest
 
 from .faults import FAULTS, schedule
-from .verdict import Message, Reading, judge_exits
+from .verdict import Message, Reading, count_exits, judge_exits
 
 RESTART = "\nstarted\n"
 
@@ -47,6 +47,10 @@ class Verdict(unittest.TestCase):
     def test_an_exit_needs_a_fault_that_explains_its_code(self):
         for fault, code, count in [("kill", 137, 0), ("kill", 65, 1), ("fill", 1, 0), ("stop", 137, 1), ("loss", 0, 1)]:
             self.assertEqual(len(list(judge_exits([("server-1", code)], {"server-1": fault}))), count)
+
+    def test_a_stop_ends_exactly_one_process(self):
+        counts = [len(list(count_exits([("reader-1", 1)] * times, {"reader-1": "stop"}))) for times in range(3)]
+        self.assertEqual(counts, [1, 0, 1])
 
 
 class Schedule(unittest.TestCase):

@@ -82,3 +82,11 @@ def judge_exits(exits: list[tuple[str, int]], faults: dict[str, str]) -> Iterato
         stopped = [0, 1] if node.startswith(("archive", "reader")) else [0]
         if code not in {"kill": [137], "fill": [1], "stop": stopped}.get(fault, []):
             yield f"{node} exited with {code}, which its fault ({fault}) does not explain"
+
+
+def count_exits(exits: list[tuple[str, int]], faults: dict[str, str]) -> Iterator[str]:
+    """A kill or a stop ends exactly one process. With none, the fault or the engine's events are missing."""
+    for node, fault in faults.items():
+        count = sum(ended == node for ended, _ in exits)
+        if fault in ("kill", "stop") and count != 1:
+            yield f"{node} exited {count} times after one {fault}"

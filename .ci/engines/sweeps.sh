@@ -71,13 +71,6 @@ eventually() {
   done
 }
 
-# block PAGE HEADING: prints the commands of that section of the manual.
-block() {
-  awk -v heading="## $2" '/^##+ / { is_inside = $0 == heading }
-    /^```$/ { is_printed = 0 } is_printed; is_inside && /^```sh$/ { is_printed = 1 }' "$1" | grep . ||
-    fail "$1 has no commands under \"$2\""
-}
-
 # begin TITLE COMMAND...: starts a sweep.
 begin() {
   echo "== $1"
@@ -132,6 +125,9 @@ check_verdicts() {
   SHARDS=2 begin "a failing scenario" "sim/$engine.sh" --builtin cold-start --seeds 2 --defect chain-records
   expect 1 "violated: chain"
   ls "$(results_folder)"/{report.html,junit.xml,traces/*} >/dev/null
+
+  begin "one file for all shards" "sim/$engine.sh" --builtin cold-start --junit all.xml
+  expect 2 "leave out"
 
   SHARDS=1 begin "a wrong flag" "sim/$engine.sh" --builtin cold-start --sedes 2
   expect 3 "unexpected argument"
