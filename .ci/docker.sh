@@ -67,7 +67,7 @@ make_build_image() {
   cp --archive "$(rustc --print sysroot)"/{bin,lib} "$toolchain"
   cp --archive /usr/local/share/ca-certificates "$context/share"
   cp "$(type -P rustup)" "$context/bin"
-  for program in cargo cargo-clippy cargo-fmt rustc rustdoc rustfmt; do ln -s rustup "$context/bin/$program"; done
+  for program in cargo cargo-clippy cargo-fmt clippy-driver rustc rustdoc rustfmt; do ln -s rustup "$context/bin/$program"; done
   docker build --quiet --tag "$BUILD_IMAGE" --file - "$context" >/dev/null <<END
 FROM $RUN_IMAGE
 COPY . /usr/local/
