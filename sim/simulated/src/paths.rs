@@ -4,13 +4,11 @@ use core::iter::successors;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
-use openraft_rt::AsyncRuntime as _;
 use zipnet_properties::Seen;
 use zipnet_scenarios_format::node::Role;
 use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_engine::site::wires::Paths;
 use zipnet_sim_world::network::{Model, Ways};
-use zipnet_sim_world::runtime::{SimRuntime, now};
 
 use super::Machines;
 
@@ -46,16 +44,9 @@ impl Machines {
         // the aggregator and each other.
         let is_cause = |node: &NodeId| lacking.get(node).is_some_and(|others| 2 * others.len() > most);
         let is_needed = |other: &NodeId| self.cast.get(*other).role == Role::Aggregator || !is_cause(other);
-        let drained_at =
-            self.struck.iter().map(|node| self.simulation.network().drained_at(self.index(*node))).max();
         for node in 0..self.machines.len() {
             let is_struck =
                 is_cause(&node) || lacking.get(&node).is_some_and(|others| others.iter().any(is_needed));
-            if let Some(until) =
-                drained_at.filter(|at| *at > now && !is_struck && self.struck.contains(&node))
-            {
-                self.await_backlog(node, until.since(now));
-            }
             if lacking.contains_key(&node) || self.struck.contains(&node) {
                 self.collector.hindered(node, now, "bad paths", !is_struck);
             }
@@ -68,16 +59,6 @@ impl Machines {
         let earlier = core::mem::replace(&mut self.paths, wanted);
         self.apply_cuts(earlier.clone());
         self.apply_models(&earlier);
-    }
-
-    /// What a narrow path has queued still leaves at the low rate, so that fault hinders a node for longer than it lasts.
-    fn await_backlog(&self, node: NodeId, lasts: Duration) {
-        let (collector, what) = (self.collector.clone(), format!("the backlog from {} ns", now().0));
-        collector.hindered(node, now(), &what, false);
-        madsim::task::spawn(async move {
-            SimRuntime::sleep(lasts).await;
-            collector.hindered(node, now(), &what, true);
-        });
     }
 
     fn apply_cuts(&self, mut earlier: Paths) {
@@ -105,5 +86,6 @@ impl Machines {
         for ((from, to), model) in &self.paths.models {
             network.set_model(self.index(*from), self.index(*to), *model);
         }
+        network.requeue();
     }
 }

@@ -400,3 +400,24 @@ fn links_with_one_bottleneck_wait_for_each_other() {
         });
     }
 }
+
+#[test]
+fn a_backlog_leaves_in_order_at_the_new_rate() {
+    for (bandwidth, seconds) in [(None, [1, 1]), (Some(2_000), [3, 5]), (Some(1_000), [5, 9])] {
+        run(1, async |simulation| {
+            let ((connection, seen, _hosts), network) = (connect(&simulation).await, simulation.network());
+            network.set_model(A, B, Model { bandwidth: Some(1_000), ..Model::local() });
+            let start = now();
+            for len in [5_100, 4_000] {
+                connection.send(Channel::Bulk, vec![0; len].into()).unwrap();
+            }
+            connection.close(7);
+            sleep(1_000).await;
+            network.set_model(A, B, Model { bandwidth, ..Model::local() });
+            network.requeue();
+            sleep(20_000).await;
+            let arrivals = Vec::from_iter(seen.lock().unwrap().iter().map(|it| it.0.since(start).as_secs()));
+            assert_eq!(arrivals, [seconds[0], seconds[1], seconds[1]], "two messages and the close");
+        });
+    }
+}

@@ -10,6 +10,7 @@
 //!
 //! - [`model`]: how a link behaves, what is counted.
 //! - [`link`]: the node's network traits, implemented on this network.
+//! - `bandwidth`: the queues of links with a limited bandwidth.
 //! - `state`: links, connections and the event queue.
 
 use core::fmt;
@@ -31,6 +32,7 @@ use crate::chance::Chance;
 use crate::runtime::{SimRuntime, Sleep, is_running, now};
 use crate::util::lock;
 
+mod bandwidth;
 pub mod link;
 pub mod model;
 mod state;
@@ -237,10 +239,15 @@ impl Network {
         });
     }
 
-    /// When the last bytes leave that wait at a node's [`Bottleneck`]. A new model does not send them sooner.
+    /// Applies the current models to the bytes that already wait for bandwidth.
+    pub fn requeue(&self) {
+        self.act(State::requeue);
+    }
+
+    /// When the last bytes leave that wait at a node's [`Bottleneck`].
     #[must_use]
     pub fn drained_at(&self, node: NodeIndex) -> Time {
-        self.lock().drained_at(node)
+        self.lock().bandwidth.drained_at(node)
     }
 
     /// Whether messages from one node cannot reach another.

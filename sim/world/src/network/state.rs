@@ -17,7 +17,8 @@ use zipnet_node::world::{Address, Channel, LinkError};
 use zipnet_scenarios_values::words::{Aspect, Concern};
 
 use super::Delivery;
-use super::model::{Bottleneck, Model, NetworkConfig, NetworkCounts};
+use super::bandwidth::{Queues, Transfer};
+use super::model::{Model, NetworkConfig, NetworkCounts};
 use crate::chain::{Kind, NodeIndex, Recorder, Tamper, View, without_digests};
 use crate::chance::{self, Chance, Occasion};
 use crate::random::Random;
@@ -98,6 +99,9 @@ pub(super) struct State {
     connections: BTreeMap<u64, Connection>,
     /// What will happen, by time and then by the order of being scheduled.
     queue: BinaryHeap<Reverse<Entry>>,
+    pub(super) bandwidth: Queues,
+    /// The entries of the queue that depend on a bandwidth, by their number, each with the time from leaving to arrival.
+    limited: BTreeMap<u64, (Transfer, Duration)>,
     /// Numbers for dials, connections and entries of the queue; rises with each.
     numbers: u64,
     /// The delivery that [`Tamper::SwapDeliveries`] holds back.
@@ -111,8 +115,6 @@ struct LinkState {
     model: Option<Model>,
     /// By the kind of message.
     fates: BTreeMap<&'static str, chance::Stream>,
-    /// When the last byte that was sent will have left.
-    free_at: Time,
 }
 
 struct Listener {
@@ -263,6 +265,8 @@ impl State {
             dials: BTreeMap::new(),
             connections: BTreeMap::new(),
             queue: BinaryHeap::new(),
+            bandwidth: Queues::default(),
+            limited: BTreeMap::new(),
             numbers: 0,
             swapped: None,
         }
@@ -277,6 +281,7 @@ impl State {
     pub(super) fn run(&mut self, time: Time, effects: &mut Effects) {
         while self.next().is_some_and(|at| at <= time) {
             let Some(Reverse(entry)) = self.queue.pop() else { return };
+            self.limited.remove(&entry.number);
             match entry.action {
                 Action::Hello { dial } => self.hello(dial, effects),
                 Action::Answer { dial, refused } => self.answer(dial, refused, effects),
@@ -366,7 +371,7 @@ impl State {
         let to = self.listeners.get(&address).map(|listener| listener.node);
         self.dials.insert(number, Dial { from, peer, address, repetitions: 0, outcome: None, waker: None });
         if let Some(to) = to {
-            let delay = self.reliable_delay(from, to, "dial", 0);
+            let delay = self.reliable_delay(from, to, "dial");
             self.schedule(now().after(delay), Action::Hello { dial: number }, effects);
         }
         let deadline = now().after(self.config.dial_timeout);
@@ -420,7 +425,7 @@ impl State {
             return;
         }
         let refused = !listener.open || listener.backlog.len() >= self.config.backlog_max;
-        let delay = self.reliable_delay(to, from, "accept", 0);
+        let delay = self.reliable_delay(to, from, "accept");
         self.schedule(now().after(delay), Action::Answer { dial: number, refused }, effects);
     }
 
@@ -450,7 +455,7 @@ impl State {
         let (address, incarnation) = (dial.address.clone(), listener.incarnation);
         let id = self.number();
         let exporter = Random::new(self.chance.seed()).fork(&format!("exporter {id}")).bytes();
-        let arrives = now().after(self.reliable_delay(from, to, "handshake", 0));
+        let arrives = now().after(self.reliable_delay(from, to, "handshake"));
         // What the dialler sends does not overtake the end of the handshake.
         ends[Side::Dialler.index()].streams.iter_mut().for_each(|stream| stream.last = arrives);
         ends[Side::Dialler.index()].trusts = true;
@@ -545,18 +550,16 @@ impl State {
         let bytes = self.visible(channel, &message).len();
         match stream {
             Some(channel) => {
-                let delay = self.reliable_delay(from, to, kind, bytes);
+                let (transfer, delay) = (self.transfer(from, to, bytes), self.reliable_delay(from, to, kind));
                 let connection = self.connections.get_mut(&id).expect("found above");
                 let allowance = self.allowances.get(&to).filter(|_| !connection.end(side.other()).trusts);
                 let stream = &mut connection.end_mut(side).streams[channel];
                 let wait =
                     allowance.and_then(|it| stream.throttle.charge(now(), *it, RELIABLE[channel], bytes));
                 effects.is_throttled |= wait.is_some();
-                stream.last = stream.last.max(now().after(delay + wait.unwrap_or_default()));
                 stream.under_way.push_back(message);
-                let at = stream.last;
-                let dialler = side == Side::Dialler;
-                self.schedule(at, Action::Message { connection: id, dialler, channel }, effects);
+                let arrival = Action::Message { connection: id, dialler: side == Side::Dialler, channel };
+                self.schedule_arrival(transfer, delay + wait.unwrap_or_default(), arrival, effects);
             }
             None => self.send_datagram(id, side, from, to, message, effects),
         }
@@ -589,7 +592,7 @@ impl State {
         message: Bytes,
         effects: &mut Effects,
     ) {
-        let queued = self.queue_for_bandwidth(from, to, message.len());
+        let transfer = self.transfer(from, to, message.len());
         let model = self.model(from, to);
         let (latency, lost, repeated, reordered) = self.fates(from, to, GOSSIP).decide(|fate| {
             let latency = model.latency.quantile(fate.takes());
@@ -606,10 +609,10 @@ impl State {
             self.drop_message(id, side, Channel::Datagram, &message);
             return;
         }
-        let mut at = now().after(queued).after(latency);
+        let mut delay = latency;
         if reordered {
             self.counts.reordered += 1;
-            at = at.after(latency * 3);
+            delay += latency * 3;
         }
         if let Some(repeated) = repeated {
             self.counts.duplicated += 1;
@@ -618,9 +621,14 @@ impl State {
                 connection.end_mut(side).outstanding += message.len();
             }
             let again = Action::Datagram { connection: id, dialler, message: message.clone() };
-            self.schedule(at.after(repeated), again, effects);
+            self.schedule_arrival(transfer, delay + repeated, again, effects);
         }
-        self.schedule(at, Action::Datagram { connection: id, dialler, message }, effects);
+        self.schedule_arrival(
+            transfer,
+            delay,
+            Action::Datagram { connection: id, dialler, message },
+            effects,
+        );
     }
 
     pub(super) fn poll_receive(
@@ -661,13 +669,11 @@ impl State {
         end.life = Life::Closed(code);
         effects.wakers.extend(end.waker.take());
         let unread: usize = end.inbox.drain(..).map(|(_, message)| message.len()).sum();
-        // After everything that was sent before.
-        let last = end.streams.iter().map(|stream| stream.last).max().unwrap_or_default();
         connection.end_mut(side.other()).outstanding -= unread;
         self.note(from, Kind::Connection, &format!("close c{id} {code}"));
-        let at = last.max(now().after(self.reliable_delay(from, to, "close", 0)));
+        let (transfer, delay) = (self.transfer(from, to, 0), self.reliable_delay(from, to, "close"));
         let dialler = side == Side::Dialler;
-        self.schedule(at, Action::Close { connection: id, dialler, code }, effects);
+        self.schedule_arrival(transfer, delay, Action::Close { connection: id, dialler, code }, effects);
         self.path_changed(id, effects);
     }
 
@@ -909,16 +915,9 @@ impl State {
         }
     }
 
-    /// How long a message of a reliable channel takes from this moment: waiting for bandwidth, latency, and a
-    /// retransmission for every time it is lost.
-    fn reliable_delay(
-        &mut self,
-        from: NodeIndex,
-        to: NodeIndex,
-        kind: &'static str,
-        bytes: usize,
-    ) -> Duration {
-        let queued = self.queue_for_bandwidth(from, to, bytes);
+    /// How long a message of a reliable channel takes once it has left: the latency, and a retransmission for every time
+    /// it is lost.
+    fn reliable_delay(&mut self, from: NodeIndex, to: NodeIndex, kind: &'static str) -> Duration {
         let model = self.model(from, to);
         let most = if model.loss_permille > 0 { Aspect::Lost.max_value() } else { 0 };
         let losses =
@@ -928,28 +927,61 @@ impl State {
             .decide(|fate| (fate.takes(), fate.count(Aspect::Lost, losses).min(most)));
         self.counts.retransmitted += lost;
         let waits = (0..).zip(0..lost).map(|(repetition, _)| model.retransmission(repetition));
-        queued + model.latency.quantile(takes) + waits.sum::<Duration>()
+        model.latency.quantile(takes) + waits.sum::<Duration>()
     }
 
-    /// Takes up the link for these bytes; how long until the last of them has left.
-    fn queue_for_bandwidth(&mut self, from: NodeIndex, to: NodeIndex, bytes: usize) -> Duration {
-        let model = self.model(from, to);
-        let transmission = model.transmission(bytes);
-        if transmission.is_zero() {
-            return transmission;
-        }
-        let link = match model.bottleneck {
-            Bottleneck::Link => self.link(from, to),
-            Bottleneck::Sender => self.link(from, NodeIndex::NOBODY),
-            Bottleneck::Receiver => self.link(NodeIndex::NOBODY, to),
+    fn transfer(&mut self, from: NodeIndex, to: NodeIndex, bytes: usize) -> Transfer {
+        self.bandwidth.push(from, to, self.model(from, to), bytes)
+    }
+
+    fn schedule_arrival(
+        &mut self,
+        transfer: Transfer,
+        delay: Duration,
+        action: Action,
+        effects: &mut Effects,
+    ) {
+        let at = self.in_order(transfer.leaves.after(delay), &action);
+        self.schedule(at, action, effects);
+        self.limited.extend(transfer.bandwidth.map(|_| (self.numbers, (transfer, delay))));
+    }
+
+    /// Delays a message until after the earlier ones of its stream, and a close until after all streams.
+    fn in_order(&mut self, at: Time, action: &Action) -> Time {
+        let (Action::Message { connection, dialler, .. } | Action::Close { connection, dialler, .. }) =
+            *action
+        else {
+            return at;
         };
-        link.free_at = link.free_at.max(now()).after(transmission);
-        link.free_at.since(now())
+        let Some(connection) = self.connections.get_mut(&connection) else { return at };
+        let streams = &mut connection.end_mut(side(dialler)).streams;
+        let Action::Message { channel, .. } = *action else {
+            return streams.iter().fold(at, |at, stream| at.max(stream.last));
+        };
+        streams[channel].last = streams[channel].last.max(at);
+        streams[channel].last
     }
 
-    pub(super) fn drained_at(&self, node: NodeIndex) -> Time {
-        let queues = [(node, NodeIndex::NOBODY), (NodeIndex::NOBODY, node)];
-        queues.iter().filter_map(|queue| Some(self.links.get(queue)?.free_at)).max().unwrap_or_default()
+    pub(super) fn requeue(&mut self, effects: &mut Effects) {
+        if self.limited.values().all(|(it, _)| it.bandwidth == self.model(it.from, it.to).bandwidth) {
+            return;
+        }
+        self.bandwidth = Queues::default();
+        let ends = self.connections.values_mut().flat_map(|connection| &mut connection.ends);
+        ends.flat_map(|end| &mut end.streams).for_each(|stream| stream.last = now());
+        let mut entries = core::mem::take(&mut self.queue).into_vec();
+        entries.sort_unstable_by_key(|Reverse(entry)| entry.number);
+        for Reverse(Entry { at, number, action }) in entries {
+            let Some((mut transfer, delay)) = self.limited.remove(&number) else {
+                let at = self.in_order(at, &action);
+                self.schedule(at, action, effects);
+                continue;
+            };
+            if transfer.leaves > now() {
+                transfer = self.transfer(transfer.from, transfer.to, transfer.remaining());
+            }
+            self.schedule_arrival(transfer, delay, action, effects);
+        }
     }
 
     pub(super) fn set_model(&mut self, from: NodeIndex, to: NodeIndex, model: Model) {

@@ -1,0 +1,57 @@
+//! The queues in which bytes wait for a limited bandwidth.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+
+use zipnet_core::types::time::Time;
+
+use super::model::{Bottleneck, Model};
+use crate::chain::NodeIndex;
+use crate::runtime::now;
+
+/// Bytes on their way from one node to another.
+#[derive(Clone, Copy)]
+pub(super) struct Transfer {
+    pub(super) from: NodeIndex,
+    pub(super) to: NodeIndex,
+    bytes: usize,
+    /// The bandwidth with which they were queued.
+    pub(super) bandwidth: Option<u64>,
+    /// When the last byte leaves.
+    pub(super) leaves: Time,
+}
+
+impl Transfer {
+    /// How many of the bytes have not left yet.
+    pub(super) fn remaining(&self) -> usize {
+        let possible = self.leaves.since(now()).as_nanos() * u128::from(self.bandwidth.unwrap_or(0));
+        let possible = possible.div_ceil(Duration::from_secs(1).as_nanos());
+        usize::try_from(possible).map_or(self.bytes, |possible| possible.min(self.bytes))
+    }
+}
+
+/// When each queue is empty, by sender and receiver. [`NodeIndex::NOBODY`] stands for all that share a queue.
+#[derive(Default)]
+pub(super) struct Queues(BTreeMap<(NodeIndex, NodeIndex), Time>);
+
+impl Queues {
+    pub(super) fn push(&mut self, from: NodeIndex, to: NodeIndex, model: Model, bytes: usize) -> Transfer {
+        let (transmission, mut leaves) = (model.transmission(bytes), now());
+        if !transmission.is_zero() {
+            let queue = match model.bottleneck {
+                Bottleneck::Link => (from, to),
+                Bottleneck::Sender => (from, NodeIndex::NOBODY),
+                Bottleneck::Receiver => (NodeIndex::NOBODY, to),
+            };
+            let free_at = self.0.entry(queue).or_default();
+            leaves = leaves.max(*free_at).after(transmission);
+            *free_at = leaves;
+        }
+        Transfer { from, to, bytes, bandwidth: model.bandwidth, leaves }
+    }
+
+    pub(super) fn drained_at(&self, node: NodeIndex) -> Time {
+        let queues = [(node, NodeIndex::NOBODY), (NodeIndex::NOBODY, node)];
+        queues.iter().filter_map(|queue| self.0.get(queue).copied()).max().unwrap_or_default()
+    }
+}
