@@ -23,6 +23,8 @@ pub(super) struct Faults {
     active: LiteMap<usize, (PeerId, Role)>,
     /// When a fault last began or ended at each node.
     changed: LiteMap<usize, Time>,
+    /// The nodes whose clocks have drifted, and until when. A restart does not end a drift.
+    drifted: LiteMap<usize, (PeerId, Time)>,
 }
 
 impl Faults {
@@ -41,8 +43,13 @@ impl Faults {
                     self.active.insert(subject.node, who).is_none()
                 }
             }
+            Seen::Drifts { over } => {
+                self.drifted.insert(subject.node, (subject.peer, if over { now } else { Time::NEVER }));
+                false
+            }
             // A restarted node may have another identity.
             Seen::Started(_) => {
+                self.drifted.entry(subject.node).and_modify(|known| known.0 = subject.peer);
                 self.active.entry(subject.node).and_modify(|known| *known = who);
                 false
             }
@@ -75,6 +82,11 @@ impl Faults {
 
     pub(super) fn affect(&self, peer: &PeerId) -> bool {
         self.active.values().any(|(affected, _)| affected == peer)
+    }
+
+    /// Until when a clock of this peer has run at another speed, if ever. It is `Time::NEVER` while that lasts.
+    pub(super) fn drifted_until(&self, peer: &PeerId) -> Option<Time> {
+        self.drifted.values().filter(|(drifted, _)| drifted == peer).map(|(_, until)| *until).max()
     }
 
     /// Whether a fault affects a node, or did less than `recovery` ago.

@@ -11,6 +11,7 @@ use zipnet_core::checks::Mixed;
 use zipnet_core::crypto::key::PublicKey;
 use zipnet_core::types::time::Time;
 
+use super::faults::Faults;
 use super::{Property, Seen, Subject};
 
 /// The grace period for work that began before its key expired.
@@ -24,8 +25,7 @@ pub struct FreshKeys {
     drawn: BTreeMap<PublicKey, (String, Time)>,
     /// When each node's newest key was generated, and how long any of its keys may be used.
     ages: LiteMap<usize, (Time, Option<Duration>)>,
-    /// Until when each node's clock has drifted.
-    drifted: LiteMap<usize, Time>,
+    faults: Faults,
     /// The first bytes of each pad in the last vector.
     pads: Vec<[u8; Mixed::HEAD]>,
 }
@@ -40,6 +40,7 @@ impl Property for FreshKeys {
     }
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+        self.faults.see(now, subject, seen);
         match seen {
             Seen::Started(start) => {
                 self.ages.insert(subject.node, (now, start.key_age_max));
@@ -55,10 +56,6 @@ impl Property for FreshKeys {
                     ));
                 }
             }
-            // The node measures the age of its key with the drifting clock.
-            Seen::Drifts { over } => {
-                self.drifted.insert(subject.node, if over { now } else { Time::NEVER });
-            }
             Seen::PadsGuessed(guess) if guess.pads.iter().any(|(_, pad)| self.pads.contains(pad)) => {
                 return Err(format!("a pad of {} can be computed without its round key", subject.name));
             }
@@ -69,7 +66,8 @@ impl Property for FreshKeys {
                     mixed.key.and_then(|key| self.drawn.get(&key)).filter(|(name, _)| *name == subject.name);
                 if let Some((newest, Some(most))) = self.ages.get(&subject.node)
                     && let drawn = used.map_or(newest, |(_, drawn)| drawn)
-                    && self.drifted.get(&subject.node).is_none_or(|until| until <= drawn)
+                    // The node measures the age of its key with its own clock.
+                    && self.faults.drifted_until(&subject.peer) <= Some(*drawn)
                     && now.since(*drawn) > *most + WORK
                 {
                     let (name, age) = (&subject.name, now.since(*drawn).as_secs());

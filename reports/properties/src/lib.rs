@@ -188,6 +188,8 @@ pub enum Seen<'a> {
     ForgesRecord(Digest),
     /// The node has exceeded this peer's limit on bytes per second.
     Throttled(PeerId),
+    /// The send queue to this peer is full, and has refused a message of the node's last step.
+    Overflowed(PeerId),
     /// A process that has just started lets peers read without attestation evidence.
     ExemptsReaders,
     /// The publisher's deadline for this message has passed.
@@ -357,6 +359,7 @@ impl<'a> Seen<'a> {
             | Self::LeaksKey
             | Self::ForgesRecord(_)
             | Self::Throttled(_)
+            | Self::Overflowed(_)
             | Self::ExemptsReaders
             | Self::Expires(_)
             | Self::Step(_)

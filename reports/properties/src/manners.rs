@@ -60,8 +60,6 @@ pub struct Manners {
     conflicts: Conflicts,
     /// The nodes whose current process has too low a limit for unregistered peers.
     cramped: BTreeSet<PeerId>,
-    /// Nodes whose clock has run at another speed, and when that ended. They and their peers disagree about rates.
-    drifted: LiteMap<PeerId, Option<Time>>,
     /// The servers whose current process has logged that it has a vote, outside a change of membership.
     voters: BTreeSet<PeerId>,
     /// The last round that each server has declined with `WrongPrevious`.
@@ -72,8 +70,9 @@ pub struct Manners {
 }
 
 impl Manners {
+    /// A node with a drifting clock and its peers disagree about rates.
     fn drifts(&self, peer: &PeerId, now: Time) -> bool {
-        self.drifted.get(peer).is_some_and(|ended| ended.is_none_or(|at| now < at.after(RECOVERY)))
+        self.faults.drifted_until(peer).is_some_and(|until| until > now || now.since(until) < RECOVERY)
     }
 
     /// Checks that a completed handshake has joined nodes of the same instance and committee.
@@ -141,7 +140,6 @@ impl Property for Manners {
         }
         match seen {
             Seen::Fact(Fact::Linked { peer, .. }) => return self.linked(subject, peer),
-            Seen::Drifts { over } => _ = self.drifted.insert(subject.peer, over.then_some(now)),
             // After the loss of a disk, the old store may be a voter and the new one a learner.
             Seen::Fact(Fact::MembersChanged { voters, learners, joint: false, .. })
                 if voters.contains(&subject.peer) && !learners.contains(&subject.peer) =>

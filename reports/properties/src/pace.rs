@@ -28,8 +28,6 @@ pub struct Pace {
     /// The time of the last fault or change at a server or between two servers.
     troubled_at: Time,
     faults: Faults,
-    /// Until when the clock of a server was wrong.
-    drifted: LiteMap<usize, Time>,
     cases: u64,
 }
 
@@ -142,9 +140,6 @@ impl Property for Pace {
                 self.servers.remove(&subject.peer);
                 self.troubled_at = now;
             }
-            Seen::Drifts { over } => {
-                self.drifted.insert(subject.node, if over { now } else { Time::NEVER });
-            }
             Seen::Hindered { .. } => self.troubled_at = now,
             Seen::OpensRepeat(round) => {
                 self.servers.entry(subject.peer).and_modify(|server| server.repeat = Some(round));
@@ -162,7 +157,7 @@ impl Property for Pace {
                     self.troubled_at = now;
                 }
                 let early = self.servers.get_mut(&subject.peer).and_then(|server| {
-                    server.opened_at.take_if(|at| self.drifted.get(&subject.node) >= Some(at));
+                    server.opened_at.take_if(|at| self.faults.drifted_until(&subject.peer) >= Some(*at));
                     server.tell(now, fact)
                 });
                 if let Some(what) = early.or_else(|| self.waited_in_vain(now, fact)) {

@@ -52,8 +52,6 @@ pub struct Statuses {
     forwarded: BTreeSet<Round>,
     /// Whether any server has ever set `ZIPNET_MIN_SERVERS`.
     has_roster_floor: bool,
-    /// The nodes whose clocks drift now. A restart does not end that.
-    drifting: BTreeSet<usize>,
     faults: Faults,
     checked_at: Time,
     rule: &'static str,
@@ -103,12 +101,8 @@ impl Statuses {
             Seen::Configured(config) if !subject.liar => {
                 self.has_roster_floor |=
                     matches!(&config.part, Part::Server(it) if it.floors.servers.is_some());
-                let mut process = Process::new(subject, config);
-                process.progress.has_drifted = self.drifting.contains(&subject.node);
-                self.processes.insert(subject.node, process);
+                self.processes.insert(subject.node, Process::new(subject, config));
             }
-            Seen::Drifts { over: false } => _ = self.drifting.insert(subject.node),
-            Seen::Drifts { over: true } => _ = self.drifting.remove(&subject.node),
             Seen::Fact(Fact::AggregateForwarded { round, .. }) if self.faults.simulated => {
                 self.forwarded.insert(*round);
                 let is_own = |it: &&Opening| (it.round, it.aggregator) == (*round, subject.peer);
@@ -138,6 +132,7 @@ impl Statuses {
         let Some(own) = self.processes.get_mut(&subject.node) else { return Ok(()) };
         own.see(now, seen);
         own.noise.see(seen, self.faults.byzantine);
+        own.progress.drifted_until = self.faults.drifted_until(&subject.peer);
         own.progress.see(now, seen).map_err(|text| ("progress", text))?;
         match seen {
             Seen::Fact(Fact::Stalled { causes }) if subject.role != Role::Server => {

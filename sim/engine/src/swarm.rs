@@ -87,8 +87,9 @@ fn in_any_size(scenario: &Scenario, seed: u64) -> Scenario {
         }
     }
     // After a stall, every client writes. With more than two for each slot, all messages of a short run may collide.
-    let crowd = 2 * main.params.num_slots;
-    if let Some(strict) = scenario.strict.as_mut().filter(|_| u64::from(main.clients) > crowd)
+    let is_crowded =
+        main.params.layout == Layout::Slots && u64::from(main.clients) > 2 * main.params.num_slots;
+    if let Some(strict) = scenario.strict.as_mut().filter(|_| is_crowded)
         && !strict.leaves.contains(&Leftover::LostMessages)
     {
         strict.leaves.push(Leftover::LostMessages);

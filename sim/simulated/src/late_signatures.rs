@@ -82,6 +82,10 @@ impl Tap for Withholding {
         self.inner.throttled(by);
     }
 
+    fn overflowed(&self, to: PeerId) {
+        self.inner.overflowed(to);
+    }
+
     fn receives(&self, from: PeerId, channel: Channel, message: &Bytes) -> bool {
         self.inner.receives(from, channel, message)
     }

@@ -65,6 +65,10 @@ impl Tap for Observed {
         self.collector.look(self.node, now(), Seen::Throttled(by));
     }
 
+    fn overflowed(&self, to: PeerId) {
+        self.collector.look(self.node, now(), Seen::Overflowed(to));
+    }
+
     fn receives(&self, peer: PeerId, channel: Channel, message: &Bytes) -> bool {
         if self.is_shown(channel)
             && let Ok(Frame::Hello(hello)) = Frame::decode(message)

@@ -9,15 +9,11 @@ use zipnet_core::machine::{Effect, Input};
 use zipnet_core::step::Step;
 use zipnet_core::types::id::{Digest, PeerId};
 use zipnet_core::types::time::Time;
-use zipnet_link::connection::allowance::Allowance;
 
 use super::WITHIN;
 use super::nodes::{Nodes, Process};
 use crate::model::common_input;
 use crate::{Seen, Subject, hash};
-
-/// The backlog from which a send queue may be full: half of the smallest one, because other channels share it.
-const BACKLOG_BYTES: usize = Allowance::new(0).queue_bytes(false) / 2;
 
 #[derive(Debug, Default)]
 pub(super) struct Delivery {
@@ -39,7 +35,7 @@ struct Sent {
     at: Time,
     digest: Digest,
     len: usize,
-    /// Whether it was sent behind a backlog, during a fault.
+    /// Whether a queue that a fault had filled refused a message at that moment.
     may_overflow: bool,
 }
 
@@ -54,8 +50,21 @@ impl Delivery {
         if seen.begins() {
             self.ends.retain(|_, end| end.node != subject.node);
         }
-        let Seen::Step(Step::Took { input, effects, .. }) = seen else { return Ok(()) };
         let own = subject.peer;
+        if let Seen::Overflowed(to) = seen
+            && let Some(end) = self.ends.get_mut(&(own, to))
+            && [own, to]
+                .iter()
+                .filter_map(|peer| nodes.of(peer))
+                .any(|it| nodes.faults.affected_within(it.node, WITHIN, now))
+        {
+            end.pending
+                .iter_mut()
+                .rev()
+                .take_while(|sent| sent.at == now)
+                .for_each(|sent| sent.may_overflow = true);
+        }
+        let Seen::Step(Step::Took { input, effects, .. }) = seen else { return Ok(()) };
         match common_input(input) {
             Some(Input::Linked { peer, .. }) => {
                 let end = End { node: subject.node, linked_at: now, pending: VecDeque::new() };
@@ -72,14 +81,7 @@ impl Delivery {
             let Some(end) = self.ends.get_mut(&(own, *to)) else { continue };
             last.take_if(|(hashed, _)| !core::ptr::eq(*hashed, &**bytes));
             let (_, digest) = *last.get_or_insert_with(|| (bytes, hash(bytes)));
-            let is_hindered = |peer: &PeerId| nodes.of(peer).is_some_and(|it| it.healthy_since > now);
-            let mut backlog = 0;
-            let is_long = end.pending.iter().any(|sent| {
-                backlog += sent.len;
-                backlog >= BACKLOG_BYTES
-            });
-            let may_overflow = is_long && (is_hindered(&own) || is_hindered(to));
-            end.pending.push_back(Sent { at: now, digest, len: bytes.len(), may_overflow });
+            end.pending.push_back(Sent { at: now, digest, len: bytes.len(), may_overflow: false });
         }
         Ok(())
     }
@@ -90,7 +92,7 @@ impl Delivery {
         let Some(place) = pending.iter().position(|sent| sent.digest == digest) else { return Ok(()) };
         self.delivered += 1;
         let matched = pending[place];
-        let overtaken = pending.drain(..=place).take(place).next_back();
+        let overtaken = pending.drain(..=place).take(place).rfind(|sent| !sent.may_overflow);
         // If the match could be discarded, the receiver may have got a later copy instead.
         for copy in pending.iter_mut().filter(|sent| sent.digest == digest) {
             if responsible(nodes, pair, *linked_at, matched).is_none() {

@@ -179,17 +179,18 @@ fn a_reader_may_discard_messages_only_until_it_has_the_newest_statements() {
 }
 
 #[test]
-fn a_full_queue_excuses_a_loss_only_behind_a_backlog_during_a_fault() {
-    static BACKLOG: [u8; 1 << 20] = [0; 1 << 20];
-    for (len, over, holds) in
-        [(BACKLOG.len(), false, true), (BACKLOG.len(), true, false), (1_000, false, false)]
-    {
+fn only_a_queue_that_a_fault_has_filled_excuses_a_loss() {
+    for (is_full, has_fault) in [(true, true), (true, false), (false, true)] {
         let (mut judge, to) = (running(&["server-1", "client-1"]), "client-1");
-        judge.see(to, Seen::Hindered { over }).unwrap();
+        if has_fault {
+            judge.see(to, Seen::Hindered { over: false }).unwrap();
+        }
         judge.pass(CHECKED_EVERY);
         let linked = Input::Linked { peer: peer(to), role: Role::Client };
-        step(&mut judge, "server-1", linked, &[(to, &BACKLOG[..len]), (to, b"lost"), (to, b"last")]).unwrap();
-        receive(&mut judge, to, &BACKLOG[..len]).unwrap();
-        assert_eq!(receive(&mut judge, to, b"last").is_ok(), holds);
+        step(&mut judge, "server-1", linked, &[(to, b"lost"), (to, b"last")]).unwrap();
+        if is_full {
+            judge.see("server-1", Seen::Overflowed(peer(to))).unwrap();
+        }
+        assert_eq!(receive(&mut judge, to, b"last").is_ok(), is_full && has_fault);
     }
 }

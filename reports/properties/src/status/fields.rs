@@ -174,12 +174,10 @@ fn check_header(Reading { view, own, all, .. }: &Reading<'_>) -> Result<(), Stri
         own.contributed == Some(it.round) && (own.log == Some(it.log) || it.aggregator == own.peer)
     };
     // An aggregator forgets its header when it leaves for another log. After a change of its links it may have been
-    // there and back. A client may follow another log without sealing, if that log refuses it.
+    // there and back.
     let is_in_log = |it: &&Opening| {
         let has_stayed = |(log, at)| log == it.log && view.log == Some(log) && own.relinked_at <= at;
-        own.log.is_some() && own.declined.is_none()
-            || all.logs.len() == 1
-            || own.forwarded.is_some_and(has_stayed)
+        own.log.is_some() || all.logs.len() == 1 || own.forwarded.is_some_and(has_stayed)
     };
     let opening = all.openings.values().filter(is_own).find(is_in_log);
     let Some(opening) = opening.filter(|_| !all.faults.byzantine) else { return Ok(()) };

@@ -220,7 +220,19 @@ impl Process {
                 self.records.push((*record, *confirmed));
                 self.records.drain(..self.records.len().saturating_sub(RECORDS_KEPT));
             }
-            Fact::HeaderUntrusted { reason, .. } => self.declined = Some(*reason),
+            Fact::HeaderUntrusted { reason, .. } => {
+                self.declined = Some(*reason);
+                // With these reasons the header is valid, so the client follows its log, although it cannot seal.
+                self.log.take_if(|_| {
+                    matches!(
+                        reason,
+                        Refused::RefusedClient
+                            | Refused::AlreadyPromised
+                            | Refused::TooMany
+                            | Refused::NotAggregator
+                    )
+                });
+            }
             Fact::ClientBarred { .. } => self.is_barred = true,
             _ => self.applied.see(fact),
         }

@@ -43,7 +43,7 @@ pub(super) struct Progress {
     since: Time,
     /// When it last resumed after a freeze, or `Time::NEVER` while it is frozen.
     timely_since: Time,
-    pub(super) has_drifted: bool,
+    pub(super) drifted_until: Option<Time>,
     /// When it logged a stall that has not ended, and whether rounds would end it.
     stall: Option<(Time, bool)>,
 }
@@ -79,14 +79,13 @@ impl Progress {
             count: 0,
             since: Time::NEVER,
             timely_since: Time::default(),
-            has_drifted: false,
+            drifted_until: None,
             stall: None,
         }
     }
 
     pub(super) fn see(&mut self, now: Time, seen: Seen<'_>) -> Result<(), String> {
         match (seen, &mut self.source) {
-            (Seen::Drifts { .. }, _) => self.has_drifted = true,
             (Seen::Paused { over }, _) => self.timely_since = if over { now } else { Time::NEVER },
             (Seen::Fact(Fact::Up { .. }), _) => self.since = now,
             (Seen::Fact(Fact::RoundFinalized { end } | Fact::RoundApplied { end }), Source::Log) => {
@@ -153,7 +152,7 @@ impl Progress {
     /// Whether its rounds are overdue at this time. `None` if it may think either.
     pub(super) fn is_stalled(&self, now: Time) -> Option<bool> {
         let age = now.since(self.since);
-        if self.has_drifted || self.since == Time::NEVER || self.timely_since > self.since {
+        if self.has_drifted() || self.since == Time::NEVER || self.timely_since > self.since {
             None
         } else if age + SLACK < self.patience {
             Some(false)
@@ -161,6 +160,12 @@ impl Progress {
             (age > self.patience + if self.last.is_some() { SLACK } else { STARTING } && self.is_known())
                 .then_some(true)
         }
+    }
+
+    /// Whether a drifting clock has measured the age of the last round, or one of the gaps that determine the patience.
+    fn has_drifted(&self) -> bool {
+        let last = self.last_first.map_or(self.since, |(_, at)| at);
+        self.drifted_until.is_some_and(|until| until > last || last.since(until) < self.gaps.iter().sum())
     }
 
     pub(super) const fn has_logged_stall(&self) -> bool {
@@ -203,5 +208,9 @@ mod tests {
             }
         }
         assert_eq!([120, 122].map(|time| progress.is_stalled(at(time))), [Some(false), Some(true)]);
+        for (until, known) in [(at(0), Some(true)), (at(10), None), (Time::NEVER, None)] {
+            progress.drifted_until = Some(until);
+            assert_eq!(progress.is_stalled(at(122)), known, "with a drift until {until:?}");
+        }
     }
 }

@@ -21,6 +21,8 @@ pub trait Tap: Send + Sync {
     fn receives(&self, from: PeerId, channel: Channel, message: &Bytes) -> bool;
     /// A message of the process has exceeded this peer's rate limit, and is delayed.
     fn throttled(&self, _: PeerId) {}
+    /// A protocol message to this peer was refused, because the send queue is full.
+    fn overflowed(&self, _: PeerId) {}
 }
 
 /// The network as one incarnation of a node reaches it.
@@ -164,9 +166,13 @@ impl Connection for SimConnection {
         let send = |(channel, message)| {
             let is_throttled = network.act(|state, effects| {
                 state.send(*id, *side, channel, message, effects).map(|()| effects.is_throttled)
-            })?;
-            tap.iter().filter(|_| is_throttled).for_each(|tap| tap.throttled(*peer));
-            Ok(())
+            });
+            match (tap, &is_throttled) {
+                (Some(tap), Ok(true)) => tap.throttled(*peer),
+                (Some(tap), Err(LinkError::Full)) if channel == Channel::Protocol => tap.overflowed(*peer),
+                _ => {}
+            }
+            is_throttled.map(drop)
         };
         match tap {
             Some(tap) => tap.sends(*peer, channel, message).into_iter().try_for_each(send),
