@@ -56,6 +56,7 @@ impl<H: Host> Endpoint<H> {
         let turn = usize::try_from(attempts).unwrap_or_default().checked_rem(sources.len());
         let Some(source) = turn.and_then(|turn| sources.get(turn)).copied() else { return };
         self.links.send_frame(&source, &Frame::QuotesWanted { peers: peers.clone() });
+        self.counterparts.sources = u32::try_from(sources.len()).unwrap_or(u32::MAX);
         self.counterparts.ask(now, source, peers);
     }
 

@@ -316,7 +316,10 @@ impl<W: Observer, C: Checks> Counterparts<NodeHost<W, C>> for ServerDriver<W, C>
     fn quote_sources(&self, node: &Node<W, C>) -> Vec<PeerId> {
         let aggregators =
             node.links.peers(Role::Aggregator).filter(|peer| self.vouches(node, peer, Role::Aggregator));
-        aggregators.chain(self.servers.keys().copied()).collect()
+        // Until the first round, the aggregator may trust no other server than the leader with quotes.
+        let mut servers = Vec::from_iter(self.servers.keys().copied());
+        servers.sort_by_key(|server| Some(*server) != self.leader);
+        aggregators.chain(servers).collect()
     }
 
     fn judged(&mut self, _: &mut Node<W, C>, client: PadParty, admitted: bool) {

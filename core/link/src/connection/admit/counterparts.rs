@@ -36,6 +36,8 @@ pub struct Counterparts {
     /// The node that was asked last, and the quotes that it still owes.
     asked: Option<(PeerId, BTreeSet<PeerId>)>,
     asked_at: Time,
+    /// How many nodes are asked in turn.
+    pub(crate) sources: u32,
 }
 
 #[derive(Debug)]
@@ -160,7 +162,9 @@ impl Counterparts {
         for peer in &peers {
             let Some(known) = self.known.get_mut(peer) else { continue };
             let waits = 1_u32.checked_shl(known.attempts).unwrap_or(WAITS_MAX).min(WAITS_MAX);
-            known.ask_at = now.after(ASK_AGAIN.saturating_mul(waits));
+            // Only one source may have the quote, so later backoffs are for a whole turn through the sources.
+            let sharing = if known.attempts < ASKED_MIN { 1 } else { self.sources.max(1) };
+            known.ask_at = now.after(ASK_AGAIN.saturating_mul(waits.div_ceil(sharing)));
             known.attempts = known.attempts.saturating_add(1);
             known.asked.insert(node);
         }
@@ -415,6 +419,24 @@ mod tests {
         assert_eq!(clients.silent(now), [end(2, 20)]);
         assert!(clients.silent(now).is_empty(), "that is said once");
         assert_eq!(clients.missing(now), Some((3, [peer(2)].into())), "it may still show something");
+    }
+
+    #[test]
+    fn every_source_of_a_large_committee_is_asked_within_two_minutes() {
+        for sources in [1, 7, 25, 100] {
+            let mut clients = Counterparts { sources, ..fresh(&[(1, 10)]) };
+            let mut times = Vec::new();
+            for second in 0..600 {
+                let now = Time(0).after(SECOND * second);
+                if let Some((_, peers)) = clients.missing(now) {
+                    clients.ask(now, A, peers);
+                    times.push(second);
+                }
+            }
+            let mut turns = times.iter().zip(&times[sources as usize..]).map(|(at, again)| again - at);
+            assert!(turns.next_back() >= Some(WAITS_MAX), "{sources} sources are asked too often: {times:?}");
+            assert!(turns.all(|seconds| seconds < 120), "{sources} sources are asked too rarely: {times:?}");
+        }
     }
 
     #[test]
