@@ -43,7 +43,9 @@ pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
     match own.part {
         Part::Server(_) => of_server(view, own, &mut due),
         Part::Aggregator(_) if own.is_relay() => {
-            due.first(&[("relay-unused", view.aggregator.is_none()), ("no-broadcast", is_overdue(view))]);
+            let is_unlisted = view.relaying.as_ref().is_some_and(|it| !it.unaccepted_by.is_empty());
+            let is_unused = view.aggregator.is_none() || is_unlisted && is_overdue(view);
+            due.first(&[("relay-unused", is_unused), ("no-broadcast", is_overdue(view))]);
         }
         Part::Aggregator(_) => of_aggregator(view, &mut due),
         Part::Client(_) => of_client(view, own, &mut due),
