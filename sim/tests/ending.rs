@@ -212,3 +212,10 @@ fn every_shipped_scenario_is_strict() {
         assert!(read_scenario(&path).strict.is_some(), "{} lacks `[strict]`", path.display());
     }
 }
+
+#[test]
+fn the_final_message_may_wait_behind_messages_that_all_collide() {
+    // These take 50 rounds, and the final check would otherwise give up after 40.
+    let backlog = "{ publish = { node = 'client:all', payload = 'queued' } }, ".repeat(50);
+    run("crowded", &format!("do = [{backlog}]\n[topology.params]\nnum_slots = 1\n"), &["--strict"]).exits(0);
+}

@@ -86,9 +86,8 @@ fn in_any_size(scenario: &Scenario, seed: u64) -> Scenario {
             nodes.extend((before + 1..=main.clients).map(client));
         }
     }
-    // After a stall, every client writes. With more than two for each slot, all messages of a short run may collide.
-    let is_crowded =
-        main.params.layout == Layout::Slots && u64::from(main.clients) > 2 * main.params.num_slots;
+    // After a stall, every client writes. With more clients than slots, all messages of a short run may collide.
+    let is_crowded = main.params.layout == Layout::Slots && u64::from(main.clients) > main.params.num_slots;
     if let Some(strict) = scenario.strict.as_mut().filter(|_| is_crowded)
         && !strict.leaves.contains(&Leftover::LostMessages)
     {
