@@ -1,8 +1,8 @@
 //! The committee's replicated state machine, which defines what the commands in the consensus log mean.
 //!
 //! Every server applies the same commands in the same order and reaches the same state, without a clock or I/O.
-//! Proposers are untrusted, so each command is validated when it is applied. A refused command changes nothing, and
-//! every command is idempotent. Section 9 of `docs/protocol.md` specifies the rules.
+//! Proposers are untrusted, so each command is validated when it is applied. A refused command changes nothing.
+//! Section 9 of `docs/protocol.md` specifies the rules.
 //!
 //! This file has the state and dispatches commands to `servers`, `aggregators`, `clients`, `rounds` and `records`.
 //! `series` adds the repeats of the coded layout, and `snapshot` encodes the state and checks its invariants.

@@ -19,6 +19,7 @@ use zipnet_core::signatures::signed::SignedRecord;
 use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::types::id::{Digest, LogId, Round};
 use zipnet_core::types::instance::Instance;
+use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::Record;
 use zipnet_link::config::descriptor::history_text;
@@ -574,4 +575,16 @@ fn a_log_of_another_instance_is_refused_although_the_pinned_server_has_signed_it
     files.remove(layout::INDEX);
     let error = Catalog::open(Box::new(Memory::from(files)), INSTANCE, params()).unwrap_err();
     assert!(error.to_string().contains("belongs to another instance"), "{error}");
+}
+
+#[test]
+fn a_record_that_is_only_early_raises_no_doubt() {
+    for (kind, doubts) in [("record", 1), ("early-record", 0)] {
+        let (settings, mut world) = (settings(params(), &[], 0), World::default());
+        let feed = Arc::new(Feed::new(&settings));
+        feed.report(&Report::Refused { kind, from: Some(key(PINNED).peer()), reason: Refused::BadSignature });
+        feed.close();
+        CatchUp::new(&settings, feed, &mut world, Strict).run().now_or_never().unwrap();
+        assert_eq!(world.items.len(), doubts, "{kind}: {:?}", world.items);
+    }
 }

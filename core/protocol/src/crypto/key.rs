@@ -223,7 +223,7 @@ impl NodeSecret {
         decode_hex(text).is_none() && text.chars().count() < SECRET_CHARS_MIN
     }
 
-    /// Derives the key that protects the node's state on disk.
+    /// Derives a key that is reserved for stored state. No node uses it, and state is not encrypted.
     #[must_use]
     pub fn state_key(&self) -> Zeroizing<[u8; 32]> {
         Fields::new(Context::StateKey).bytes(&self.0).key()

@@ -133,9 +133,9 @@ impl Rosters {
     pub fn send(&mut self, abridged: &Abridged, message: &[u8]) -> Option<Vec<u8>> {
         let Abridged { original, kind, roster, checksum, body } = abridged;
         let proof = message.strip_prefix(&original[..])?;
-        let is_same = self.0[*kind].replace(Arc::clone(roster)).as_ref() == Some(roster);
-        let roster = if is_same { Roster::Same(*checksum) } else { Roster::New(roster) };
-        Some([&append(&roster, vec![WIRE_VERSION, KINDS[*kind].0 | ABRIDGED])[..], body, proof].concat())
+        let form = if self.knows(abridged) { Roster::Same(*checksum) } else { Roster::New(roster) };
+        self.0[*kind] = Some(Arc::clone(roster));
+        Some([&append(&form, vec![WIRE_VERSION, KINDS[*kind].0 | ABRIDGED])[..], body, proof].concat())
     }
 
     /// Restores the encoded message, which [`decode`] must still validate.

@@ -166,3 +166,20 @@ fn a_copy_that_lacks_a_change_of_an_earlier_release_is_refused() {
         assert_eq!(install(&folder, "server-2", &[]).0, code);
     }
 }
+
+#[test]
+fn a_machines_own_period_is_reported_only_if_the_deployment_has_one() {
+    for flags in ["", " --metered 20"] {
+        let folder = Folder::init(&format!("{ADDRESSES} --clients 50{flags}"));
+        assert_eq!(install(&folder, "server-2", &["n"]).0, 0);
+        folder.edit("root/etc/zipnet/n.env", |text| {
+            text.replace("ZIPNET_ROUND_PERIOD", "#") + "ZIPNET_ROUND_PERIOD=7s\n"
+        });
+        let (code, output) = install(&folder, "server-2", &[]);
+        assert_eq!(
+            (code, output.contains("its own ZIPNET_ROUND_PERIOD")),
+            (0, !flags.is_empty()),
+            "{output}"
+        );
+    }
+}

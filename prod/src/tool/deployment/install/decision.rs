@@ -57,10 +57,9 @@ pub(super) struct Decision {
     kept: Vec<&'static str>,
 }
 
-/// The settings that follow from the description.
-fn derived(kind: Kind, wanted: &EnvFile) -> impl Iterator<Item = &'static str> {
-    let shared = derive::variables(kind).filter(|it| !is_optional(it) || wanted.get(it).is_some());
-    shared.chain(lists_of(kind).map(|list| list.variable)).chain([DESCRIPTOR, BOOTSTRAP])
+/// The settings that can follow from the description.
+fn derived(kind: Kind) -> impl Iterator<Item = &'static str> {
+    derive::variables(kind).chain(lists_of(kind).map(|list| list.variable)).chain([DESCRIPTOR, BOOTSTRAP])
 }
 
 impl Installed {
@@ -75,7 +74,7 @@ impl Installed {
                 let is_safe = |it: &&str| {
                     wanted.get(it).is_some() && !weakens(kind, it, merged.get(it), wanted.get(it), 0)
                 };
-                derived(kind, wanted).filter(|it| !is_optional(it)).filter(is_safe).collect()
+                derived(kind).filter(|it| !is_optional(it)).filter(is_safe).collect()
             }
         };
         for variable in changed.into_iter().filter(|it| self.node.settings.get(it) != wanted.get(it)) {
@@ -125,7 +124,8 @@ impl Installed {
         history.states.retain(|known| *known != state);
         history.states.push(state);
         history.change = source.changes.last().cloned();
-        let kept = derived(kind, wanted).filter(|it| next.settings.get(it) != wanted.get(it)).collect();
+        let described = derived(kind).filter(|it| !is_optional(it) || wanted.get(it).is_some());
+        let kept = described.filter(|it| next.settings.get(it) != wanted.get(it)).collect();
         Decision { settings: next.settings, difference, risks, history, updated_files: Vec::new(), kept }
     }
 
