@@ -2,6 +2,9 @@
 # What the tests on engines share: their prerequisites, the manual's commands, and images that need no registry.
 # Source it in the repository's root.
 
+# shellcheck source=.ci/tools.sh
+. .ci/tools.sh
+
 # The Containerfile's base images are replaced by these, which are made once and stay in the engine.
 export RUN_IMAGE=zipnet-test-debian:bookworm
 BUILD_IMAGE=zipnet-test-rust:$(rustc --version | cut -d ' ' -f 2)
@@ -18,12 +21,6 @@ block() {
   awk -v heading="## $2" -v number="${3:-1}" '/^##+ / { is_inside = $0 == heading }
     /^```$/ { is_printed = 0 } is_printed; is_inside && /^```sh$/ { is_printed = ++seen == number }' "$1" | grep . ||
     { echo "error: $1 lacks the commands under \"$2\"" >&2 && return 1; }
-}
-
-need_packages() {
-  if dpkg --status "$@" >/dev/null 2>&1; then return; fi
-  apt-get -qq update
-  DEBIAN_FRONTEND=noninteractive apt-get -qq install --yes --no-install-recommends --no-upgrade "$@"
 }
 
 need_engine() {

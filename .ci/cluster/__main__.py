@@ -1,7 +1,6 @@
 """Injects the faults of a seed while clients publish, and judges the result."""
 
 import argparse
-import itertools
 import shutil
 import signal
 import sys
@@ -86,6 +85,18 @@ class Test:
         self.cluster.replace(node, image)
         self.recover({node: "stop"})
 
+    def inject_episodes(self, seed: int, minutes: int, new_image: str | None) -> None:
+        """Continues until the time is over, each kind of fault has occurred, and every node runs the new image."""
+        end = time.monotonic() + 60 * minutes
+        upgrades = [(node, new_image) for node in Random(seed).sample(NODES, len(NODES))] if new_image else []
+        for number, episode in enumerate(schedule(seed, 90 if minutes else 5)):
+            if number >= 3 and time.monotonic() >= end and not upgrades:
+                break
+            for node, image in upgrades[:3]:
+                self.upgrade(node, image)
+            del upgrades[:3]
+            self.inject(episode)
+
     def plant(self, defect: str) -> None:
         """Causes what a defective node would: a position that is saved too early, or state that does not open."""
         node = READERS[0] if defect == "lost-rounds" else SERVERS[0]
@@ -138,29 +149,20 @@ def main() -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
 
     layout = "coded" if options.seed % 2 else "slots"
-    outdated = Random(options.seed).sample(NODES, len(NODES)) if options.old_image else []
     test = Test(Cluster(folder, options.old_image or options.image), Path(options.zipnet))
     test.say(f"seed {options.seed}, layout {layout}, logs in {folder.relative_to(Path.cwd())}")
     with test.cluster.running(layout):
         with test.workload.running():
             test.recover({})
-            end, episodes = (
-                time.monotonic() + 60 * options.minutes,
-                schedule(options.seed, 90 if options.minutes else 5),
-            )
             if options.plant:
                 test.plant(options.plant)
-            for number in itertools.count():
-                if options.plant or number >= 3 and time.monotonic() >= end and not outdated:
-                    break
-                for node in outdated[:3]:
-                    test.upgrade(node, options.image)
-                del outdated[:3]
-                test.inject(next(episodes))
+            else:
+                test.inject_episodes(options.seed, options.minutes, options.image if options.old_image else None)
         test.judge()
-    test.say(f"the network faults dropped {test.cluster.dropped_packets} packets")
-    if not test.cluster.dropped_packets:
-        raise Failure("the network faults had no effect")
+    if not options.plant:
+        test.say(f"the network faults dropped {test.cluster.dropped_packets} packets")
+        if not test.cluster.dropped_packets:
+            raise Failure("the network faults had no effect")
 
 
 try:

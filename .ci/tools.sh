@@ -1,0 +1,29 @@
+# shellcheck shell=bash
+# Installs the tools that several checks share. Source it in the repository's root.
+
+python_tools=target/tools/python-lint
+
+# need_packages PACKAGE...: installs those Debian packages, unless all are installed.
+need_packages() {
+  local as_root=()
+  if dpkg --status "$@" >/dev/null 2>&1; then return; fi
+  if [ "$(id -u)" -ne 0 ]; then as_root=(sudo); fi
+  "${as_root[@]}" apt-get -qq update
+  "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -qq install --yes --no-install-recommends --no-upgrade "$@"
+}
+
+# lint_python FOLDER...: runs ruff and mypy. The lock is for stages that run in parallel.
+lint_python() {
+  mkdir -p target/tools
+  (
+    flock 9
+    if ! cmp --silent .ci/manual/requirements.txt "$python_tools/requirements.txt"; then
+      python3 -m venv --clear "$python_tools"
+      "$python_tools/bin/pip" install --quiet --disable-pip-version-check --requirement .ci/manual/requirements.txt
+      cp .ci/manual/requirements.txt "$python_tools"
+    fi
+    "$python_tools/bin/ruff" check --quiet --no-cache --config .ci/manual/ruff.toml "$@"
+    "$python_tools/bin/ruff" format --quiet --no-cache --config .ci/manual/ruff.toml --diff "$@"
+    "$python_tools/bin/mypy" --strict --no-error-summary --cache-dir "$python_tools/mypy" --exclude cluster/tests.py "$@"
+  ) 9>"$python_tools.lock"
+}
