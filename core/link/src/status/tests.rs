@@ -737,7 +737,7 @@ fn the_flat_and_the_typed_form_agree_for_each_role() {
     for (flat, variant, first_cause) in [
         (server, "Server", "diverged"),
         (aggregator, "Aggregator", "strangers-only"),
-        (relay, "Relay", "no-broadcast"),
+        (relay, "Relay", "relay-unused"),
         (client, "Client", "barred"),
         (reader, "Reader", "no-broadcast"),
     ] {
