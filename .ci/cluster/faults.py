@@ -39,11 +39,13 @@ def stop(cluster: Cluster, node: str) -> Iterator[None]:
 
 @contextmanager
 def pause(cluster: Cluster, node: str) -> Iterator[None]:
-    run("docker", "pause", cluster.container(node))
+    """`docker pause` hangs the engine if it freezes a `docker exec` that is just starting."""
+    pid = running_pid(cluster, node)
+    os.kill(pid, signal.SIGSTOP)
     try:
         yield
     finally:
-        run("docker", "unpause", cluster.container(node))
+        os.kill(pid, signal.SIGCONT)
 
 
 @contextmanager
