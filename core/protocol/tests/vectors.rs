@@ -1,7 +1,7 @@
 //! The published test vectors. These tests compute them and compare them with the files in `vectors/`. The Python
 //! reference, which was written from `docs/protocol.md` and shares no code with this crate, computes them again.
 //!
-//! `UPDATE=1 cargo test -p zipnet-core vectors::` rewrites the files. A changed value is a changed protocol: it needs
+//! `UPDATE=1 cargo test --workspace vectors::` rewrites the files. A changed value is a changed protocol: it needs
 //! another `WIRE_VERSION`, or a reason in the commit message.
 
 use std::path::{Path, PathBuf};
