@@ -5,6 +5,8 @@
 //! passed as [`Build`], so that mixed-version committees can be simulated.
 //!
 //! - `reader`: parses variables and collects errors
+//! - `common`: the names, addresses and output format, which every role has
+//! - `aggregator`: the aggregator's settings
 //! - `attesting`: the attestation settings
 //! - `parameters`: the round parameters
 //! - `relays`: the settings of relays
@@ -16,7 +18,9 @@
 //! - `described`: what a descriptor supplies
 //! - `mistake`: errors and warnings
 
+mod aggregator;
 mod attesting;
+mod common;
 mod derivation;
 mod described;
 pub mod descriptor;
@@ -44,9 +48,8 @@ use zipnet_core::types::id::{Digest, GroupId, LogId, PeerId, Role, Round, Unique
 use zipnet_core::types::instance::Instance;
 use zipnet_core::wire::message::Floors;
 use zipnet_facts::variable::{
-    ADVERTISE, ANNOUNCE_INTERVAL, AUDIT_LOG, BOOTSTRAP, CADENCE, FOLD_DEADLINE, FORMAT, INSTANCE, LISTEN,
-    MESSAGE, METRICS, RELAYS, REQUIRE_COUNTERSIGNATURES, RUST_LOG, SEND_DELAY, SERVERS, STATE_DIR,
-    STRANGERS_MAX, UNIVERSE,
+    ANNOUNCE_INTERVAL, AUDIT_LOG, CADENCE, LISTEN, MESSAGE, RELAYS, REQUIRE_COUNTERSIGNATURES, RUST_LOG,
+    SEND_DELAY, STATE_DIR,
 };
 
 pub use self::attesting::{GateFiles, Wanted};
@@ -59,15 +62,13 @@ pub use self::peer_list::{
 };
 pub use self::plain::{is_harmless, is_hidden, is_path, is_plain_name, is_plain_value};
 use self::reader::Reader;
-use self::value::has_no_port;
 pub use self::value::{
     PeerAddress, is_wildcard, parse_address, parse_duration, parse_peer, parse_peer_address,
     parse_peer_addresses,
 };
-use crate::config::descriptor::{Descriptor, address_hints};
+use crate::config::descriptor::Descriptor;
 use crate::config::tuning::Tuning;
 use crate::connection::attestation::Attestation;
-use crate::connection::limits;
 pub use crate::connection::transport::ADDRESS_LEN_MAX;
 use crate::connection::transport::Address;
 
@@ -270,83 +271,28 @@ impl Config {
         let mut reader = Reader { role, env, errors: Vec::new(), warnings, derivations };
         reader.names();
 
-        let instance = reader.required(INSTANCE).and_then(|name| match Instance::new(name) {
-            Ok(instance) => Some(instance),
-            Err(error) => {
-                reader.refuse(INSTANCE, format!("a name like acme.mixer.mainnet ({error})"));
-                None
-            }
-        });
-        reader.seen(INSTANCE);
-        let universe_name = reader.text(UNIVERSE).unwrap_or_default().to_owned();
-        if universe_name.chars().any(|c| is_hidden(c) || c.is_whitespace()) {
-            reader.refuse(UNIVERSE, "a name without spaces".to_owned());
-        }
+        let instance = reader.instance();
+        let universe_name = reader.universe_name();
         let universe = UniqueId::from_text(&universe_name);
         let params = read_parameters(env, &build.params).map_err(|errors| reader.errors.extend(errors)).ok();
         let secret = reader.secret(instance.as_ref());
-        let mut bootstrap = reader.peers(BOOTSTRAP);
-        if let (Some(descriptor), Role::Client) = (&descriptor, role) {
-            let hints = address_hints(&descriptor.operators);
-            bootstrap.retain(|first| !hints.contains(first));
-            bootstrap.extend(hints);
-        }
         let me = secret.as_ref().map(|secret| Identity::from_secret(secret).peer());
-        if bootstrap.iter().any(|first| Some(first.peer) == me) {
-            reader.warnings.push(Warning::OwnBootstrap);
-        }
+        let bootstrap = reader.bootstrap(descriptor.as_deref(), me);
         let listen = reader.address(LISTEN);
-        let advertise = reader.address(ADVERTISE);
-        if advertise.as_ref().is_some_and(|address| is_wildcard(address) || has_no_port(address)) {
-            reader.refuse(
-                ADVERTISE,
-                "an address of this machine, with a port, at which other nodes can reach this node"
-                    .to_owned(),
-            );
-        }
+        let advertise = reader.advertise();
         let state_dir = reader.text(STATE_DIR).map(str::to_owned);
         let audit_log = reader.text(AUDIT_LOG).map(str::to_owned);
         let announce_interval = reader.duration(ANNOUNCE_INTERVAL);
-        let strangers_max = reader.number(STRANGERS_MAX).unwrap_or_default();
-        if strangers_max > limits::STRANGERS_MOST {
-            let most = limits::STRANGERS_MOST;
-            reader.refuse(
-                STRANGERS_MAX,
-                format!(
-                    "a whole number from 1 to {most}: the remaining connections are reserved for \
-                     registered nodes"
-                ),
-            );
-        }
+        let strangers_max = reader.strangers_max();
         let (allowed_clients_file, allowed_clients) = reader.allowed_clients().unzip();
-        let metrics = reader.address(METRICS);
-        if let Some(address) = &metrics
-            && is_wildcard(address)
-        {
-            reader.warnings.push(Warning::MetricsOnWildcard { address: address.clone() });
-        }
+        let metrics = reader.metrics();
         let log_filter = reader.text(RUST_LOG).unwrap_or_default().to_owned();
-        let format = match reader.text(FORMAT) {
-            Some("human") => Format::Human,
-            Some("json") => Format::Json,
-            Some(_) | None => {
-                reader.refuse(FORMAT, "human or json".to_owned());
-                Format::Human
-            }
-        };
+        let format = reader.format();
         let (attestation, wanted) = reader.attestation();
         let tuning = reader.tuning();
         let part = match role {
             Role::Server => reader.server(instance.as_ref(), allowed_clients.as_deref()).map(Part::Server),
-            Role::Aggregator => {
-                let fold_deadline = reader.duration(FOLD_DEADLINE);
-                let pins: BTreeSet<_> = reader.peers(SERVERS).into_iter().map(|pin| pin.peer).collect();
-                let (relays, relay_of) = reader.relay_settings(me);
-                if pins.is_empty() && bootstrap.is_empty() && relay_of.is_empty() {
-                    reader.warnings.push(Warning::NobodyToBelieve);
-                }
-                Some(Part::Aggregator(AggregatorPart { fold_deadline, pins, relays, relay_of }))
-            }
+            Role::Aggregator => Some(Part::Aggregator(reader.aggregator(me, &bootstrap))),
             Role::Client => Some(Part::Client(reader.client(params.as_ref()))),
         };
 

@@ -1,0 +1,22 @@
+//! The aggregator's settings.
+
+use std::collections::BTreeSet;
+
+use zipnet_core::types::id::PeerId;
+use zipnet_facts::variable::{FOLD_DEADLINE, SERVERS};
+
+use super::reader::Reader;
+use super::{AggregatorPart, PeerAddress, Warning};
+
+impl Reader<'_> {
+    /// Reads the aggregator's part, and warns if no setting names a peer to trust.
+    pub(super) fn aggregator(&mut self, me: Option<PeerId>, bootstrap: &[PeerAddress]) -> AggregatorPart {
+        let fold_deadline = self.duration(FOLD_DEADLINE);
+        let pins: BTreeSet<_> = self.peers(SERVERS).into_iter().map(|pin| pin.peer).collect();
+        let (relays, relay_of) = self.relay_settings(me);
+        if pins.is_empty() && bootstrap.is_empty() && relay_of.is_empty() {
+            self.warnings.push(Warning::NobodyToBelieve);
+        }
+        AggregatorPart { fold_deadline, pins, relays, relay_of }
+    }
+}
