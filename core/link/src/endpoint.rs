@@ -87,7 +87,7 @@ const REFUSAL_SHOWN: Duration = Duration::from_secs(60);
 
 const _: () = assert!(BACKOFF_MAX.as_secs() < REFUSAL_SHOWN.as_secs(), "a lasting refusal stays visible");
 const _: () =
-    assert!(HELLO_TIMEOUT.as_secs() > CHALLENGE.as_secs(), "a challenge ends before the handshake times out");
+    assert!(HELLO_TIMEOUT.as_secs() > CHALLENGE.as_secs(), "HELLO_TIMEOUT does not exceed CHALLENGE");
 
 /// A timer and the time at which it fires.
 type Alarm<H> = (Time, Pin<Box<<<H as Host>::Runtime as AsyncRuntime>::Sleep>>);
@@ -215,7 +215,7 @@ impl<H: Host> Endpoint<H> {
                 async { if orphaned { std::future::pending().await } else { controls.0.next().await } };
             match select(self.inbox.next(), select(pin!(asked), sleep.as_mut())).await {
                 Either::Left((Some(event), _)) => self.handle(driver, event),
-                Either::Left((None, _)) => unreachable!("the inbox does not end"),
+                Either::Left((None, _)) => unreachable!("the event queue was closed"),
                 Either::Right((Either::Left((Some(control), _)), _)) => self.control(driver, control),
                 // The last handle is gone, so nothing could stop the node later.
                 Either::Right((Either::Left((None, _)), _)) => {
@@ -379,7 +379,7 @@ impl<H: Host> Endpoint<H> {
                 Some(Effect::Past(report)) => self.host.observe(Event::Past(report)),
                 Some(Effect::Stopped) => self.end = Some(Exit::clean()),
                 Some(Effect::Propose(_) | Effect::HandOver) => {
-                    unreachable!("a server's driver carries these out")
+                    unreachable!("a consensus effect was not handled by the server's driver")
                 }
                 None => match done.pop_front() {
                     Some(result) => driver.step(&self.host, Input::Done(result)),

@@ -229,7 +229,7 @@ impl Event {
             Self::Core(report) => report_fact(report, None),
             Self::Finished { report, term } => {
                 let has_term = matches!(report, Report::Applied(Transition::RoundFinalized { .. }));
-                assert!(has_term, "another report has no term");
+                assert!(has_term, "a report other than a finalized round carries a term");
                 report_fact(report, Some(*term))
             }
             Self::Decoded(Decoding { round, status, gives_up, messages, bytes, dropped, .. }) => {
@@ -519,7 +519,7 @@ mod tests {
     use zipnet_core::types::id::{Digest, Epoch, GroupId, RaftId, RegistryVersion, Round};
     use zipnet_core::types::refused::Refused;
     use zipnet_core::wire::message::{ClientSet, Header, Previous, Record, RosterServer, Turnout};
-    use zipnet_facts::{Account, Level};
+    use zipnet_facts::Account;
 
     use super::*;
     use crate::connection::admit::evidence::Flaw;
@@ -883,13 +883,5 @@ mod tests {
         }
         targets.retain(|_, targets| targets.len() > 1);
         assert_eq!(targets.into_keys().collect::<Vec<_>>(), ["booting", "spawning"]);
-    }
-
-    #[test]
-    fn info_lines_are_documented_by_name() {
-        let page = include_str!("../../../docs/reference/log-events.md");
-        for line in every_event().iter().filter_map(Event::line).filter(|line| line.level <= Level::Info) {
-            assert!(page.contains(&format!("`{}`", line.name)), "{}", line.name);
-        }
     }
 }

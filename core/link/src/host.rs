@@ -111,5 +111,5 @@ pub async fn with_files<R: AsyncRuntime, F: Files, T: Send + 'static>(
 /// # Panics
 /// If it is poisoned. The first panic has already ended the node.
 pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().expect("a panic with the lock held ends the node")
+    mutex.lock().expect("another thread panicked while it held the lock")
 }

@@ -255,19 +255,22 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
         for pin in &self.pins {
             assert!(
                 linked.get(pin).is_none_or(|role| *role == Role::Server),
-                "a pinned server has another role"
+                "pinned server {pin} is linked with another role"
             );
         }
         for owner in self.unlinked_quotes.keys() {
-            assert!(!linked.contains_key(owner), "an old quote of a linked peer is kept");
+            assert!(!linked.contains_key(owner), "an old quote of linked peer {owner} is kept");
             let is_registered = aggregator.registry().is_some_and(|registry| registry.get(owner).is_some());
-            assert!(is_registered || servers.contains(owner), "a quote is kept that no node needs");
+            assert!(
+                is_registered || servers.contains(owner),
+                "the quote of {owner} is kept although it is neither a registered client nor a server"
+            );
         }
         if let (Some(record), Some(_)) = (aggregator.newest(), aggregator.stands_by_for()) {
             assert_eq!(
                 self.runner.rounds.last_round(),
                 Some(record.round),
-                "a standby has not counted a record"
+                "the standby has not counted the newest record"
             );
         }
     }

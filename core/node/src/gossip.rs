@@ -74,23 +74,35 @@ impl FailureDetector for Gossip {
     }
 
     fn check_state(&self, now: Time, members: &BTreeSet<PeerId>, contacts: &BTreeSet<PeerId>) {
-        assert!(!self.left && self.deadline() > now, "gossip has ended or is overdue");
-        assert_eq!(self.precious, *members, "gossip prefers other peers than the members");
-        assert!(self.contacts.is_subset(contacts), "an unlinked peer is still a contact");
+        assert!(!self.left && self.deadline() > now, "gossip has stopped or missed its deadline at {now:?}");
+        assert_eq!(self.precious, *members, "the peers that gossip prefers differ from the members");
+        assert!(self.contacts.is_subset(contacts), "an unlinked peer is still a gossip contact");
         // A peer that has found no room stays out when others leave.
-        assert!(contacts.len() > PEERS_MAX / 2 || self.contacts == *contacts, "a linked peer is no contact");
+        assert!(
+            contacts.len() > PEERS_MAX / 2 || self.contacts == *contacts,
+            "gossip has {} contacts instead of the {} linked peers",
+            self.contacts.len(),
+            contacts.len()
+        );
         let active = self.foca.iter_members().map(|member| member.id().peer).filter(|peer| *peer != self.own);
         assert_eq!(
             self.alive,
             BTreeSet::from_iter(active),
-            "other peers are reported alive than foca has found"
+            "the peers reported alive differ from the failure detector's members"
         );
         let mut tracked = self.foca.iter_membership_state();
-        assert!(tracked.all(|member| self.known.contains(&member.id().peer)), "a peer escapes the limit");
+        assert!(
+            tracked.all(|member| self.known.contains(&member.id().peer)),
+            "the failure detector tracks a peer that does not count toward the limit"
+        );
         let is_soon = self.announce_at <= now.after(ANNOUNCE_AGAIN);
-        assert!(is_soon || self.announce_at == Time::NEVER, "an announcement is repeated too late");
+        assert!(
+            is_soon || self.announce_at == Time::NEVER,
+            "the gossip announcement is scheduled too late: for {:?} at {now:?}",
+            self.announce_at
+        );
         let is_unanswered = self.known.len() == 1 && !self.contacts.is_empty();
-        assert!(is_soon || !is_unanswered, "an unanswered announcement is not repeated");
+        assert!(is_soon || !is_unanswered, "an unanswered gossip announcement is not repeated");
     }
 }
 
@@ -155,12 +167,17 @@ impl Gossip {
 
     /// Asserts the invariants that hold after every input.
     fn check(&self) {
-        assert!(self.known.len() <= 2 * PEERS_MAX, "more peers are remembered than may be");
-        assert!(!self.contacts.contains(&self.own), "a node announces itself to itself");
-        assert!(!self.alive.contains(&self.own), "a node hears rumours of itself");
+        assert!(
+            self.known.len() <= 2 * PEERS_MAX,
+            "gossip tracks {} peers, above the limit of {}",
+            self.known.len(),
+            2 * PEERS_MAX
+        );
+        assert!(!self.contacts.contains(&self.own), "the node is its own gossip contact");
+        assert!(!self.alive.contains(&self.own), "gossip lists the node among its own live peers");
         assert!(
             !self.left || self.deadline() == Time::NEVER,
-            "a node that has left still waits for something"
+            "gossip still has a deadline after the node has left"
         );
     }
 
@@ -256,7 +273,11 @@ impl Gossip {
                 }
             }
         }
-        assert!(self.deadline() > now, "what was due is left undone");
+        assert!(
+            self.deadline() > now,
+            "the gossip deadline {:?} is still due after the tick at {now:?}",
+            self.deadline()
+        );
     }
 
     fn announce(&mut self, now: Time, peer: PeerId, runtime: &mut AccumulatingRuntime<Rumoured>) {
@@ -329,7 +350,8 @@ fn config() -> foca::Config {
         suspect_to_down_after: Duration::from_secs(4),
         // Bounded by `Gossip::named` instead, which admits no more than `PEERS_MAX` peers.
         remove_down_after: None,
-        max_packet_size: NonZeroUsize::new(DATAGRAM_BYTES_MAX - 1).expect("a datagram has room"),
+        max_packet_size: NonZeroUsize::new(DATAGRAM_BYTES_MAX - 1)
+            .expect("DATAGRAM_BYTES_MAX leaves no room for a gossip packet"),
         notify_down_members: true,
         periodic_announce: every(10, ONE),
         periodic_announce_to_down_members: every(15, ONE),
@@ -337,9 +359,16 @@ fn config() -> foca::Config {
     };
     assert!(
         config.probe_rtt < config.probe_period,
-        "there is time for others to ask whoever does not answer"
+        "the probe timeout {:?} leaves no time for indirect probes within {:?}",
+        config.probe_rtt,
+        config.probe_period
     );
-    assert!(config.probe_period < config.suspect_to_down_after, "there is time to contradict a suspicion");
+    assert!(
+        config.probe_period < config.suspect_to_down_after,
+        "the suspicion timeout {:?} does not exceed the probe period {:?}",
+        config.suspect_to_down_after,
+        config.probe_period
+    );
     config
 }
 

@@ -132,7 +132,7 @@ const BUCKETS_MS: [u64; 12] =
 const _: () = {
     let mut place = 1;
     while place < BUCKETS_MS.len() {
-        assert!(BUCKETS_MS[place - 1] < BUCKETS_MS[place], "buckets rise");
+        assert!(BUCKETS_MS[place - 1] < BUCKETS_MS[place], "the histogram's bounds do not increase");
         place += 1;
     }
 };
@@ -557,7 +557,11 @@ impl Durations {
         if let Some((_, bucket)) = BUCKETS_MS.iter().zip(&mut self.buckets).find(|(bound, _)| ms <= **bound) {
             *bucket = bucket.saturating_add(1);
         }
-        assert!(self.buckets.iter().sum::<u64>() <= self.count, "a duration is in two buckets");
+        assert!(
+            self.buckets.iter().sum::<u64>() <= self.count,
+            "a histogram's buckets sum to more than its count of {}",
+            self.count
+        );
     }
 
     fn value(&self, part: &str, labels: &[(&str, &str)]) -> Option<u64> {

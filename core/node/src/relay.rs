@@ -159,16 +159,21 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for RelayDriver<C> {
             let is_client = hello.role == Role::Client;
             assert!(
                 hello.role != Role::Server && is_client != self.aggregators.contains(peer),
-                "a peer has a wrong role"
+                "{peer} is linked with the relay in the wrong role, {}",
+                hello.role
             );
         }
         assert_eq!(
             self.serves,
             relay.serves(now),
-            "the driver is wrong about whether the relay can serve clients"
+            "the driver and the relay disagree on whether it can serve clients"
         );
         if let Some((record, ..)) = relay.records().next_back() {
-            assert_eq!(self.runner.rounds.last_round(), Some(record.round), "a record is not counted");
+            assert_eq!(
+                self.runner.rounds.last_round(),
+                Some(record.round),
+                "the relay has not counted the newest record"
+            );
         }
     }
 }

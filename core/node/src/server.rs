@@ -338,7 +338,7 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
             Frame::Members { log, index, voters } => self.voters_named(node, peer, log, index, voters),
             Frame::Reach { servers } if self.servers.contains_key(&peer) => {
                 self.servers.get_mut(&peer)?.reach = servers;
-                self.reach.searched = None;
+                self.reach.invalidate_search();
             }
             Frame::QuotesWanted { peers } => self.quotes_wanted(node, id, peer, &peers),
             Frame::Checkpoint { process, file, tree, signature } => {
@@ -398,13 +398,21 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
     /// The machine's deadline is not checked, because consensus steps the machine concurrently.
     fn check(&self, node: &Node<W, C>, _: Time) {
         let (now, me) = (node.host.now(), self.me.peer);
-        assert!(self.yields <= YIELDS_MAX, "too many logs were given up");
-        assert!(!self.is_forced || self.yields == 0, "a forced log was given up");
-        assert!(self.led_since <= now, "the leader took over in the future");
-        assert!(!self.unlisted.contains(&me), "the server reports itself as unlisted");
+        assert!(
+            self.yields <= YIELDS_MAX,
+            "the server has discarded {} logs, above the limit of {YIELDS_MAX}",
+            self.yields
+        );
+        assert!(!self.is_forced || self.yields == 0, "the server discarded a log that the operator forced");
+        assert!(
+            self.led_since <= now,
+            "the leader's election time {:?} is after the current time {now:?}",
+            self.led_since
+        );
+        assert!(!self.unlisted.contains(&me), "the server reports itself as an unlisted voter");
         assert!(
             self.other_log.is_none_or(|(peer, ..)| peer != me),
-            "the server reports itself for another log"
+            "the server reports itself as a peer with a different log"
         );
         self.founding.check(now, self.me);
         self.reach.check(now, me);

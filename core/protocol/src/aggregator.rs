@@ -138,7 +138,7 @@ const RECORD_PATIENCE: u32 = 5;
 const CLIENT_PENALTY: u32 = 5;
 
 const _: () =
-    assert!(RECORDS_KEPT >= committee::RECORDS_KEPT, "whoever comes late finds more than servers have");
+    assert!(RECORDS_KEPT >= committee::RECORDS_KEPT, "the aggregator keeps fewer records than the servers");
 const _: () = assert!(HEADERS_KEPT >= RECORDS_KEPT, "the roster of each record that is kept is known");
 const _: () = assert!(RECORDS_PER_ANSWER <= RECORDS_KEPT && DISCLAIMED_PER_ANSWER <= HEADERS_KEPT);
 
@@ -276,7 +276,7 @@ impl<C: Checks> Aggregator<C> {
     /// # Panics
     /// If the configuration contradicts itself.
     pub fn new(config: Config, checks: C) -> Self {
-        assert!(!config.resend.is_zero(), "what is repeated without a pause keeps everybody from working");
+        assert!(!config.resend.is_zero(), "the resend interval is zero");
         Self {
             belief: Belief::new(&config.pins, &config.bootstrap, config.believed.clone()),
             config,
@@ -313,7 +313,7 @@ impl<C: Checks> Aggregator<C> {
     /// # Panics
     /// If effects of an earlier call were not drained, or an invariant of the core is broken.
     pub fn handle(&mut self, now: Time, input: Input, out: &mut Outbox) {
-        assert!(out.is_empty(), "the driver drains all effects before the next input");
+        assert!(out.is_empty(), "the driver has not drained the outbox before the next input");
         self.now = self.now.max(now);
         if self.stopped {
             return;
@@ -822,26 +822,64 @@ impl<C: Checks> Aggregator<C> {
     fn check(&self) {
         self.belief.check();
         self.bundle.check();
-        assert!(self.rounds.len() <= LOGS_KEPT, "old logs are forgotten");
+        assert!(
+            self.rounds.len() <= LOGS_KEPT,
+            "{} earlier logs are kept, above the limit of {LOGS_KEPT}",
+            self.rounds.len()
+        );
         self.absent.check();
         self.records.check();
-        assert!(self.headers.len() <= HEADERS_KEPT, "old headers are forgotten");
-        assert!(self.farewells.len() <= FAREWELLS_KEPT, "old farewells are forgotten");
+        assert!(
+            self.headers.len() <= HEADERS_KEPT,
+            "{} headers are kept, above the limit of {HEADERS_KEPT}",
+            self.headers.len()
+        );
+        assert!(
+            self.farewells.len() <= FAREWELLS_KEPT,
+            "{} retirement notices are kept, above the limit of {FAREWELLS_KEPT}",
+            self.farewells.len()
+        );
         self.replicas.check();
-        assert!(self.log.is_some() || self.registry().is_none(), "a registry is that of a log");
+        assert!(
+            self.log.is_some() || self.registry().is_none(),
+            "the aggregator has a client registry, but no log"
+        );
         let record = self.newest().is_none_or(|record| Some(record.log) == self.log);
-        assert!(record, "the records are those of the log");
-        assert!((1..=ClientBatch::LEN_MAX).contains(&self.batch_len), "a batch has room for somebody");
+        assert!(record, "the newest record is not from the current log {:?}", self.log);
+        assert!(
+            (1..=ClientBatch::LEN_MAX).contains(&self.batch_len),
+            "the client batch size {} is outside 1 to {}",
+            self.batch_len,
+            ClientBatch::LEN_MAX
+        );
         if let Some(batch) = &self.batch {
             let len = batch.register.len().max(batch.expire.len());
-            assert!((1..=ClientBatch::LEN_MAX).contains(&len), "a batch changes something, and not too much");
+            assert!(
+                (1..=ClientBatch::LEN_MAX).contains(&len),
+                "a client batch has {len} changes, outside 1 to {}",
+                ClientBatch::LEN_MAX
+            );
             let open = self.registry().is_none_or(|registry| registry.counter() < batch.counter);
-            assert!(open, "the outstanding batch is not in the registry");
+            assert!(
+                open,
+                "client batch {:?} is still outstanding although the registry has reached its counter",
+                batch.counter
+            );
         }
         if let Some(current) = &self.current {
-            assert!(self.log == Some(current.header().log), "the live round is one of the log");
+            assert!(
+                self.log == Some(current.header().log),
+                "live round {} is from another log than the current one, {:?}",
+                current.header().round,
+                self.log
+            );
             let newest = self.headers.back().map(|known| known.digest);
-            assert_eq!(newest, Some(current.digest()), "the live round is the newest that was seen");
+            assert_eq!(
+                newest,
+                Some(current.digest()),
+                "live round {} does not have the newest header",
+                current.header().round
+            );
             current.check();
         }
     }

@@ -322,8 +322,13 @@ impl<C: Checks> Client<C> {
     /// # Panics
     /// If the configuration contradicts itself.
     pub fn new(config: Config, checks: C) -> Self {
-        assert!(!config.resend.is_zero(), "what is repeated without a pause keeps everybody from working");
-        assert!(config.rekey_after <= config.key_age_max, "a round key is replaced before it has to be");
+        assert!(!config.resend.is_zero(), "the resend interval is zero");
+        assert!(
+            config.rekey_after <= config.key_age_max,
+            "the key renewal age {:?} exceeds the maximum key age {:?}",
+            config.rekey_after,
+            config.key_age_max
+        );
         let blank = Payload::blank(&config.params);
         Self {
             config,
@@ -372,7 +377,7 @@ impl<C: Checks> Client<C> {
     /// # Panics
     /// If effects of an earlier call were not drained, or an invariant of the core is broken.
     pub fn handle(&mut self, now: Time, input: Input, out: &mut Outbox) {
-        assert!(out.is_empty(), "the driver drains all effects before the next input");
+        assert!(out.is_empty(), "the driver has not drained the outbox before the next input");
         self.now = self.now.max(now);
         if self.stopped {
             return;
@@ -766,31 +771,63 @@ impl<C: Checks> Client<C> {
 
     /// Asserts the invariants that hold between inputs.
     fn check(&self) {
-        assert!(self.headers.len() <= ROUNDS_KEPT, "old headers are forgotten");
-        assert!(self.records.len() <= ROUNDS_KEPT, "old records are forgotten");
+        assert!(
+            self.headers.len() <= ROUNDS_KEPT,
+            "{} headers are kept, above the limit of {ROUNDS_KEPT}",
+            self.headers.len()
+        );
+        assert!(
+            self.records.len() <= ROUNDS_KEPT,
+            "{} records are kept, above the limit of {ROUNDS_KEPT}",
+            self.records.len()
+        );
         self.baseline.check();
-        assert!(self.sealed.len() <= LOGS_MAX, "logs are counted");
+        assert!(
+            self.sealed.len() <= LOGS_MAX,
+            "{} logs are tracked, above the limit of {LOGS_MAX}",
+            self.sealed.len()
+        );
         self.attestations.check();
-        assert!(self.named.is_none() || self.log.is_some(), "a header of the log names the aggregator");
+        assert!(self.named.is_none() || self.log.is_some(), "the client has a named aggregator, but no log");
         self.keys.check();
-        assert!(self.log.is_some() || self.awaited.is_empty(), "envelopes are under way in a log");
-        assert!(self.awaited.len() <= ROUNDS_KEPT, "old envelopes are forgotten");
-        assert_eq!(self.backlog().1, self.written().count(), "a sealed message is in one envelope");
+        assert!(
+            self.log.is_some() || self.awaited.is_empty(),
+            "the client awaits the outcome of envelopes, but has no log"
+        );
+        assert!(
+            self.awaited.len() <= ROUNDS_KEPT,
+            "{} envelopes await an outcome, above the limit of {ROUNDS_KEPT}",
+            self.awaited.len()
+        );
+        // `assert_eq!` would print both sides, which show whether the client has written.
+        assert!(
+            self.backlog().1 == self.written().count(),
+            "the send queue disagrees with the envelopes that await an outcome"
+        );
         if let (Some(current), Some(log)) = (&self.current, self.log) {
-            assert!(current.header.log == log, "the current round is one of the log");
+            assert!(
+                current.header.log == log,
+                "current round {} is from log {} instead of {log}",
+                current.header.round,
+                current.header.log
+            );
             let newest = self.headers.last_key_value().map(|(round, _)| *round);
             assert_eq!(
                 newest,
                 Some(current.header.round),
-                "the current round is the newest that was trusted"
+                "the current round is not the newest with a trusted header"
             );
             assert!(
                 self.sealed.get(&log).is_some_and(|sealed| *sealed >= current.header.round),
-                "a round is counted as sealed before its envelope is made"
+                "current round {} is not recorded as sealed",
+                current.header.round
             );
         }
         let open = self.current.iter().filter(|current| current.envelope.is_none()).count();
-        assert!(self.queue.count(Phase::Sealing) <= open, "a message is sealed for the current round");
+        assert!(
+            self.queue.count(Phase::Sealing) <= open,
+            "the send queue is sealing, but no round awaits an envelope"
+        );
         self.queue.check();
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! Every server applies the same commands in the same order and reaches the same state, without a clock or I/O.
 //! Proposers are untrusted, so each command is validated when it is applied. A refused command changes nothing.
+//! A replayed command is refused, except the approval of an aggregator that lost an election, which counts again.
 //! Section 9 of `docs/protocol.md` specifies the rules.
 //!
 //! This file has the state and dispatches commands to `servers`, `aggregators`, `clients`, `rounds` and `records`.
@@ -133,7 +134,7 @@ impl<C: Checks> Committee<C> {
     /// Asserts the state's invariants, apart from digests and signatures.
     fn check(&self) {
         let flaw = self.state.flaw(&self.checks);
-        assert_eq!(flaw, None, "the state of the committee has what no command brings about");
+        assert_eq!(flaw, None, "the committee's state violates an invariant");
     }
 
     fn change(

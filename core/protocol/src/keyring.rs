@@ -138,7 +138,11 @@ impl<C: Checks> Keyring<C> {
         floors: Option<Floors>,
         entropy: [u8; 32],
     ) -> Self {
-        assert_eq!(floors.is_some(), role == Role::Server, "servers have floors, others have none");
+        assert_eq!(
+            floors.is_some(),
+            role == Role::Server,
+            "floors must be given to a server's keyring and to no other, but the role is {role}"
+        );
         let random = Random::new(entropy);
         Self {
             checks,
@@ -294,7 +298,7 @@ impl<C: Checks> Keyring<C> {
                 }
                 Done::PartialMade(Box::new(partial))
             }
-            _ => unreachable!("only heavy jobs have shares"),
+            _ => unreachable!("a job that is not split into shares was finished from shares"),
         }
     }
 
@@ -302,7 +306,9 @@ impl<C: Checks> Keyring<C> {
     fn quick(&mut self, job: &Job, entropy: impl FnOnce() -> [u8; 32]) -> Done {
         let (server, signature) = (self.peer(), Signature::default());
         match *job {
-            Job::Agree { .. } | Job::MakePartial { .. } => unreachable!("heavy jobs have shares"),
+            Job::Agree { .. } | Job::MakePartial { .. } => {
+                unreachable!("a job that must be split into shares was run directly")
+            }
             Job::MakeBundle { epoch, fresh_key } => {
                 if fresh_key {
                     self.stir(entropy());

@@ -249,7 +249,12 @@ impl Deadline {
 
     /// Asserts that no due action was left undone. Machines call it after every input.
     pub(crate) fn check(self, now: Time) {
-        assert!(self.at > now || self.at == Time::NEVER, "{} is due and was left undone", self.why);
+        assert!(
+            self.at > now || self.at == Time::NEVER,
+            "missed the deadline for {} (due at {:?}, now {now:?})",
+            self.why,
+            self.at
+        );
     }
 }
 

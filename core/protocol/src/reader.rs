@@ -135,7 +135,7 @@ impl<C: Checks> Reader<C> {
     /// # Panics
     /// If the configuration contradicts itself.
     pub fn new(config: Config, checks: C) -> Self {
-        assert!(!config.resend.is_zero(), "what is repeated without a pause keeps everybody from working");
+        assert!(!config.resend.is_zero(), "the resend interval is zero");
         Self {
             config,
             checks,
@@ -184,7 +184,7 @@ impl<C: Checks> Reader<C> {
     /// # Panics
     /// If effects of an earlier call were not drained, or an invariant of the core is broken.
     pub fn handle(&mut self, now: Time, input: Input, out: &mut Outbox) {
-        assert!(out.is_empty(), "the driver drains all effects before the next input");
+        assert!(out.is_empty(), "the driver has not drained the outbox before the next input");
         self.now = self.now.max(now);
         if self.stopped {
             return;
@@ -201,7 +201,7 @@ impl<C: Checks> Reader<C> {
             Input::Unlinked { peer } => {
                 self.peers.remove(&peer);
             }
-            Input::Done(_) => unreachable!("a reader has no work that needs a secret"),
+            Input::Done(_) => unreachable!("a reader received the result of a keyring job, but starts none"),
             Input::Stop => {
                 self.stopped = true;
                 out.push(Effect::Stopped);
@@ -594,7 +594,10 @@ impl<C: Checks> Reader<C> {
     /// # Panics
     /// If an invariant is broken.
     pub fn check_state(&self, linked: &BTreeSet<PeerId>, pins: &BTreeSet<PeerId>) {
-        assert!(self.peers.keys().all(|peer| linked.contains(peer)), "an unlinked peer is kept");
+        assert!(
+            self.peers.keys().all(|peer| linked.contains(peer)),
+            "the reader still tracks an unlinked peer"
+        );
         assert!(self.config.pins.iter().eq(pins), "the reader and its driver disagree on the pins");
         let mut lacking = BTreeSet::new();
         for (log, chain) in &self.chains {
@@ -603,36 +606,64 @@ impl<C: Checks> Reader<C> {
                 chain.kept.iter().any(|(round, kept)| Some(*round) > position && kept.signed.confirmed());
             lacking.extend(position.or(chain.from).filter(|_| is_ahead).map(|_| *log));
         }
-        assert_eq!(self.lacking(), lacking.first().copied(), "archives are not asked exactly for a gap");
+        assert_eq!(
+            self.lacking(),
+            lacking.first().copied(),
+            "the log requested from archives is not the first one with a gap"
+        );
         if let Some((log, newest)) = self.behind_start() {
             assert!(
                 Some(newest.next()) < self.config.from,
-                "a log that has reached the start counts as behind"
+                "log {log} counts as behind the start, but has reached round {newest}"
             );
-            assert!(self.chains[&log].kept.is_empty(), "a log with wanted records counts as behind");
+            assert!(
+                self.chains[&log].kept.is_empty(),
+                "log {log} counts as behind the start, but has records to deliver"
+            );
         }
     }
 
     /// Asserts the invariants that hold between inputs.
     fn check(&self) {
-        assert!(self.chains.len() <= LOGS_MAX, "logs are counted");
+        assert!(
+            self.chains.len() <= LOGS_MAX,
+            "{} logs are followed, above the limit of {LOGS_MAX}",
+            self.chains.len()
+        );
         let followed = self.newest.as_ref().is_none_or(|newest| self.chains.contains_key(&newest.log));
-        assert!(followed, "the newest record is one of a log that is followed");
+        assert!(followed, "the newest record is from a log that is not followed");
         for chain in self.chains.values() {
-            assert!(chain.seen.len() <= SEEN_MAX, "old digests are forgotten");
-            assert!(chain.kept.len() <= self.kept_max(), "records are not hoarded");
-            assert!(chain.signed.len() <= SIGNED_MAX, "old signatures are forgotten");
+            assert!(
+                chain.seen.len() <= SEEN_MAX,
+                "{} record digests are kept, above the limit of {SEEN_MAX}",
+                chain.seen.len()
+            );
+            assert!(
+                chain.kept.len() <= self.kept_max(),
+                "{} records are kept, above the limit of {}",
+                chain.kept.len(),
+                self.kept_max()
+            );
+            assert!(
+                chain.signed.len() <= SIGNED_MAX,
+                "{} entries of record signatures are kept, above the limit of {SIGNED_MAX}",
+                chain.signed.len()
+            );
             let believed = chain.kept.values().all(|kept| kept.signed.provisional());
-            assert!(believed, "a majority has signed each record that is kept");
+            assert!(believed, "a record is kept without a majority of signatures");
             let tip = chain.tip.map(|(tip, _)| tip);
             let chained =
                 |(round, kept): (&Round, &Kept)| (kept.stage != Stage::Held) == (Some(*round) <= tip);
             assert!(
                 chain.kept.iter().all(chained),
-                "what is chained is not behind the tip, and nothing else is"
+                "the chained records are not exactly those up to the chain's tip {tip:?}"
             );
             let held = chain.kept.values().any(|kept| kept.stage == Stage::Held);
-            assert_eq!(chain.waiting.is_some(), held, "only a record without its predecessor waits for it");
+            assert_eq!(
+                chain.waiting.is_some(),
+                held,
+                "the chain waits for a predecessor without holding a record, or the reverse"
+            );
         }
     }
 }

@@ -126,7 +126,7 @@ impl<C: Checks> Relay<C> {
     /// # Panics
     /// If effects of an earlier call were not drained, or an invariant of the core is broken.
     pub fn handle(&mut self, now: Time, input: Input, out: &mut Outbox) {
-        assert!(out.is_empty(), "the driver drains all effects before the next input");
+        assert!(out.is_empty(), "the driver has not drained the outbox before the next input");
         self.now = self.now.max(now);
         if self.stopped {
             return;
@@ -338,7 +338,7 @@ impl<C: Checks> Relay<C> {
         self.outcomes.records.check();
         if let Some(current) = &self.current {
             let is_delegated = self.delegation.is_some_and(|it| it.covers(current.header()));
-            assert!(is_delegated, "the live round is not delegated");
+            assert!(is_delegated, "the relay has no delegation for live round {}", current.header().round);
             current.check();
         }
     }

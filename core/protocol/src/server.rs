@@ -336,14 +336,18 @@ impl<C: Checks> Server<C> {
     /// # Panics
     /// If the configuration contradicts itself.
     pub fn new(config: Config, checks: C, seed: [u8; 32]) -> Self {
-        assert!(!config.resend.is_zero(), "what is repeated without a pause keeps everybody from working");
+        assert!(!config.resend.is_zero(), "the resend interval is zero");
         assert!(
             config.rekey_after <= config.key_age_max,
-            "a round key is replaced before it has to be wiped"
+            "the key renewal age {:?} exceeds the maximum key age {:?}",
+            config.rekey_after,
+            config.key_age_max
         );
         assert!(
             config.partial_budget <= config.stop_budget,
-            "a stop waits for the last partial and then ends"
+            "the time allowed for the last partial, {:?}, exceeds the time to stop, {:?}",
+            config.partial_budget,
+            config.stop_budget
         );
         let committee = Committee::new(config.committee.clone(), checks.clone());
         Self {
@@ -401,7 +405,7 @@ impl<C: Checks> Server<C> {
     /// # Panics
     /// If effects of an earlier call were not drained, or an invariant of the core is broken.
     pub fn handle(&mut self, now: Time, input: Input, out: &mut Outbox) {
-        assert!(out.is_empty(), "the driver drains all effects before the next input");
+        assert!(out.is_empty(), "the driver has not drained the outbox before the next input");
         self.now = self.now.max(now);
         match input {
             Input::Common(machine::Input::Tick) => {}
@@ -523,7 +527,7 @@ impl<C: Checks> Server<C> {
     /// # Panics
     /// If effects of an earlier call were not drained.
     pub fn install(&mut self, snapshot: &[u8], out: &mut Outbox) -> Result<(), committee::BadSnapshot> {
-        assert!(out.is_empty(), "the driver drains all effects before the next input");
+        assert!(out.is_empty(), "the driver has not drained the outbox before installing a snapshot");
         let committee = self.examined(snapshot)?;
         let kept = self.checks.enforce(Check::PromiseKept);
         if kept {
@@ -784,7 +788,7 @@ impl<C: Checks> Server<C> {
             | Done::CoinTossed(_)
             | Done::Sealed { .. }
             | Done::SealedCoded { .. } => {
-                unreachable!("a server does not ask for the work of other roles")
+                unreachable!("a server received the result of a client's or aggregator's job")
             }
         }
     }
@@ -891,7 +895,8 @@ impl<C: Checks> Server<C> {
             (Want::Approve(peer), Some(log)) => {
                 let offer =
                     self.offer.as_ref().filter(|offer| offer.peer == peer).or(self.listed_offer(&peer));
-                let bundle = offer.cloned().expect("wanted because it is offered").into_inner();
+                let bundle =
+                    offer.cloned().expect("the aggregator to approve has offered no bundle").into_inner();
                 out.push(Effect::Work(Job::Approve { log, bundle }));
             }
             (Want::Revoke(peer), Some(_)) => self.revoke_approval(peer, out),
@@ -939,7 +944,9 @@ impl<C: Checks> Server<C> {
             (Want::Withdraw(client), Some(log)) => {
                 self.attempt_refusal(log, client, Epoch::default(), false, out);
             }
-            (_, None) => unreachable!("without a log, only its start is wanted"),
+            (_, None) => {
+                unreachable!("the server has no log, but attempts an action other than starting one")
+            }
         }
     }
 
@@ -949,20 +956,28 @@ impl<C: Checks> Server<C> {
         self.promises.check(&self.committee);
         let open = self.committee.open().map_or(0, |open| open.clients.len());
         let registered = index(self.committee.clients().len()).saturating_add(index(open));
-        assert!(self.judged.len() <= registered, "only registered clients are judged");
+        assert!(
+            self.judged.len() <= registered,
+            "{} client verdicts are kept, but at most {registered} clients are registered",
+            self.judged.len()
+        );
         let current = self.pending.iter().all(|pending| pending.aggregate.round == opened);
-        assert!(current, "an aggregate that waits is one of the last round");
+        assert!(current, "the pending aggregate is not for the last opened round {opened}");
         let approvable = self.offer.iter().all(|offer| offer.role == Role::Aggregator);
-        assert!(approvable, "only an aggregator asks to be approved");
+        assert!(approvable, "the bundle offered for approval is not an aggregator's");
         let own = self.entrusted.iter().all(|(server, said)| said.server == *server);
-        assert!(own, "a server is taken at its own word about its leaving");
+        assert!(own, "a server's announcement is stored under another server's id");
         self.rate_limiter.check();
         self.presence.check();
         let received_at = self.pending.as_ref().map_or(self.now, |pending| pending.received_at);
         let seen = self.opened_at.max(self.advanced_at).max(self.finalized_at).max(received_at);
-        assert!(seen <= self.now, "nothing was seen in the future");
+        assert!(seen <= self.now, "an event's time {seen:?} is after the current time {:?}", self.now);
         let stopped = self.stopping.is_some_and(|stopping| stopping.finished);
-        assert!(!stopped || self.tried.is_empty(), "a stopped server wants nothing");
+        assert!(
+            !stopped || self.tried.is_empty(),
+            "the server has stopped, but still retries {} actions",
+            self.tried.len()
+        );
     }
 }
 

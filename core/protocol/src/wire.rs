@@ -72,7 +72,7 @@ impl ShownHeader {
         let message = Message::LiveFor { live: Box::new(live.clone()), place: None };
         let mut bytes = to_bytes(&message, message_body(&message));
         let none = bytes.pop();
-        assert_eq!(none, Some(0), "the place comes last");
+        assert_eq!(none, Some(0), "the encoded live header does not end with an empty client position");
         Self(bytes)
     }
 
@@ -272,8 +272,7 @@ fn to_bytes<T: Serialize>(value: &T, body: usize) -> Vec<u8> {
 /// If the value has a sequence of unknown length, or its `Serialize` fails.
 #[must_use]
 pub fn append<T: Serialize>(value: &T, bytes: Vec<u8>) -> Vec<u8> {
-    postcard::serialize_with_flavor(value, Appending(bytes))
-        .expect("a vector takes all bytes, and all types know their length")
+    postcard::serialize_with_flavor(value, Appending(bytes)).expect("failed to encode a value for the wire")
 }
 
 /// A postcard output that appends to a vector.

@@ -354,7 +354,7 @@ async fn accept(endpoint: quinn::Endpoint, accepted: mpsc::Sender<QuicConnection
 
 fn transport(limits: Limits) -> TransportConfig {
     let mut transport = TransportConfig::default();
-    let idle = IdleTimeout::try_from(IDLE_TIMEOUT).expect("ten seconds fit");
+    let idle = IdleTimeout::try_from(IDLE_TIMEOUT).expect("the idle timeout is out of range for QUIC");
     transport
         .max_idle_timeout(Some(idle))
         .keep_alive_interval(Some(KEEP_ALIVE))

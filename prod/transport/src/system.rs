@@ -33,6 +33,6 @@ pub fn threads() -> usize {
 #[must_use]
 pub fn random() -> [u8; 32] {
     let mut bytes = [0; 32];
-    getrandom::fill(&mut bytes).expect("an operating system that cannot give random bytes runs no node");
+    getrandom::fill(&mut bytes).expect("the operating system failed to provide random bytes");
     bytes
 }

@@ -227,7 +227,7 @@ fn metadata_offset(image: &[u8]) -> Result<usize, FirmwareError> {
 }
 
 fn array<const LEN: usize>(bytes: &[u8]) -> [u8; LEN] {
-    bytes.try_into().expect("the slice has this length")
+    bytes.try_into().expect("a field's length differs from that of its array")
 }
 
 const fn guid(first: u32, second: u16, third: u16, rest: [u8; 8]) -> [u8; 16] {

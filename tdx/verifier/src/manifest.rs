@@ -358,7 +358,7 @@ impl SignedManifest {
             signed_by: self.signed.map(|(key, _)| key),
             signature: self.signed.map(|(_, signature)| hex::encode(signature)),
         };
-        let text = serde_json::to_string_pretty(&file).expect("every field has a text");
+        let text = serde_json::to_string_pretty(&file).expect("failed to encode the manifest as JSON");
         text + "\n"
     }
 

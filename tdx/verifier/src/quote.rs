@@ -213,7 +213,7 @@ impl<'a> Rest<'a> {
 }
 
 fn array<const LEN: usize>(bytes: &[u8], at: usize) -> [u8; LEN] {
-    bytes[at..at + LEN].try_into().expect("the slice has this length")
+    bytes[at..at + LEN].try_into().expect("a field's length differs from that of its array")
 }
 
 fn u16_at(bytes: &[u8], at: usize) -> u16 {

@@ -79,7 +79,7 @@ pub fn read_parameters(
 }
 
 fn sizes(params: &RoundParams) -> Vec<(&'static str, u32)> {
-    let narrow = |size: usize| u32::try_from(size).expect("a vector has at most 64 MiB");
+    let narrow = |size: usize| u32::try_from(size).expect("a round parameter exceeds 32 bits");
     match params.code() {
         None => vec![
             (NUM_SLOTS, params.num_slots()),
@@ -111,7 +111,8 @@ fn coded_range(error: CodeError, is_limit_set: bool) -> (&'static str, String) {
     match error {
         CodeError::RowBytes { .. } => (ROW_BYTES, format!("1 to {ROW_BYTES_MAX}")),
         CodeError::MaxMessageBytes { row_bytes, .. } => {
-            let most = PIECES_MAX * usize::try_from(row_bytes).expect("a row is short") - TAG_BYTES;
+            let most = PIECES_MAX * usize::try_from(row_bytes).expect("the row size does not fit a usize")
+                - TAG_BYTES;
             if is_limit_set {
                 (MAX_MESSAGE_BYTES, format!("1 to {most} with {ROW_BYTES}={row_bytes}"))
             } else {

@@ -16,7 +16,7 @@ const NAME_LEN_MAX: usize = 40;
 const _: () = {
     let mut place = 0;
     while place < VARIABLES.len() {
-        assert!(VARIABLES[place].name.len() <= NAME_LEN_MAX, "each variable can be named");
+        assert!(VARIABLES[place].name.len() <= NAME_LEN_MAX, "a variable's name exceeds NAME_LEN_MAX");
         place += 1;
     }
 };

@@ -316,7 +316,7 @@ impl Frame {
     /// If a list or text exceeds its limit, which is a bug in the caller.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        assert!(self.within_limits(), "a frame was built beyond its limits");
+        assert!(self.within_limits(), "a field of an outgoing frame exceeds its limit");
         let bytes = match self {
             Self::Hello(hello) => body(HELLO, &*coded_hello::pack(hello)),
             Self::HelloRefused { reason } => body(HELLO_REFUSED, reason),
@@ -347,7 +347,11 @@ impl Frame {
                 body(CHECKPOINT, &(process, file, tree, signature))
             }
         };
-        assert!(bytes.len() <= FRAME_BYTES_MAX, "the limits of a frame's parts keep it short");
+        assert!(
+            bytes.len() <= FRAME_BYTES_MAX,
+            "an outgoing frame has {} bytes, above the limit of {FRAME_BYTES_MAX}",
+            bytes.len()
+        );
         bytes
     }
 
@@ -513,7 +517,7 @@ impl Frame {
 }
 
 fn body<T: Serialize>(kind: u8, value: &T) -> Vec<u8> {
-    postcard::to_extend(value, vec![FRAME_VERSION, kind]).expect("growing a vector does not fail")
+    postcard::to_extend(value, vec![FRAME_VERSION, kind]).expect("failed to encode a frame")
 }
 
 fn fields<'a, T: Deserialize<'a> + Serialize>(bytes: &'a [u8], link: LinkVersion) -> Result<T, FrameError> {

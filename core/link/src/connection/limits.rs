@@ -269,15 +269,42 @@ impl ConnectionLimits {
     /// Asserts the invariants that hold after every change.
     fn check(&self) {
         let (strangers, newcomers) = (self.strangers.len(), self.newcomers.len());
-        assert!(self.pending.len() <= DOOR_MAX, "too many handshakes are pending");
-        assert!(strangers <= self.strangers_max, "there are too many unregistered peers");
-        assert!(newcomers <= NEWCOMERS_MAX, "there are too many newcomers");
+        assert!(
+            self.pending.len() <= DOOR_MAX,
+            "{} handshakes are pending, above the limit of {DOOR_MAX}",
+            self.pending.len()
+        );
+        assert!(
+            strangers <= self.strangers_max,
+            "{strangers} unregistered peers are connected, above the limit of {}",
+            self.strangers_max
+        );
+        assert!(
+            newcomers <= NEWCOMERS_MAX,
+            "{newcomers} non-member servers are connected, above the limit of {NEWCOMERS_MAX}"
+        );
         let outsiders = self.clients.saturating_add(strangers);
-        assert!(outsiders <= OUTSIDERS_MAX, "outsiders have taken the room of members");
+        assert!(
+            outsiders <= OUTSIDERS_MAX,
+            "{outsiders} clients and unregistered peers are connected, above the limit of {OUTSIDERS_MAX}"
+        );
         let placed = outsiders.saturating_add(newcomers).saturating_add(self.pending.len());
-        assert!(placed <= self.held.len(), "a place is kept for a connection that is gone");
-        assert!(self.peers.len() <= self.held.len(), "a peer without a connection is counted");
-        assert!(self.origins.len() <= strangers, "an origin without an unregistered peer is counted");
+        assert!(
+            placed <= self.held.len(),
+            "the connection classes count {placed} connections, but only {} are open",
+            self.held.len()
+        );
+        assert!(
+            self.peers.len() <= self.held.len(),
+            "{} peers are counted for only {} connections",
+            self.peers.len(),
+            self.held.len()
+        );
+        assert!(
+            self.origins.len() <= strangers,
+            "{} origins are counted for only {strangers} unregistered peers",
+            self.origins.len()
+        );
     }
 
     /// `inbound` has every inbound connection, with the class that its peer is entitled to once it is admitted.
@@ -291,7 +318,12 @@ impl ConnectionLimits {
             (Vec::new(), Vec::new(), Vec::new(), 0);
         let has_room = self.clients + self.strangers.len() < OUTSIDERS_MAX;
         for (id, peer, class) in inbound {
-            assert_eq!(self.held.get(&id).map(|held| held.peer), Some(peer), "a connection is not counted");
+            assert_eq!(
+                self.held.get(&id).map(|held| held.peer),
+                Some(peer),
+                "inbound connection {} is not counted for its peer",
+                id.0
+            );
             let Held { origin, standing, .. } = self.held[&id];
             // A peer keeps its class when it leaves the log, and a client's connection is never promoted.
             let is_placed = match (class, standing) {
@@ -301,7 +333,7 @@ impl ConnectionLimits {
                 }
                 (Some(_), None) => false,
             };
-            assert!(is_placed, "a peer has too low a class");
+            assert!(is_placed, "the connection of {peer} has class {standing:?} instead of {class:?}");
             *peers.entry(peer).or_insert(0) += 1;
             match standing {
                 None => {
@@ -317,18 +349,25 @@ impl ConnectionLimits {
                 }
             }
         }
-        assert_eq!(self.held.len(), peers.values().sum::<usize>(), "a closed connection is counted");
+        assert_eq!(
+            self.held.len(),
+            peers.values().sum::<usize>(),
+            "the number of counted connections differs from the number of open ones"
+        );
         assert!(self.pending.waiting.keys().eq(&pending), "the pending handshakes are miscounted");
-        assert!(self.newcomers.iter().eq(&newcomers), "the newcomers are miscounted");
+        assert!(self.newcomers.iter().eq(&newcomers), "the connections of non-member servers are miscounted");
         assert!(self.strangers.iter().eq(&strangers), "the unregistered peers are miscounted");
         assert_eq!(self.clients, clients, "the clients are miscounted");
         assert_eq!(
             (&self.origins, &self.pending.origins),
             (&origins, &pending_origins),
-            "an origin is miscounted"
+            "the connections per origin are miscounted"
         );
-        assert_eq!(self.peers, peers, "the connections of a peer are miscounted");
-        assert!(peers.values().all(|count| *count <= PEER_MAX), "a peer has too many connections");
+        assert_eq!(self.peers, peers, "the connections per peer are miscounted");
+        assert!(
+            peers.values().all(|count| *count <= PEER_MAX),
+            "a peer has more than {PEER_MAX} connections"
+        );
     }
 
     /// Counts a connection in its class, if there is room.
@@ -418,20 +457,22 @@ mod tests {
     fn each_clause_is_tripped_by_what_it_is_about() {
         type Row = (&'static str, fn(&mut ConnectionLimits));
         let table: [Row; 7] = [
-            ("too many handshakes are pending", |limits| {
+            ("handshakes are pending, above the limit", |limits| {
                 limits.pending.waiting =
                     (0..=DOOR_MAX as u64).map(|number| (number, (Time(0), None))).collect();
             }),
-            ("there are too many unregistered peers", |limits| limits.strangers_max = 0),
-            ("there are too many newcomers", |limits| {
+            ("1 unregistered peers are connected, above the limit of 0", |limits| limits.strangers_max = 0),
+            ("non-member servers are connected, above the limit", |limits| {
                 limits.newcomers = (0..=NEWCOMERS_MAX as u64).map(ConnectionId).collect();
             }),
-            ("outsiders have taken the room of members", |limits| limits.clients = OUTSIDERS_MAX),
-            ("a place is kept for a connection that is gone", |limits| limits.clients = 1),
-            ("a peer without a connection is counted", |limits| {
+            ("clients and unregistered peers are connected, above the limit", |limits| {
+                limits.clients = OUTSIDERS_MAX
+            }),
+            ("count 2 connections, but only 1 are open", |limits| limits.clients = 1),
+            ("2 peers are counted for only 1 connections", |limits| {
                 limits.peers.insert(peer(9), 1);
             }),
-            ("an origin without an unregistered peer is counted", |limits| {
+            ("2 origins are counted for only 1 unregistered peers", |limits| {
                 limits.origins.insert(origin(9).unwrap(), 1);
             }),
         ];

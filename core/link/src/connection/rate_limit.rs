@@ -75,7 +75,11 @@ impl RateLimiter {
             return false;
         }
         bucket.count = bucket.count.saturating_add(1);
-        assert!(bucket.since <= now, "a bucket's refill starts in the future");
+        assert!(
+            bucket.since <= now,
+            "the rate limit of {peer} starts to refill at {:?}, after the current time {now:?}",
+            bucket.since
+        );
         bucket.full_at = bucket.since.after(rate.every.saturating_mul(bucket.count));
         true
     }
@@ -83,7 +87,10 @@ impl RateLimiter {
     /// Called after [`Self::expire`].
     pub(crate) fn check_state(&self, now: Time) {
         for bucket in self.0.values() {
-            assert!(bucket.count > 0 && now < bucket.full_at, "a full bucket is kept");
+            assert!(
+                bucket.count > 0 && now < bucket.full_at,
+                "a full token bucket was not removed by {now:?}"
+            );
         }
     }
 

@@ -224,24 +224,34 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
         let aggregators: BTreeSet<PeerId> = endpoint.links.peers(Role::Aggregator).collect();
         client.check_state(&self.receipts.keys().copied().collect());
         client.check_state_of_links(&aggregators, &endpoint.links.linked().map(|(peer, _)| *peer).collect());
-        assert!(self.outcomes.is_empty(), "an outcome was not passed on");
+        assert!(self.outcomes.is_empty(), "a message's outcome was not delivered to the publisher");
         if let Part::Client(part) = &endpoint.config.part {
             let relays = part.relays.iter().map(|relay| relay.peer).collect();
             client.check_state_of_settings(&relays, part.min_participants, part.requires_countersignatures);
-            assert_eq!(self.routing.is_some(), !relays.is_empty(), "only a client with relays has a route");
+            assert_eq!(
+                self.routing.is_some(),
+                !relays.is_empty(),
+                "the client has a route without relays, or relays without a route"
+            );
             let has_pins = !part.pins.is_empty() || endpoint.config.descriptor.is_some();
             assert_ne!(self.is_unpinned, has_pins, "the status misstates whether servers are pinned");
         }
         let is_connected = client.is_enrolled() && !aggregators.is_empty();
         let lacks_named = client.named_aggregator().filter(|named| !aggregators.contains(named));
         if self.is_quiet_until(endpoint, now) {
-            assert!(self.routing.is_none(), "housekeeping pauses although it chooses the route");
-            assert!(is_connected && lacks_named.is_none(), "housekeeping pauses during an outage");
-            assert!(!self.is_stalled(endpoint, now), "housekeeping pauses during a stall");
+            assert!(
+                self.routing.is_none(),
+                "housekeeping is paused although the client routes through relays"
+            );
+            assert!(is_connected && lacks_named.is_none(), "housekeeping is paused during an outage");
+            assert!(!self.is_stalled(endpoint, now), "housekeeping is paused while rounds are stalled");
         }
         match &self.routing {
             None if self.inquiry.is_open() => {
-                assert!(self.dial_targets(endpoint).servers, "a client that inquires asks no server");
+                assert!(
+                    self.dial_targets(endpoint).servers,
+                    "the client has an open inquiry, but dials no server"
+                );
             }
             None => check_state_of_search(endpoint, self, lacks_named),
             Some(routing) => {
@@ -250,12 +260,12 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
                 assert_eq!(
                     targets.aggregators,
                     routing.falls_back(now),
-                    "the aggregator is not the last resort"
+                    "the client dials aggregators without falling back from its relays, or the reverse"
                 );
                 let has_direct = aggregators.iter().any(|peer| rank(endpoint, peer).is_none());
                 assert!(
                     !targets.aggregators || has_direct || targets.servers,
-                    "a client that falls back asks no server"
+                    "the client falls back from its relays, but has no aggregator and dials no server"
                 );
             }
         }
@@ -266,7 +276,10 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
             let silence = now.since(client.header_at().max(endpoint.started));
             let delivers =
                 |relay| client.can_use_relay(relay) && silence <= self.runner.rounds.patience(SILENCE);
-            assert!(in_use.is_none_or(|relay| delivers(&relay.peer)), "the relay in use delivers no headers");
+            assert!(
+                in_use.is_none_or(|relay| delivers(&relay.peer)),
+                "the relay in use is unusable, or has delivered no header for {silence:?}"
+            );
         }
     }
 }

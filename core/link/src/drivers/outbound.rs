@@ -50,12 +50,12 @@ pub(crate) fn check_state_of_search<H: Host>(
     assert_eq!(
         servers,
         !is_linked && !can_dial,
-        "servers are not dialled exactly without a way to the aggregator"
+        "servers are dialled although the aggregator is reachable, or the reverse"
     );
     assert_eq!(
         expired,
         servers && !endpoint.has_trusted_server(driver),
-        "expired addresses are not the last resort"
+        "expired addresses are dialled although they are not the last resort, or the reverse"
     );
 }
 
@@ -104,7 +104,7 @@ impl Warnings {
             "the start or the end of an outage was missed"
         );
         let is_long = self.disconnected_for(now) >= CONNECT_TIMEOUT;
-        assert_eq!(self.is_outage_logged, is_long, "an outage is not logged exactly when it is long");
+        assert_eq!(self.is_outage_logged, is_long, "a long outage was not logged, or a short one was");
         assert!(self.is_setting_logged || !is_unsafe, "an unsafe setting was not logged");
     }
 

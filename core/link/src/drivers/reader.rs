@@ -129,9 +129,12 @@ impl<H: Host> Driver<H> for ReaderDriver<H> {
         self.warnings.check_state(now, !linked.is_empty(), self.behind_start().is_some());
         let [servers, aggregators] =
             [Role::Server, Role::Aggregator].map(|role| endpoint.links.peers(role).count());
-        assert!(aggregators == 0 || servers <= 1, "a reader keeps a spare link to a server");
+        assert!(
+            aggregators == 0 || servers <= 1,
+            "the reader is linked with {servers} servers although it has an aggregator"
+        );
         if servers == 0 {
-            assert!(self.dial_targets(endpoint).servers, "a reader relies on its aggregator alone");
+            assert!(self.dial_targets(endpoint).servers, "the reader has no link to a server and dials none");
         } else {
             check_state_of_search(endpoint, self, None);
         }

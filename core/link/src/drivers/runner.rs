@@ -81,8 +81,12 @@ impl<M: Machine> Runner<M> {
     /// # Panics
     /// If a tick or an effect is outstanding, or the tracked rounds are inconsistent.
     pub fn check(&self, now: Time, ticked: Time) {
-        assert!(self.deadline() > ticked, "the machine missed a tick");
-        assert!(self.outbox.is_empty(), "an effect was not carried out");
+        assert!(
+            self.deadline() > ticked,
+            "the state machine's deadline {:?} is not after its last tick at {ticked:?}",
+            self.deadline()
+        );
+        assert!(self.outbox.is_empty(), "effects remain in the outbox after an event");
         self.rounds.check(now);
     }
 }
@@ -104,9 +108,13 @@ mod tests {
         let config = Config { pins: [].into(), min_servers: None, from: None, params, resend: RESEND };
         let mut runner = Runner::new(Reader::new(config, Strict));
         runner.step(&Offline, Input::Linked { peer: peer(9), role: Role::Server });
-        assert_eq!(broken(|| runner.check(Time(0), Time(0))), "an effect was not carried out");
+        assert_eq!(broken(|| runner.check(Time(0), Time(0))), "effects remain in the outbox after an event");
         while runner.next_effect(&Offline).is_some() {}
         assert_eq!(broken(|| runner.check(Time(0), Time(0))), "");
-        assert_eq!(broken(|| runner.check(Time(0), runner.deadline())), "the machine missed a tick");
+        let due = runner.deadline();
+        assert_eq!(
+            broken(|| runner.check(Time(0), due)),
+            format!("the state machine's deadline {due:?} is not after its last tick at {due:?}")
+        );
     }
 }

@@ -10,14 +10,19 @@ impl<H: Host> Endpoint<H> {
     /// depend on the number of peers.
     pub(super) fn check(&self, ticked: Time) {
         let now = self.host.now();
-        assert!(self.due() > ticked, "a timer was missed");
-        assert!(self.housekeeping_at <= now.after(QUIET_HOUSEKEEPING), "housekeeping is scheduled too late");
+        assert!(self.due() > ticked, "a timer due at {:?} was missed by the tick at {ticked:?}", self.due());
+        assert!(
+            self.housekeeping_at <= now.after(QUIET_HOUSEKEEPING),
+            "housekeeping is scheduled too late: for {:?} at {now:?}",
+            self.housekeeping_at
+        );
         assert!(
             self.announce_at <= now.after(self.config.announce_interval),
-            "the announcement is scheduled too late"
+            "the announcement is scheduled too late: for {:?} at {now:?}",
+            self.announce_at
         );
-        assert!(self.started <= now, "the start time is in the future");
-        assert!(!self.members.contains(&self.own.peer), "the node reserves room for itself");
+        assert!(self.started <= now, "the start time {:?} is after the current time {now:?}", self.started);
+        assert!(!self.members.contains(&self.own.peer), "the node reserves a connection for its own peer id");
         self.links.check();
     }
 
@@ -50,11 +55,15 @@ mod tests {
     fn each_invariant_is_checked() {
         let table: [Row; 6] = [
             ("", |_| {}),
-            ("a timer was missed", |it| it.housekeeping_at = Time(0)),
-            ("housekeeping is scheduled too late", |it| it.housekeeping_at = Time::NEVER),
-            ("the announcement is scheduled too late", |it| it.announce_at = Time::NEVER),
-            ("the start time is in the future", |it| it.started = Time(1)),
-            ("the node reserves room for itself", |it| _ = it.members.insert(it.own.peer)),
+            ("a timer due at Time(0) was missed by the tick at Time(0)", |it| it.housekeeping_at = Time(0)),
+            ("housekeeping is scheduled too late: for Time(18446744073709551615) at Time(0)", |it| {
+                it.housekeeping_at = Time::NEVER
+            }),
+            ("the announcement is scheduled too late: for Time(18446744073709551615) at Time(0)", |it| {
+                it.announce_at = Time::NEVER
+            }),
+            ("the start time Time(1) is after the current time Time(0)", |it| it.started = Time(1)),
+            ("the node reserves a connection for its own peer id", |it| _ = it.members.insert(it.own.peer)),
         ];
         let env = BTreeMap::from([("ZIPNET_INSTANCE".to_owned(), "acme.mainnet".to_owned())]);
         let (config, _) = Config::from_env(Role::Client, &env, Build::CURRENT).unwrap();

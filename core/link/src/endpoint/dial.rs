@@ -63,9 +63,16 @@ impl Dial {
     }
 
     pub(super) fn check_state(&self, now: Time, may_stay: bool) {
-        assert!(self.is_running || self.next > Time::default(), "a dial has ended without a pause");
-        assert!(self.is_running || self.next > now || may_stay, "the dial of a forgotten address is kept");
-        assert!(self.next.since(now) <= BACKOFF_MAX + Duration::from_secs(1), "a dial waits too long");
+        assert!(self.is_running || self.next > Time::default(), "a dial ended without a backoff");
+        assert!(
+            self.is_running || self.next > now || may_stay,
+            "a dial is kept for an address that is no longer known"
+        );
+        assert!(
+            self.next.since(now) <= BACKOFF_MAX + Duration::from_secs(1),
+            "the next dial is in {:?}, above the maximum backoff",
+            self.next.since(now)
+        );
     }
 
     /// Whether a dial or a backoff is in progress, so that this state must be kept.

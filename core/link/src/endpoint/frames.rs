@@ -109,7 +109,9 @@ impl<H: Host> Endpoint<H> {
                     self.rejected("consensus", reason, peer);
                 }
             }
-            Channel::Control => unreachable!("handled above"),
+            Channel::Control => {
+                unreachable!("a control frame from {peer} reached the handler of the other channels")
+            }
         }
     }
 

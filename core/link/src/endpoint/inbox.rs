@@ -103,7 +103,7 @@ impl<N> Inbox<N> {
 
     /// The next result of this node's own tasks.
     pub(super) async fn next_own(&mut self) -> LoopEvent<N> {
-        self.queue.next().await.expect("the inbox holds a sender of its queue")
+        self.queue.next().await.expect("the event queue was closed")
     }
 }
 

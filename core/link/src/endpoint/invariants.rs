@@ -27,7 +27,7 @@ impl<H: Host> Endpoint<H> {
             assert_eq!(
                 linked.count(),
                 self.links.linked_entries().count(),
-                "a finished handshake has made no link"
+                "the number of finished handshakes differs from the number of links"
             );
         }
         let inbound = self.links.iter().filter(|(_, entry)| entry.connection.dialled().is_none());
@@ -43,9 +43,14 @@ impl<H: Host> Endpoint<H> {
         if self.housekeeping_at > now.after(HOUSEKEEPING) {
             assert!(
                 self.address().is_none() && self.pending_exit.is_none(),
-                "housekeeping pauses despite a timer"
+                "housekeeping is paused although the node listens or is about to exit"
             );
-            assert!(self.housekeeping_at <= self.announce_at, "housekeeping pauses beyond an announcement");
+            assert!(
+                self.housekeeping_at <= self.announce_at,
+                "housekeeping is paused until {:?}, after the announcement at {:?}",
+                self.housekeeping_at,
+                self.announce_at
+            );
         }
     }
 
@@ -53,30 +58,36 @@ impl<H: Host> Endpoint<H> {
         let is_refused = self.admission.verdict().is_some();
         assert!(
             !is_refused || self.links.peers(Role::Server).next().is_none(),
-            "a server's link counts for nothing"
+            "the node counts as refused although it is linked with a server"
         );
         match &self.pending_exit {
             Some((due, _)) => {
-                assert!(now < *due && *due <= now.after(REFUSAL_GRACE), "an exit is not on time")
+                assert!(
+                    now < *due && *due <= now.after(REFUSAL_GRACE),
+                    "the exit after a refusal is scheduled for {due:?}, out of range at {now:?}"
+                )
             }
-            None => assert!(!is_refused, "a node that the committee has refused keeps running"),
+            None => assert!(!is_refused, "the committee has refused the node, but no exit is scheduled"),
         }
         let has_announced = self.announce_at == now.after(self.config.announce_interval);
         for (peer, (.., at)) in &self.refusals {
-            assert!(!has_announced || now.since(*at) < REFUSAL_SHOWN, "an old refusal is still shown");
+            assert!(
+                !has_announced || now.since(*at) < REFUSAL_SHOWN,
+                "the refusal by {peer} is shown for longer than {REFUSAL_SHOWN:?}"
+            );
             assert!(
                 self.links.link(peer).is_none_or(|link| link.opened <= *at),
-                "a refusal outlasts a later link"
+                "the refusal by {peer} is still shown after a later link"
             );
         }
         let has_mismatch = self.links.iter().any(|(_, entry)| entry.other_params.is_some());
         assert!(
             !has_mismatch || !self.other_params.is_empty(),
-            "other round parameters have caused no warning"
+            "a peer has different round parameters, but there is no warning"
         );
         assert!(
             !self.other_params.contains_key(&self.own.params),
-            "equal round parameters have caused a warning"
+            "there is a warning about round parameters that equal the node's own"
         );
     }
 
@@ -85,33 +96,43 @@ impl<H: Host> Endpoint<H> {
         for peer in named.chain(self.pins.iter().copied()).chain(self.stated_servers()) {
             assert!(
                 peer == self.own.peer || self.members.contains(&peer),
-                "a named peer has no reserved room"
+                "no connection is reserved for configured peer {peer}"
             );
         }
-        assert!(self.announce_at > now, "an announcement is overdue");
+        assert!(
+            self.announce_at > now,
+            "the announcement due at {:?} is overdue at {now:?}",
+            self.announce_at
+        );
         let has_announced = self.announce_at == now.after(self.config.announce_interval);
         self.book.check_state(now, &self.members, driver.accepts_hearsay());
         if has_announced {
             self.book.check_state_after_expiry(now);
         }
         let own = self.book.get(&self.own.peer);
-        assert_eq!(own.is_some(), self.listener.is_some(), "exactly the nodes that listen have an entry");
+        assert_eq!(
+            own.is_some(),
+            self.listener.is_some(),
+            "the node listens without an own address entry, or the reverse"
+        );
         let (Some(listener), Some(own)) = (&self.listener, own) else { return };
         assert_eq!(
             own.address.is_none(),
             own.sequence % 2 == 1,
-            "exactly the withdrawals have odd sequences"
+            "the parity of sequence {} does not match whether the own address is withdrawn",
+            own.sequence
         );
         assert!(
             self.stopping || own.address.as_ref() == Some(&listener.address),
-            "the own address is not announced"
+            "the node's address {} is not announced",
+            listener.address
         );
         assert!(
             listener.contacts.iter().all(|peer| self.links.is_linked(peer)),
-            "an unlinked peer is a contact"
+            "an unlinked peer is a gossip contact"
         );
         for (peer, hello) in self.links.listeners().filter(|(peer, _)| !listener.contacts.contains(peer)) {
-            assert!(!driver.vouches(self, peer, hello.role), "gossip with a trusted peer has not begun");
+            assert!(!driver.vouches(self, peer, hello.role), "trusted peer {peer} is not a gossip contact");
         }
         listener.gossip.check_state(now, &self.members, &listener.contacts);
     }
@@ -122,10 +143,14 @@ impl<H: Host> Endpoint<H> {
             let mut known = self.places().chain(remembered.last_addresses());
             dial.check_state(now, self.stopping || known.any(|(_, place)| place == address));
         }
-        assert!(!remembered.known.contains_key(&self.own.peer), "the node remembers its own address");
+        assert!(
+            !remembered.known.contains_key(&self.own.peer),
+            "the node's own address is among the saved peer addresses"
+        );
         assert!(
             remembered.file.is_under_way() || now < remembered.check_at,
-            "saving the addresses is overdue"
+            "saving the peer addresses, due at {:?}, is overdue at {now:?}",
+            remembered.check_at
         );
         if remembered.check_at == now.after(self.config.announce_interval.min(SAVE_INTERVAL)) {
             let others = self.book.iter().filter(|entry| entry.peer != self.own.peer);
@@ -139,7 +164,7 @@ impl<H: Host> Endpoint<H> {
         for (peer, _) in remembered.last_addresses().filter(|(peer, _)| !remembered.known.contains_key(peer))
         {
             // Later, the entry may have expired and come back from an untrusted peer.
-            assert!(!is_new || !is_untrusted(peer), "an address that nobody has vouched for is remembered");
+            assert!(!is_new || !is_untrusted(peer), "the unvouched address of {peer} is remembered");
         }
     }
 
@@ -149,16 +174,20 @@ impl<H: Host> Endpoint<H> {
         };
         statements.check_state(&descriptor.operators);
         if self.own.role == Role::Client && self.announce_at == now.after(self.config.announce_interval) {
-            assert_eq!(self.bootstrap, self.config.bootstrap, "a client dials other peers than it trusts");
+            assert_eq!(
+                self.bootstrap, self.config.bootstrap,
+                "the client's bootstrap peers differ from those in its configuration"
+            );
             let hints = address_hints(&statements.current);
             assert!(
                 hints.iter().chain(&self.own_bootstrap).all(|first| self.bootstrap.contains(first)),
-                "a stated or configured address is not dialled"
+                "an address from a statement or the configuration is not dialled"
             );
             for first in address_hints(&descriptor.operators) {
                 assert!(
                     hints.contains(&first) || !self.bootstrap.contains(&first),
-                    "a replaced address is dialled"
+                    "the replaced address of {} is still dialled",
+                    first.peer
                 );
             }
         }

@@ -53,26 +53,46 @@ impl Remembered {
         let Some(before) = before else { return };
         assert!(
             self.known.is_empty() || !before.is_empty(),
-            "the saved addresses are not among the last ones"
+            "the saved addresses are missing from the last seen addresses"
         );
-        assert!(self.seen.len() <= SEEN_MAX, "too many addresses are remembered");
+        assert!(
+            self.seen.len() <= SEEN_MAX,
+            "{} addresses are remembered, above the limit of {SEEN_MAX}",
+            self.seen.len()
+        );
         assert!(
             self.seen.is_sorted_by_key(|seen| !seen.was_linked),
-            "a linked peer would be forgotten first"
+            "a linked peer's address would be evicted before an unlinked peer's"
         );
         let was_linked = |peer: PeerId| before.iter().any(|old| old.peer == peer && old.was_linked);
         let is_taken = |peer: PeerId, address: &Address| {
             listed.iter().any(|(other, place)| *other != peer && place == address && is_linked(other))
         };
         for (place, seen) in self.seen.iter().enumerate() {
-            assert!(self.seen[..place].iter().all(|it| it.peer != seen.peer), "a peer is remembered twice");
-            assert!(!seen.was_linked || is_linked(&seen.peer) || was_linked(seen.peer), "a link is made up");
+            assert!(
+                self.seen[..place].iter().all(|it| it.peer != seen.peer),
+                "the address of {} is remembered twice",
+                seen.peer
+            );
+            assert!(
+                !seen.was_linked || is_linked(&seen.peer) || was_linked(seen.peer),
+                "{} is remembered as linked although it never was",
+                seen.peer
+            );
             match listed.get(&seen.peer) {
                 Some(address) => {
-                    assert_eq!(seen.address, *address, "an outdated address is remembered");
-                    assert!(seen.was_linked || !is_linked(&seen.peer), "a link is not remembered");
+                    assert_eq!(seen.address, *address, "an outdated address of {} is remembered", seen.peer);
+                    assert!(
+                        seen.was_linked || !is_linked(&seen.peer),
+                        "the link with {} is not remembered",
+                        seen.peer
+                    );
                 }
-                None => assert!(!is_taken(seen.peer, &seen.address), "another peer's address is remembered"),
+                None => assert!(
+                    !is_taken(seen.peer, &seen.address),
+                    "the address remembered for {} belongs to another peer",
+                    seen.peer
+                ),
             }
         }
         if before.iter().filter(|old| !listed.contains_key(&old.peer)).count() + listed.len() > SEEN_MAX {
@@ -80,12 +100,12 @@ impl Remembered {
         }
         let find = |peer: PeerId| self.seen.iter().find(|seen| seen.peer == peer);
         for (peer, _) in listed.iter().filter(|(peer, address)| !is_taken(**peer, address)) {
-            assert!(find(*peer).is_some(), "a listed address is not remembered");
+            assert!(find(*peer).is_some(), "the listed address of {peer} is not remembered");
         }
         for old in before.iter().filter(|old| !is_taken(old.peer, &old.address)) {
             let has_moved = listed.get(&old.peer).is_some_and(|address| *address != old.address);
             let is_kept = find(old.peer).is_some_and(|seen| seen.was_linked || !old.was_linked);
-            assert!(is_kept || has_moved, "a peer or its link is forgotten although there is room");
+            assert!(is_kept || has_moved, "{} or its link was forgotten although there was room", old.peer);
         }
     }
 

@@ -189,25 +189,30 @@ impl<N: Connection> Links<N> {
 
     /// Asserts the invariants that hold between loop events.
     pub(super) fn check(&self) {
-        assert!(self.links.len() <= self.entries.len(), "a link has no connection");
+        assert!(
+            self.links.len() <= self.entries.len(),
+            "there are {} links, but only {} connections",
+            self.links.len(),
+            self.entries.len()
+        );
         let newest = self.entries.last_key_value().map_or(0, |(id, _)| id.0);
-        assert!(newest <= self.last, "a connection id would be reused");
+        assert!(newest <= self.last, "connection id {newest} is above the last assigned id {}", self.last);
     }
 
     /// Asserts that both indexes agree with the table. It visits every link, so only housekeeping calls it.
     pub(super) fn check_indexes(&self) {
         for (peer, id) in &self.links {
             let entry = self.entries.get(id).filter(|entry| entry.peer == *peer);
-            let hello = entry.expect("a link is a connection with its peer").hello();
+            let hello = entry.expect("a link has no connection with its peer").hello();
             let is_listener = self.listeners.contains_key(peer);
             assert!(
                 hello.is_none_or(|hello| is_listener == (hello.role != Role::Client)),
-                "a link is indexed under the wrong role"
+                "the link with {peer} is indexed under the wrong role"
             );
         }
         assert!(
             self.listeners.iter().all(|(peer, id)| self.links.get(peer) == Some(id)),
-            "a listener is not a link"
+            "the index of listening peers has an entry without a link"
         );
     }
 
@@ -215,14 +220,31 @@ impl<N: Connection> Links<N> {
         for entry in self.entries.values() {
             let stage = entry.stage();
             match entry.hello() {
-                Some(hello) => assert!(hello.attestation.is_none(), "evidence is kept with a hello"),
-                None => assert!(now.since(entry.opened) < HELLO_TIMEOUT, "an overdue handshake goes on"),
+                Some(hello) => assert!(
+                    hello.attestation.is_none(),
+                    "the stored hello of {} still holds its attestation evidence",
+                    entry.peer
+                ),
+                None => assert!(
+                    now.since(entry.opened) < HELLO_TIMEOUT,
+                    "the handshake with {} continues after its timeout",
+                    entry.peer
+                ),
             }
-            assert!(stage != Stage::Linked || entry.welcomed, "a link lacks the peer's welcome");
-            assert!(stage != Stage::Used || !entry.welcomed, "a connection that both ends use is no link");
+            assert!(
+                stage != Stage::Linked || entry.welcomed,
+                "{} is linked without having sent a welcome",
+                entry.peer
+            );
+            assert!(
+                stage != Stage::Used || !entry.welcomed,
+                "the connection with {} is used by both ends, but is not a link",
+                entry.peer
+            );
             assert!(
                 stage == Stage::Refused || entry.other_params.is_none(),
-                "other parameters are not refused"
+                "{} has different round parameters, but is not refused",
+                entry.peer
             );
         }
         assert_eq!(self.linked_entries().count(), self.links.len(), "a link has not finished its handshake");
@@ -230,7 +252,7 @@ impl<N: Connection> Links<N> {
 
     /// Allocates a connection id.
     pub(super) fn number(&mut self) -> ConnectionId {
-        self.last = self.last.checked_add(1).expect("64 bits of connections do not run out");
+        self.last = self.last.checked_add(1).expect("the connection id overflowed 64 bits");
         ConnectionId(self.last)
     }
 
@@ -469,9 +491,12 @@ mod tests {
         let mut links = Links::new(ConnectionLimits::new(1));
         let id = links.number();
         links.listeners.insert(A, id);
-        assert_eq!(broken(|| links.check_indexes()), "a listener is not a link");
+        assert_eq!(
+            broken(|| links.check_indexes()),
+            "the index of listening peers has an entry without a link"
+        );
         links.links.insert(A, id);
-        assert_eq!(broken(|| links.check_indexes()), "a link is a connection with its peer");
+        assert_eq!(broken(|| links.check_indexes()), "a link has no connection with its peer");
         links.add(Time(0), id, Counting(LinkVersion::V2, Arc::default()), None);
         assert_eq!(broken(|| links.check_indexes()), "");
     }

@@ -56,8 +56,10 @@ const _: () = assert!(
     BACKOFF_MAX.as_secs() < CONNECT_TIMEOUT.as_secs(),
     "a dial is retried before the connect timeout"
 );
-const _: () =
-    assert!(HOUSEKEEPING.as_millis() < SAVE_INTERVAL.as_millis(), "housekeeping runs between two saves");
+const _: () = assert!(
+    HOUSEKEEPING.as_millis() < SAVE_INTERVAL.as_millis(),
+    "HOUSEKEEPING is not shorter than SAVE_INTERVAL"
+);
 const _: () = assert!(MEMBERS_BURST < TRUSTED_BURST, "trusted peers have the larger budget");
 
 impl<H: Host> Endpoint<H> {

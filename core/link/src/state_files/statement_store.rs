@@ -78,12 +78,15 @@ impl Statements {
         assert_eq!(
             self.saving.is_some(),
             self.newest != self.current,
-            "exactly the new statements are being saved"
+            "new statements are not being saved, or a save is running without any"
         );
         let ages = [described, &self.current, self.saving.as_ref().unwrap_or(&self.current), &self.newest];
         for first in described.statements() {
             let sequences = ages.map(|age| age.get(&first.operator).map(|it| it.declares.sequence));
-            assert!(sequences.is_sorted(), "an older statement has replaced a newer one");
+            assert!(
+                sequences.is_sorted(),
+                "an older statement has replaced a newer one: sequences {sequences:?}"
+            );
         }
     }
 

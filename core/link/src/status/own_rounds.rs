@@ -143,9 +143,19 @@ impl OwnRounds {
 
     /// Asserts the invariants that hold between loop events.
     pub(crate) fn check(&self, now: Time) {
-        assert!(self.taken.len() <= KEPT && self.declined.len() <= KEPT, "too many rounds are remembered");
-        assert!(self.last.is_none_or(|(_, at)| at <= now), "the last record is in the future");
-        assert!((self.finalized == 0) == self.last.is_none(), "the count and the last record disagree");
+        assert!(
+            self.taken.len() <= KEPT && self.declined.len() <= KEPT,
+            "the status keeps the history of more than {KEPT} rounds"
+        );
+        assert!(
+            self.last.is_none_or(|(_, at)| at <= now),
+            "the last record's time is after the current time {now:?}"
+        );
+        assert!(
+            (self.finalized == 0) == self.last.is_none(),
+            "the count of {} finalized rounds disagrees with whether there is a last record",
+            self.finalized
+        );
     }
 
     /// Whether the process contributed to or declined a round.
@@ -261,15 +271,19 @@ mod tests {
     fn each_clause_is_tripped_by_what_it_is_about() {
         let seen = Finalized { round: Round(1), participants: 3, age: Duration::ZERO };
         let many = || (0..=KEPT as u64).map(Round).collect();
+        let too_many = format!("the status keeps the history of more than {KEPT} rounds");
         for (rounds, sentence) in [
             (OwnRounds::default(), ""),
-            (OwnRounds { taken: many(), ..OwnRounds::default() }, "too many rounds are remembered"),
-            (OwnRounds { declined: many(), ..OwnRounds::default() }, "too many rounds are remembered"),
+            (OwnRounds { taken: many(), ..OwnRounds::default() }, &too_many),
+            (OwnRounds { declined: many(), ..OwnRounds::default() }, &too_many),
             (
                 OwnRounds { last: Some((seen, Time(2))), finalized: 1, ..OwnRounds::default() },
-                "the last record is in the future",
+                "the last record's time is after the current time Time(1)",
             ),
-            (OwnRounds { finalized: 1, ..OwnRounds::default() }, "the count and the last record disagree"),
+            (
+                OwnRounds { finalized: 1, ..OwnRounds::default() },
+                "the count of 1 finalized rounds disagrees with whether there is a last record",
+            ),
         ] {
             assert_eq!(broken(|| rounds.check(Time(1))), sentence);
         }

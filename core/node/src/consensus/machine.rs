@@ -189,7 +189,11 @@ impl<W: World, M: Machine> MachineStore<W, M> {
     /// Stores [`Machine::followed`] durably if it has increased.
     async fn keep_followed(&mut self) -> io::Result<()> {
         let followed = lock(&self.machine).followed();
-        assert!(followed >= self.followed, "the machine has forgotten whom it relied on");
+        assert!(
+            followed >= self.followed,
+            "the highest round taken from other servers went back from {:?} to {followed:?}",
+            self.followed
+        );
         if followed > self.followed {
             self.database.write(true, move |transaction| write_followed(transaction, followed)).await?;
             self.followed = followed;
@@ -212,7 +216,11 @@ impl<W: World, M: Machine> RaftStateMachine<Types<W::Runtime>> for MachineStore<
     {
         while let Some((entry, responder)) = entries.try_next().await? {
             let (index, term) = (entry.log_id.index, term(&entry.log_id));
-            assert!(self.applied < Some(entry.log_id), "an entry was applied before");
+            assert!(
+                self.applied < Some(entry.log_id),
+                "log entry {index} of term {term} is not after the last applied entry {:?}",
+                self.applied
+            );
             let digest = match &entry.payload {
                 Payload::Blank => blake3::hash(&[]),
                 Payload::Normal(Command(bytes)) => {

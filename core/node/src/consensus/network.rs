@@ -171,32 +171,50 @@ impl<T: Transport> Rpc<T> {
         let (state, me) = (lock(&self.0.state), self.0.me);
         assert_eq!(
             state.accepted_senders, *senders,
-            "other senders are accepted than the settings and links allow"
+            "the accepted consensus senders differ from those that the settings and links allow"
         );
         let own_term = vote.map_or(0, |vote| vote.leader_id.term);
-        assert!(state.candidate_term <= own_term, "a candidacy is recorded for a term that has not begun");
+        assert!(
+            state.candidate_term <= own_term,
+            "a candidacy is recorded for term {}, after the current term {own_term}",
+            state.candidate_term
+        );
         for ((peer, number), request) in &state.pending {
-            assert!(linked.contains(peer), "a reply of an unlinked peer is awaited");
-            assert!(!request.answer.is_canceled(), "an abandoned request is kept");
-            assert_ne!(*number, state.next, "the number of a pending request would be used again");
+            assert!(linked.contains(peer), "a reply is awaited from unlinked server {peer}");
+            assert!(!request.answer.is_canceled(), "canceled request {number} to {peer} is still pending");
+            assert_ne!(*number, state.next, "the number of a pending request to {peer} would be reused");
             assert!(
                 request.term <= own_term + u64::from(request.is_pre_vote),
-                "a request is of a later term"
+                "a request to {peer} has term {}, after the current term {own_term}",
+                request.term
             );
         }
         if let Some((of, known)) = &state.acknowledged {
-            assert!(of.leader_id.voted_for.0 == me, "acknowledgements for another leader are kept");
-            assert!(known.values().all(|id| term(id) <= of.leader_id.term), "a later term was acknowledged");
+            assert!(
+                of.leader_id.voted_for.0 == me,
+                "acknowledgements are kept for another leader, {}",
+                of.leader_id.voted_for.0
+            );
+            assert!(
+                known.values().all(|id| term(id) <= of.leader_id.term),
+                "an entry was acknowledged with a term after the leader's term {}",
+                of.leader_id.term
+            );
         }
         assert!(
             state.serving.values().all(|count| (1..=self.0.serving_max).contains(count)),
-            "requests are miscounted"
+            "a peer's count of requests in progress is outside 1 to {}",
+            self.0.serving_max
         );
         if !state.serving.is_empty() {
             return;
         }
-        assert!(!self.0.installing.load(Ordering::Relaxed), "entries are refused after an installation");
-        let accepted = *self.0.log_lock.try_lock().expect("only a request in progress holds the log");
+        assert!(
+            !self.0.installing.load(Ordering::Relaxed),
+            "log entries are still refused after a snapshot was installed"
+        );
+        let accepted =
+            *self.0.log_lock.try_lock().expect("the log is locked although no request is in progress");
         // Otherwise the leader could rewrite what it has sent.
         if let Some((vote, newest)) = vote.zip(newest)
             && vote.committed
@@ -204,7 +222,7 @@ impl<T: Transport> Rpc<T> {
             && term(&newest) == own_term
         {
             let is_final = accepted.is_some_and(|(of, last)| of == vote && last.index >= newest.index);
-            assert!(is_final, "an entry of the current leader is not recorded as accepted");
+            assert!(is_final, "log entry {} of the current leader is not recorded as accepted", newest.index);
         }
     }
 }

@@ -190,18 +190,33 @@ impl<W: World> LogStore<W> {
         assert_eq!(
             memory.tail_bytes,
             tail.iter().map(size).sum::<usize>(),
-            "the size of the tail is miscounted"
+            "the size of the cached log entries is miscounted"
         );
         let unwritten = tail.iter().rev().take_while(|entry| Some(entry.log_id.index) > flushed);
         let cached = memory.tail_bytes - unwritten.map(size).sum::<usize>();
-        assert!(cached <= memory.tail_bytes_max, "written entries exceed the size of the tail");
+        assert!(
+            cached <= memory.tail_bytes_max,
+            "written log entries take {cached} bytes of cache, above the limit of {}",
+            memory.tail_bytes_max
+        );
         let end = memory.last.map(|last| last.index);
         let before_tail = tail.front().map_or(end, |first| first.log_id.index.checked_sub(1));
         let stored = flushed.max(memory.purged.map(|purged| purged.index));
-        assert!(before_tail <= stored, "an entry is neither on disk nor in memory");
-        assert!(memory.committed_written <= memory.committed, "the commit position has moved back");
+        assert!(
+            before_tail <= stored,
+            "log entries after index {stored:?} up to {before_tail:?} are neither on disk nor cached"
+        );
+        assert!(
+            memory.committed_written <= memory.committed,
+            "the commit position went back from {:?} to {:?}",
+            memory.committed_written,
+            memory.committed
+        );
         if self.inner.vote_synced && self.inner.append_synced {
-            assert_eq!(memory.committed_synced, memory.committed_written, "a transaction was not synced");
+            assert_eq!(
+                memory.committed_synced, memory.committed_written,
+                "the written commit position was not synced to disk"
+            );
         }
     }
 
@@ -272,7 +287,10 @@ impl<W: World> LogStore<W> {
             found = entries;
         }
         let follow = found.is_sorted_by(|one, next| one.log_id.index + 1 == next.log_id.index);
-        assert!(follow, "what is at hand does not follow what is on disk");
+        assert!(
+            follow,
+            "the cached and stored log entries from index {start} up to {end} are not consecutive"
+        );
         Ok(found)
     }
 }
@@ -370,7 +388,7 @@ impl Memory {
     fn append(&mut self, entries: &[Entry]) {
         for entry in entries {
             let follows = self.tail.back().is_none_or(|last| last.log_id.index + 1 == entry.log_id.index);
-            assert!(follows, "the log would have a gap");
+            assert!(follows, "appending log entry {} would leave a gap in the log", entry.log_id.index);
             self.tail_bytes += size(entry);
             self.tail.push_back(entry.clone());
             self.last = Some(entry.log_id);
@@ -382,15 +400,31 @@ impl Memory {
     fn check(&self) {
         let (first, last) = (self.tail.front(), self.tail.back());
         let reaches = last.is_none_or(|entry| Some(entry.log_id) == self.last);
-        assert!(reaches, "what is at hand does not reach to the end of the log");
+        assert!(reaches, "the cached log entries do not end with the last entry {:?}", self.last);
         let purged = self.purged.map(|purged| purged.index);
         assert!(
             first.is_none_or(|entry| Some(entry.log_id.index) > purged),
-            "what was purged is still at hand"
+            "log entries up to the purged index {purged:?} are still cached"
         );
-        assert!(self.purged <= self.last, "more was purged than there was");
-        assert!(self.committed_synced <= self.committed_written, "what was never written survives a crash");
-        assert_eq!(self.tail.is_empty(), self.tail_bytes == 0, "the size of what is at hand is another one");
+        assert!(
+            self.purged <= self.last,
+            "the log is purged up to {:?}, beyond its last entry {:?}",
+            self.purged,
+            self.last
+        );
+        assert!(
+            self.committed_synced <= self.committed_written,
+            "the synced commit position {:?} is ahead of the written one, {:?}",
+            self.committed_synced,
+            self.committed_written
+        );
+        assert_eq!(
+            self.tail.is_empty(),
+            self.tail_bytes == 0,
+            "{} cached log entries are counted as {} bytes",
+            self.tail.len(),
+            self.tail_bytes
+        );
     }
 
     fn truncate_after(&mut self, last: Option<LogId>) {

@@ -119,11 +119,30 @@ impl Batch {
     }
 
     pub(super) fn check_state(&self, now: Time, follows: bool) {
-        assert_eq!(self.due.is_some(), !self.held.is_empty(), "the timer does not match the held commands");
-        assert!(self.due.is_none_or(|due| now < due && due <= now.after(HOLD)), "a command is held too long");
-        assert!(self.held.len() <= self.seen.len(), "a copy of a held command would not be recognized");
-        assert_eq!(self.phase.is_some(), !self.seen.is_empty(), "commands are remembered without a phase");
-        assert!(!follows || self.phase.is_none(), "a follower keeps a batch");
+        assert_eq!(
+            self.due.is_some(),
+            !self.held.is_empty(),
+            "the batch timer does not match the {} held commands",
+            self.held.len()
+        );
+        assert!(
+            self.due.is_none_or(|due| now < due && due <= now.after(HOLD)),
+            "the batch deadline {:?} is out of range at {now:?}",
+            self.due
+        );
+        assert!(
+            self.held.len() <= self.seen.len(),
+            "the batch holds {} commands, but would recognize duplicates of only {}",
+            self.held.len(),
+            self.seen.len()
+        );
+        assert_eq!(
+            self.phase.is_some(),
+            !self.seen.is_empty(),
+            "the batch's phase does not match its {} remembered commands",
+            self.seen.len()
+        );
+        assert!(!follows || self.phase.is_none(), "a follower holds a batch of commands");
     }
 
     fn release_with(&mut self, command: Vec<u8>) -> Vec<Vec<u8>> {

@@ -38,7 +38,7 @@ pub(super) struct Reach {
     /// When each link between voters went down. The lower peer id comes first.
     cut: BTreeMap<(PeerId, PeerId), Time>,
     /// The voters among which `cut` was searched. `None` if a link or a report has changed since.
-    pub(super) searched: Option<BTreeSet<PeerId>>,
+    searched: Option<BTreeSet<PeerId>>,
 }
 
 impl Reach {
@@ -59,6 +59,11 @@ impl Reach {
     /// Notes a handshake. The link is down until the peer reports it too, but that time counts from now.
     pub(super) fn linked(&mut self, me: PeerId, peer: PeerId) {
         self.cut.remove(&(me.min(peer), me.max(peer)));
+        self.invalidate_search();
+    }
+
+    /// Notes that a link or a peer's report has changed, so that cut links are searched again.
+    pub(super) fn invalidate_search(&mut self) {
         self.searched = None;
     }
 
@@ -70,13 +75,21 @@ impl Reach {
 
     /// Asserts the invariants that hold between events.
     pub(super) fn check(&self, now: Time, me: PeerId) {
-        assert!(!self.told.contains(&me), "a server is said to be linked with itself");
-        assert!(self.told.len() <= VOTERS_LEN_MAX, "more servers are reached than can be told");
+        assert!(!self.told.contains(&me), "the server reports a link with itself");
+        assert!(
+            self.told.len() <= VOTERS_LEN_MAX,
+            "the server reports {} links, above the limit of {VOTERS_LEN_MAX}",
+            self.told.len()
+        );
         assert!(
             self.outreached_since.is_none_or(|since| since <= now),
-            "another server will reach more voters"
+            "the leadership transfer timer starts at {:?}, after the current time {now:?}",
+            self.outreached_since
         );
-        assert!(self.cut.keys().all(|(low, high)| low < high), "a cut link is known by another name");
+        assert!(
+            self.cut.keys().all(|(low, high)| low < high),
+            "a cut link is not stored with the lower peer id first"
+        );
     }
 }
 
@@ -156,8 +169,15 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
 
     pub(super) fn check_state_of_reach(&self, node: &Node<W, C>, state: &consensus::State, now: Time) {
         let (Reach { told, outreached_since, cut, searched }, voters) = (&self.reach, state.members.peers());
-        assert!(told.iter().eq(self.servers.keys().take(VOTERS_LEN_MAX)), "the peers know of other links");
-        assert_eq!(searched.as_ref(), Some(&voters), "cut links were searched among other voters");
+        assert!(
+            told.iter().eq(self.servers.keys().take(VOTERS_LEN_MAX)),
+            "the links reported to peers differ from the linked servers"
+        );
+        assert_eq!(
+            searched.as_ref(),
+            Some(&voters),
+            "the last search for cut links did not cover the current voters"
+        );
 
         let links = |peer: &PeerId| {
             (*peer == self.me.peer).then_some(told).or(self.servers.get(peer).map(|it| &it.reach))
@@ -171,23 +191,33 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
                 }
             }
         }
-        assert!(cut.keys().eq(&down), "the cut links do not follow from the reports");
+        assert!(
+            cut.keys().eq(&down),
+            "the cut links differ from the {} that follow from the reports",
+            down.len()
+        );
         let shown = self.reach.cut(now);
         for (link, since) in cut {
             let (is_shown, age) = (shown.contains(link), now.since(*since));
             assert!(
                 !is_shown || age > IDLE_TIMEOUT,
-                "a link counts as cut before a dead peer's would time out"
+                "link {link:?} counts as cut after {age:?}, within the idle timeout"
             );
-            assert!(is_shown || age < IDLE_TIMEOUT * 2, "a cut link is not shown");
+            assert!(
+                is_shown || age < IDLE_TIMEOUT * 2,
+                "link {link:?} has been down for {age:?}, but is not shown as cut"
+            );
         }
 
         if let Some(since) = *outreached_since {
             assert!(
                 state.role == consensus::Role::Leader && !node.stopping,
-                "a transfer waits for no reason"
+                "a leadership transfer is pending on a server that is stopping or not the leader"
             );
-            assert!(now.since(since) < TRANSFER_AFTER, "a transfer is overdue");
+            assert!(
+                now.since(since) < TRANSFER_AFTER,
+                "the leadership transfer pending since {since:?} is overdue at {now:?}"
+            );
             let reaches_more = |it: &&LinkedServer| {
                 let mut others = voters.iter().filter(|voter| ![self.me.peer, it.id.peer].contains(voter));
                 others.clone().all(|voter| it.reach.contains(voter) || !told.contains(voter))
@@ -199,7 +229,10 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
                     follower.matched.map(|matched| state.committed.unwrap_or(0).saturating_sub(matched));
                 follower.answers(&node.config.tuning) && lag.is_some_and(|lag| lag <= CAUGHT_UP_LAG)
             };
-            assert!(self.servers.values().filter(reaches_more).any(can_lead), "no server would lead better");
+            assert!(
+                self.servers.values().filter(reaches_more).any(can_lead),
+                "a leadership transfer is pending, but no better connected server can lead"
+            );
         }
     }
 }
@@ -230,18 +263,17 @@ mod tests {
             PeerId(peer)
         });
         let cut = BTreeMap::from([((peer(2), peer(1)), Time(0))]);
+        let too_many =
+            format!("the server reports {} links, above the limit of {VOTERS_LEN_MAX}", VOTERS_LEN_MAX + 1);
         for (reach, sentence) in [
             (Reach::default(), ""),
-            (
-                Reach { told: [peer(1)].into(), ..Reach::default() },
-                "a server is said to be linked with itself",
-            ),
-            (Reach { told: many.collect(), ..Reach::default() }, "more servers are reached than can be told"),
+            (Reach { told: [peer(1)].into(), ..Reach::default() }, "the server reports a link with itself"),
+            (Reach { told: many.collect(), ..Reach::default() }, &too_many),
             (
                 Reach { outreached_since: Some(Time(2)), ..Reach::default() },
-                "another server will reach more voters",
+                "the leadership transfer timer starts at Some(Time(2)), after the current time Time(1)",
             ),
-            (Reach { cut, ..Reach::default() }, "a cut link is known by another name"),
+            (Reach { cut, ..Reach::default() }, "a cut link is not stored with the lower peer id first"),
         ] {
             assert_eq!(broken(|| reach.check(Time(1), peer(1))), sentence);
         }

@@ -99,7 +99,7 @@ impl Former {
         };
         let founders: BTreeSet<RaftId> =
             self.voters.iter().map(|id| RaftId { peer: id.peer, store: StoreId(store(id)) }).collect();
-        assert_eq!(founders.len(), self.voters.len(), "two of the former voters have one name");
+        assert_eq!(founders.len(), self.voters.len(), "two former voters map to the same Raft id");
         founders
     }
 

@@ -46,7 +46,7 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         assert_eq!(
             BTreeSet::from_iter(pinged),
             listed.collect(),
-            "the pings do not go to the listed aggregators"
+            "the pinged peers differ from the linked, listed aggregators"
         );
     }
 

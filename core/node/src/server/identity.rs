@@ -280,7 +280,11 @@ fn settle_on(
         disk.write(founding::FILE, &former.text())?;
     }
     let taken = |former: &Former| former.taken || former.store_of(&me) != Some(store);
-    assert!(former.as_ref().is_none_or(taken), "a place would be taken twice");
+    assert!(
+        former.as_ref().is_none_or(taken),
+        "the founder's store id {} is not marked as taken, so it could be used twice",
+        store.0
+    );
     Ok(Settled { store, former, moved, taken_back, is_still_forced })
 }
 

@@ -22,35 +22,42 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         // These are given again after a restart within the process.
         assert!(
             self.orders.refused.iter().flatten().eq(server.unwanted()),
-            "the machine refuses other clients"
+            "the clients that the state machine refuses differ from the operator's list"
         );
         let unlisted = self.orders.approved.filter(|it| !self.part.standbys.contains(it));
         assert_eq!(
             server.appointed(),
             unlisted.or(self.part.aggregator),
-            "the machine approves another aggregator"
+            "the state machine approves a different aggregator than the operator named"
         );
 
         let (founders, wanted) = (self.founding.voters.len(), usize::try_from(self.part.first_voters));
         let is_lowered = wanted != Ok(self.first_voters);
-        assert!(founders > 0 || !is_lowered, "the first round of a new committee waits for too few voters");
+        assert!(
+            founders > 0 || !is_lowered,
+            "the first round of a new committee waits for {} voters instead of {}",
+            self.first_voters,
+            self.part.first_voters
+        );
         assert!(
             founders < 2 || self.first_voters <= founders / 2 + 1,
-            "a majority of the founders is not enough"
+            "the first round waits for {} voters, more than a majority of {founders} founders",
+            self.first_voters
         );
         assert!(
             self.founders_seen.keys().all(|id| self.founding.voters.contains(id)),
-            "a stranger counts as a founder"
+            "a server that is not a founder is counted as one"
         );
 
         assert!(
             self.part.allowed.is_some() || self.unlisted.is_empty(),
-            "a voter is unlisted without a list"
+            "{} voters count as unlisted although there is no allow-list",
+            self.unlisted.len()
         );
         let shown = OTHER_LOG_SHOWN.saturating_add(node.config.announce_interval);
         assert!(
             self.other_log.is_none_or(|(.., at)| now.since(at) <= shown),
-            "another log is shown for too long"
+            "a peer's different log is shown for longer than {shown:?}"
         );
     }
 
@@ -60,12 +67,15 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         let linked = BTreeSet::from_iter(node.links.peers(Role::Server).filter_map(id));
         assert!(
             self.servers.values().map(|it| &it.id).eq(&linked),
-            "the linked servers differ from the links"
+            "the tracked servers differ from the linked servers"
         );
-        assert!(lock(&self.routes.0).keys().eq(&linked), "the routes of consensus differ from the links");
+        assert!(
+            lock(&self.routes.0).keys().eq(&linked),
+            "the consensus routes differ from the linked servers"
+        );
         assert!(
             self.told_voters.keys().eq(&self.raft.voters().1),
-            "the linked servers were told other voters"
+            "the voters reported to linked servers differ from the current voters"
         );
 
         let state = self.raft.state();
@@ -120,7 +130,7 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         now: Time,
     ) {
         let (voters, learners) = (&state.members.voters, &state.members.learners);
-        assert!(!state.members.joint, "a joint configuration is not completed");
+        assert!(!state.members.joint, "an idle leader has not completed a joint configuration");
         let is_seen = |id| self.founders_seen.get(id).is_some_and(|at| *at >= now);
         assert!(
             self.founding.voters.intersection(linked).all(is_seen),
@@ -142,16 +152,22 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         let has_vote = |id: &RaftId| voters.iter().any(|voter| voter.peer == id.peer);
         let is_wanted = |id: &RaftId| !has_left(id) && (self.is_listed(&id.peer) || has_vote(id));
         for voter in voters.difference(linked).filter(|id| **id != self.me) {
-            assert!(!has_left(voter), "a server that has left keeps its vote");
+            assert!(!has_left(voter), "voter {voter} has left, but keeps its vote");
         }
         for id in linked.difference(voters).filter(|id| is_wanted(id)) {
-            assert!(learners.contains(id), "a linked server is not sent the log");
+            assert!(learners.contains(id), "linked server {id} is neither a voter nor a learner");
             let lag = matched(id).map(|matched| state.committed.unwrap_or(0).saturating_sub(matched));
-            assert!(lag.is_none_or(|lag| lag > CAUGHT_UP_LAG), "a learner that has caught up gets no vote");
+            assert!(
+                lag.is_none_or(|lag| lag > CAUGHT_UP_LAG),
+                "learner {id} has caught up (lag {lag:?}), but is not promoted"
+            );
         }
         for learner in learners {
             let is_replaced = self.servers.get(&learner.peer).is_some_and(|it| it.id != *learner);
-            assert!(is_wanted(learner) && !is_replaced, "a needless learner is kept");
+            assert!(
+                is_wanted(learner) && !is_replaced,
+                "learner {learner} is kept although it has left, is unlisted or was replaced"
+            );
         }
     }
 }

@@ -32,8 +32,16 @@ impl LeaderContact {
     }
 
     pub(super) fn check_state(&self, led_since: Time, has_leader: bool) {
-        assert!(led_since <= self.since && self.since <= self.last, "the contact is with an earlier leader");
-        assert!(has_leader || self.last == self.since, "a leader was heard although none is known");
+        assert!(
+            led_since <= self.since && self.since <= self.last,
+            "the leader contact from {:?} to {:?} is out of order with the election at {led_since:?}",
+            self.since,
+            self.last
+        );
+        assert!(
+            has_leader || self.last == self.since,
+            "contact with a leader is recorded although no leader is known"
+        );
     }
 
     pub(super) fn is_lost(&self, now: Time) -> bool {

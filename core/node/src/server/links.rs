@@ -235,7 +235,7 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for ServerDriver<W, C> {
         if let Some(LinkedServer { id, .. }) = self.servers.remove(&gone.peer) {
             lock(&self.routes.0).remove(&id);
             self.raft.parted(id);
-            self.reach.searched = None;
+            self.reach.invalidate_search();
             self.update_trusted(node);
             // If this waited for a timer that is late, the others would take a dead voter for a cut link.
             if self.told_voters.keys().any(|voter| voter.peer == id.peer) {

@@ -35,8 +35,10 @@ const CHANGE_POLL: Duration = Duration::from_millis(25);
 /// After this many checks, it reviews the membership even if a member lags.
 const CHANGE_POLLS_MAX: u32 = 12;
 
-const _: () =
-    assert!(HOUSEKEEPING.as_millis() < CONTACT_TIMEOUT.as_millis(), "the timeout is checked in time");
+const _: () = assert!(
+    HOUSEKEEPING.as_millis() < CONTACT_TIMEOUT.as_millis(),
+    "HOUSEKEEPING is not shorter than CONTACT_TIMEOUT"
+);
 
 /// Tracks Raft messages from servers that this one does not know as members.
 #[derive(Debug, Default)]
@@ -217,30 +219,48 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
     }
 
     pub(super) fn check_state_of_leader(&self, node: &Node<W, C>, state: &State, now: Time) {
-        assert_eq!(lock(&self.member).server.leader(), self.leader, "the machine knows another leader");
+        assert_eq!(
+            lock(&self.member).server.leader(),
+            self.leader,
+            "the state machine and the driver disagree on the leader"
+        );
         let is_in_contact = if state.role == consensus::Role::Leader {
             state.quorum_acked.is_none_or(|ago| ago <= CONTACT_TIMEOUT)
         } else {
             self.servers.values().any(|it| Some(it.id) == state.leader)
         };
         let elected = state.leader.map(|leader| leader.peer);
-        assert_eq!(self.leader, elected.filter(|_| is_in_contact), "the leader is not the one in contact");
-        assert!(self.leader.is_none() || node.started <= self.led_since, "the election has no time");
+        assert_eq!(
+            self.leader,
+            elected.filter(|_| is_in_contact),
+            "the known leader is not the elected leader that is in contact"
+        );
+        assert!(
+            self.leader.is_none() || node.started <= self.led_since,
+            "the leader's election time {:?} is before the node's start",
+            self.led_since
+        );
         self.leader_contact.check_state(self.led_since, self.leader.is_some());
 
         let is_current = elected.is_some() && state.applied.is_some() && state.applied >= state.committed;
         assert!(self.restored || !is_current, "the restored state was not logged");
-        assert!(!self.restored || state.applied.is_some(), "a state was logged before there was one");
+        assert!(
+            !self.restored || state.applied.is_some(),
+            "a restored state was logged before any entry was applied"
+        );
 
         let Strangers { last_seen, warned } = self.strangers;
         let has_waited = now.since(node.started) >= CONTACT_TIMEOUT;
         assert!(
             self.leader.is_none() || last_seen.is_none(),
-            "strangers are remembered under a known leader"
+            "servers outside the log are still tracked although a leader is known"
         );
-        assert!(!warned || (has_waited && last_seen.is_some()), "the warning about strangers has no cause");
+        assert!(
+            !warned || (has_waited && last_seen.is_some()),
+            "the warning about servers outside the log has no cause"
+        );
         let is_recent = last_seen.is_some_and(|at| now.since(at) < CONTACT_TIMEOUT);
-        assert!(warned || !has_waited || !is_recent, "the warning about strangers is missing");
+        assert!(warned || !has_waited || !is_recent, "the warning about servers outside the log is missing");
     }
 
     /// Updates the leader that the machine knows, and warns if there is none while unknown servers claim membership.
@@ -322,7 +342,11 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
             return;
         }
         if let Some(change) = change {
-            assert_ne!(change, Change::RemoveVoter(membership.leader), "a leader would take its own vote");
+            assert_ne!(
+                change,
+                Change::RemoveVoter(membership.leader),
+                "the leader would remove itself from the voters"
+            );
             node.host.observe(Event::MembershipChange(change));
         }
         self.changing = true;

@@ -48,7 +48,7 @@ pub(super) async fn start<W: Observer, C: Checks>(
 ) -> Result<(Node<W, C>, ServerDriver<W, C>), Exit> {
     let startup = Startup::new(host, config, bootstrap.to_vec()).await;
     let (NodeHost { world, checks }, me) = (host, startup.own.peer);
-    let committee = config.group().expect("servers have a committee secret");
+    let committee = config.group().expect("the server's configuration has no committee secret");
     let is_forced = part.new_log && yields == 0;
     // A log that needs no second server may have records although none has joined it.
     let undoable = part.first_voters > 1;

@@ -84,7 +84,7 @@ impl<H: Host> Member<H> {
 
     /// Records the last log index at startup.
     pub(super) fn opened(&mut self, last_log: u64) {
-        assert_eq!(self.started_at, None, "a disk is opened once");
+        assert_eq!(self.started_at, None, "the log was opened twice");
         self.started_at = Some(last_log);
         self.report_floor();
         self.report_state();
@@ -157,33 +157,46 @@ impl<H: Host> Member<H> {
             self.is_notified = true;
             self.mailbox.send(ServerEvent::Effects);
         }
-        assert!(self.is_notified || self.effects.is_empty(), "nobody will carry out what waits");
+        assert!(
+            self.is_notified || self.effects.is_empty(),
+            "{} effects are queued, but the event loop was not notified",
+            self.effects.len()
+        );
     }
 
     pub(super) fn check_state(&self, now: Time, is_stopping: bool) {
         self.server.check_state(now);
-        assert!(self.outbox.is_empty(), "an effect is left in the outbox");
+        assert!(self.outbox.is_empty(), "effects remain in the outbox after an event");
         assert_eq!(
             self.is_notified,
             !self.effects.is_empty(),
-            "the next effect would not wake the event loop"
+            "the event loop's notification does not match the {} queued effects",
+            self.effects.len()
         );
-        assert!(self.started_at.is_some(), "the end of the log at the start is unknown");
+        assert!(self.started_at.is_some(), "the last log index at startup was not recorded");
         assert!(!self.barred || is_stopping, "a retired server keeps running");
         assert!(
             self.coded.iter().all(|header| header.params.code().is_some()),
-            "a plain round would be decoded"
+            "a round with the slot layout is queued for decoding"
         );
         if self.server.checks().enforce(Check::GaugesFollow) {
             let (committee, holds) = (self.server.committee(), self.reported.as_ref());
-            let holds = holds.expect("the state is reported when the log is opened");
+            let holds = holds.expect("the committee's state was not reported when the log was opened");
             let servers = committee.servers().values().filter(|entry| entry.takes_part()).count();
-            assert_eq!(usize::try_from(holds.servers), Ok(servers), "the reported servers are outdated");
-            assert_eq!(holds.clients, committee.clients().len(), "the reported clients are outdated");
+            assert_eq!(
+                usize::try_from(holds.servers),
+                Ok(servers),
+                "the reported number of servers is outdated"
+            );
+            assert_eq!(
+                holds.clients,
+                committee.clients().len(),
+                "the reported number of clients is outdated"
+            );
             let is_reported = |open: &Header| open.servers.iter().map(|it| &it.peer).eq(&holds.roster);
             assert!(
                 committee.open().is_none_or(|open| is_reported(&open.header)),
-                "another roster is reported"
+                "the reported roster differs from that of the open round"
             );
             let has_roster = committee.records().back().is_some_and(|kept| !kept.record.servers.is_empty());
             assert!(!has_roster || !holds.roster.is_empty(), "no roster is reported between rounds");
@@ -245,7 +258,12 @@ impl<H: Host> Member<H> {
 
 impl<H: Host> Machine for Member<H> {
     fn apply(&mut self, index: u64, term: u64, command: &[u8]) {
-        assert!((self.term, self.index) < (term, index), "the log goes back");
+        assert!(
+            (self.term, self.index) < (term, index),
+            "log entry {index} of term {term} is not after the applied entry {} of term {}",
+            self.index,
+            self.term
+        );
         (self.index, self.term) = (index, term);
         let open = self.server.committee().open().map(|open| &open.header);
         self.params = open.map_or(self.params, |header| header.params);

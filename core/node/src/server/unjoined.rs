@@ -64,10 +64,17 @@ impl Founding {
     pub(super) fn check(&self, now: Time, me: RaftId) {
         assert!(
             self.voters.is_empty() || self.voters.contains(&me),
-            "a server founds a log in which it has no vote"
+            "server {me} founds a log in which it is not a voter"
         );
-        assert!(self.since <= now, "a server will have no log from a later moment on");
-        assert!(self.warned.is_none() || self.next.is_some(), "the operator waits for a log that is there");
+        assert!(
+            self.since <= now,
+            "the wait for a log starts at {:?}, after the current time {now:?}",
+            self.since
+        );
+        assert!(
+            self.warned.is_none() || self.next.is_some(),
+            "the warning about a missing log remains although the server is not waiting for one"
+        );
     }
 }
 
@@ -110,18 +117,32 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
     pub(super) fn check_state_of_founding(&self, node: &Node<W, C>, state: &State, now: Time) {
         let Founding { voters: founders, since, next, warned, .. } = &self.founding;
         let waits = self.told_voters.is_empty() && !node.stopping;
-        assert_eq!(next.is_some(), waits, "the step of founding does not match the log");
+        assert_eq!(
+            next.is_some(),
+            waits,
+            "the founding step does not match whether the server waits for a log"
+        );
         let Some(next) = next else { return };
         let follows = matches!(next, Step::Follow(_) | Step::MajorityLost(_));
-        assert_eq!(self.holds_vote(), !founders.is_empty() && !follows, "only a founder withholds its vote");
+        assert_eq!(
+            self.holds_vote(),
+            !founders.is_empty() && !follows,
+            "whether the server withholds its vote does not match founding step {next:?}"
+        );
         let is_shown = now.since(*since) >= PATIENCE && *next != Step::Found;
         assert_eq!(
             self.founding.awaits(now).is_some(),
             is_shown,
-            "the status hides the wait, or shows it early"
+            "the status hides the wait for a log, or shows it early"
         );
-        assert!(!is_shown || *warned == Some(mem::discriminant(next)), "the operator was not warned");
-        assert!(warned.is_none() || now.since(*since) >= PATIENCE, "the operator was warned early");
+        assert!(
+            !is_shown || *warned == Some(mem::discriminant(next)),
+            "the operator was not warned about founding step {next:?}"
+        );
+        assert!(
+            warned.is_none() || now.since(*since) >= PATIENCE,
+            "the operator was warned about a missing log before {PATIENCE:?} had passed"
+        );
 
         let store_of = |peer: &PeerId| {
             self.servers.get(peer).map(|it| it.id).or((*peer == self.me.peer).then_some(self.me))
@@ -132,18 +153,23 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
                 || reported(peer).is_some_and(|voters| voters != founders)
         };
         if let Step::Follow(peer) | Step::MajorityLost(peer) = next {
-            assert!(has_log(peer), "the server waits for a log that its peer does not have");
+            assert!(has_log(peer), "the server waits for the log of {peer}, which has none");
             let voters = reported(peer).into_iter().flatten();
             let lost = voters.clone().filter(|id| store_of(&id.peer).is_some_and(|it| it != **id)).count();
             let is_hopeless = lost > 0 && 2 * lost >= voters.count();
-            assert_eq!(matches!(next, Step::MajorityLost(_)), is_hopeless, "the lost disks are miscounted");
+            assert_eq!(
+                matches!(next, Step::MajorityLost(_)),
+                is_hopeless,
+                "founding step {next:?} does not match the {lost} voters that lost their stores"
+            );
             return;
         }
-        assert!(!self.servers.keys().any(has_log), "the log of a linked server is ignored");
+        assert!(!self.servers.keys().any(has_log), "the server ignores the log of a linked server");
         assert_eq!(
             matches!(next, Step::Ask),
             founders.is_empty(),
-            "exactly the founders proceed without an operator"
+            "founding step {next:?} does not match the {} founders",
+            founders.len()
         );
         let (here, away): (Vec<&RaftId>, Vec<_>) =
             founders.iter().partition(|id| store_of(&id.peer) == Some(**id));
@@ -153,14 +179,25 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
             2 * joined.count() > founders.len()
         };
         let has_majority = 2 * here.len() > founders.len() || here.iter().any(is_hub);
-        assert_eq!(matches!(next, Step::Found | Step::Chose), has_majority, "the founders are miscounted");
+        assert_eq!(
+            matches!(next, Step::Found | Step::Chose),
+            has_majority,
+            "founding step {next:?} does not match the {} of {} founders that are present",
+            here.len(),
+            founders.len()
+        );
         match next {
-            Step::Found => assert!(self.changing && state.term == 0, "the log is not being founded"),
+            Step::Found => assert!(
+                self.changing && state.term == 0,
+                "the server should be founding a log, but is not (term {})",
+                state.term
+            ),
             Step::Chose => assert!(state.term > 0, "the server waits for a candidate without having voted"),
             Step::Wait { missing, .. } => {
                 assert!(
                     missing.iter().eq(away.iter().map(|id| &id.peer)),
-                    "other founders are said to be missing"
+                    "the founders reported missing differ from the {} that are absent",
+                    away.len()
                 )
             }
             Step::Follow(_) | Step::MajorityLost(_) | Step::Ask => {}
@@ -206,14 +243,18 @@ mod tests {
         let id = |number| raft(number, 1);
         let voters = |numbers: &[u8]| Founding::new(numbers.iter().copied().map(id).collect(), None, Time(0));
         let warned = Some(mem::discriminant(&Step::Ask));
+        let no_voter = format!("server {} founds a log in which it is not a voter", id(1));
         for (founding, sentence) in [
             (voters(&[1, 2]), ""),
-            (voters(&[2, 3]), "a server founds a log in which it has no vote"),
+            (voters(&[2, 3]), &no_voter),
             (
                 Founding::new(BTreeSet::new(), None, Time(2)),
-                "a server will have no log from a later moment on",
+                "the wait for a log starts at Time(2), after the current time Time(1)",
             ),
-            (Founding { warned, ..Founding::default() }, "the operator waits for a log that is there"),
+            (
+                Founding { warned, ..Founding::default() },
+                "the warning about a missing log remains although the server is not waiting for one",
+            ),
         ] {
             assert_eq!(broken(|| founding.check(Time(1), id(1))), sentence);
         }

@@ -33,12 +33,16 @@ impl Absences {
     }
 
     pub(super) fn check(&self) {
-        assert_eq!(self.by_client.len(), self.by_time.len(), "both lists of absent clients are one");
+        assert_eq!(
+            self.by_client.len(),
+            self.by_time.len(),
+            "the two indexes of absent clients differ in length"
+        );
     }
 
     pub(super) fn check_state(&self) {
         let agree = self.by_time.iter().all(|(since, client)| self.by_client.get(client) == Some(since));
-        assert!(agree, "the lists of absent clients differ");
+        assert!(agree, "the two indexes of absent clients differ");
     }
 
     #[cfg(test)]

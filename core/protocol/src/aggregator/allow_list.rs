@@ -47,7 +47,10 @@ impl AllowList {
 
     pub(super) fn check_state(&self) {
         let mut clients = self.clean.iter().flat_map(ClientRegistry::iter);
-        assert!(clients.all(|(peer, _)| self.allows(peer)), "an unlisted client is overlooked");
+        assert!(
+            clients.all(|(peer, _)| self.allows(peer)),
+            "a registry that counts as checked contains an unlisted client"
+        );
     }
 }
 

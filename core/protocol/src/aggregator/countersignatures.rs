@@ -53,10 +53,17 @@ impl Forwarder {
     }
 
     pub(super) fn check_state(&self, linked: &BTreeMap<PeerId, Role>) {
-        assert!(self.subscribers.iter().all(|it| linked.contains_key(it)), "an unlinked peer is subscribed");
+        assert!(
+            self.subscribers.iter().all(|it| linked.contains_key(it)),
+            "an unlinked peer is subscribed to countersignatures"
+        );
         for kept in self.kept.values() {
             let topics: BTreeSet<&Topic> = kept.iter().map(|(topic, _)| topic).collect();
-            assert!(topics.len() == kept.len() && kept.len() <= KEPT, "an old countersignature is kept");
+            assert!(
+                topics.len() == kept.len() && kept.len() <= KEPT,
+                "the {} stored countersignatures repeat a topic or exceed the limit of {KEPT}",
+                kept.len()
+            );
         }
     }
 }

@@ -188,7 +188,7 @@ impl<C: Checks> Aggregator<C> {
             Some(_) => return Err(("message", Refused::WrongRole)),
             None => {
                 let link = self.relays.as_mut().and_then(|relays| relays.links.get_mut(&relay));
-                let link = link.expect("the caller has looked");
+                let link = link.expect("a relay's message is handled, but the relay is not linked");
                 match wire::decode(bytes).map_err(malformed)? {
                     Message::RegistryWanted => link.registry = None,
                     Message::RecordsWanted { from } => {
@@ -231,7 +231,7 @@ impl<C: Checks> Aggregator<C> {
     }
 
     fn sum(&mut self, relay: PeerId, sum: Sum, out: &mut Outbox) -> Result<(), Refused> {
-        let relays = self.relays.as_mut().expect("the caller has looked");
+        let relays = self.relays.as_mut().expect("a relay's sum is handled, but no relays are configured");
         let current = self.current.as_mut().filter(|current| current.digest() == sum.header);
         let current = current.ok_or(Refused::WrongHeader)?;
         let is_its_own = |place: u32| relays.paths.has(place, &relay);
@@ -340,19 +340,26 @@ impl<C: Checks> Aggregator<C> {
         for (relay, link) in &relays.links {
             assert!(
                 linked.contains_key(relay) && relays.listed.contains(relay),
-                "an unlinked or unlisted relay is used"
+                "relay {relay} is used although it is unlinked or unlisted"
             );
-            assert!(link.delegation.is_none_or(|it| it.relay == *relay), "a delegation is for another relay");
+            assert!(
+                link.delegation.is_none_or(|it| it.relay == *relay),
+                "relay {relay} holds another relay's delegation"
+            );
         }
         let Some(current) = &self.current else { return };
         assert_eq!(
             relays.live.as_ref().map(|it| &it.header),
             Some(current.header()),
-            "relays get another header"
+            "the header sent to relays is not that of the live round"
         );
         for sum in relays.sums.values() {
             let is_folded = sum.participants.is_subset(current.participants().bitmap());
-            assert!(sum.header == current.digest() && is_folded, "a sum is kept that is not in the fold");
+            assert!(
+                sum.header == current.digest() && is_folded,
+                "a relay's sum is kept, but is not in the fold of round {}",
+                current.header().round
+            );
         }
     }
 }

@@ -18,8 +18,11 @@ impl<C: Checks> Aggregator<C> {
         }
         let with = |role: Role| linked.iter().filter(move |(_, it)| **it == role).map(|(peer, _)| peer);
         let direct = self.clients.iter().filter(|(_, client)| !client.is_relayed).map(|(peer, _)| peer);
-        assert!(direct.eq(with(Role::Client)), "the direct clients are not the linked ones");
-        assert!(self.servers.keys().eq(with(Role::Server)), "the servers are not the linked ones");
+        assert!(direct.eq(with(Role::Client)), "the direct clients differ from the linked clients");
+        assert!(
+            self.servers.keys().eq(with(Role::Server)),
+            "the tracked servers differ from the linked servers"
+        );
         let are_linked = self.standby.servers.iter().all(|server| self.servers.contains_key(server));
         assert!(are_linked, "an unlinked server's instruction to stand by is kept");
         self.check_state_of_clients();
@@ -37,25 +40,35 @@ impl<C: Checks> Aggregator<C> {
         let waiting: BTreeSet<&PeerId> = self.queue.iter().chain(in_batch).chain(deferred).collect();
         for (peer, client) in &self.clients {
             let has_path = client.relay.map_or(!client.is_relayed, |relay| self.is_relay(&relay));
-            assert!(has_path, "a client is kept although its relay has left it or is gone");
-            assert!(!client.queued || waiting.contains(peer), "a queued client is in no queue or batch");
+            assert!(has_path, "client {peer} is kept although its relay has dropped it or is gone");
+            assert!(
+                !client.queued || waiting.contains(peer),
+                "client {peer} is marked as queued, but is in no queue or batch"
+            );
             let Some(bundle) = &client.bundle else { continue };
             let is_its_own =
                 (bundle.peer, bundle.role, bundle.instance) == (*peer, Role::Client, self.config.instance);
-            assert!(is_its_own, "a client's bundle is for another peer, role or instance");
+            assert!(is_its_own, "the bundle of client {peer} is for another peer, role or instance");
             let is_new =
                 self.registry().is_some_and(|it| it.get(peer).is_none_or(|old| old.epoch < bundle.epoch));
-            assert!(client.queued || !is_new || !self.allow_list.allows(peer), "a new bundle is not queued");
+            assert!(
+                client.queued || !is_new || !self.allow_list.allows(peer),
+                "the new bundle of client {peer} is not queued"
+            );
         }
         for (at, peer) in &self.later {
             let until = self.clients.get(peer).map(|client| client.not_before);
-            assert_eq!(until, Some(*at), "a client is deferred although it has left or has a new bundle");
+            assert_eq!(
+                until,
+                Some(*at),
+                "client {peer} is deferred although it has left or has a new bundle"
+            );
         }
         self.absent.check_state();
         for (_, peer) in self.absent.oldest_first() {
-            assert!(!self.clients.contains_key(peer), "a linked client counts as absent");
+            assert!(!self.clients.contains_key(peer), "linked client {peer} counts as absent");
             let is_registered = self.registry().map_or(self.log.is_some(), |it| it.get(peer).is_some());
-            assert!(is_registered, "a client that is not registered counts as absent");
+            assert!(is_registered, "unregistered client {peer} counts as absent");
         }
     }
 
@@ -64,58 +77,96 @@ impl<C: Checks> Aggregator<C> {
         if let Some(wanted) = self.wanted {
             assert!(
                 self.log.is_some() && !self.is_standby(),
-                "the registry is wanted, but no server would send it"
+                "the registry is requested on standby or without a log"
             );
-            assert!(wanted.due <= next, "the request for the registry is repeated too late");
+            assert!(
+                wanted.due <= next,
+                "the registry request is retried too late: at {:?}, after {next:?}",
+                wanted.due
+            );
         }
         if let Some(batch) = &self.batch {
-            assert!(self.registry().is_some() || self.current.is_some(), "a batch has outlived its registry");
-            assert!(batch.message.is_none() || batch.retry.due <= next, "a batch is repeated too late");
-            assert!(batch.retry.attempts <= BATCH_PATIENCE, "a batch without effect is not given up");
+            assert!(
+                self.registry().is_some() || self.current.is_some(),
+                "a client batch is outstanding without a registry or a live round"
+            );
+            assert!(
+                batch.message.is_none() || batch.retry.due <= next,
+                "the client batch is retried too late: at {:?}, after {next:?}",
+                batch.retry.due
+            );
+            assert!(
+                batch.retry.attempts <= BATCH_PATIENCE,
+                "a client batch was sent {} times, above the limit of {BATCH_PATIENCE}",
+                batch.retry.attempts
+            );
             let register: BTreeSet<&PeerId> = batch.register.iter().collect();
-            assert_eq!(register.len(), batch.register.len(), "a batch has a client twice");
+            assert_eq!(register.len(), batch.register.len(), "a client batch lists a client twice");
             assert!(
                 batch.barred.keys().all(|it| register.contains(it)),
                 "a barred client is not in the batch"
             );
         } else if self.registry().is_some() {
             let is_paused = self.pause_ends().is_some();
-            assert!(is_paused || self.queue.is_empty(), "clients are queued, but no batch is made");
+            assert!(
+                is_paused || self.queue.is_empty(),
+                "{} clients are queued for registration, but there is no batch",
+                self.queue.len()
+            );
         }
     }
 
     fn check_state_of_log(&self) {
         let (oldest, newest) = (self.headers.front(), self.headers.back());
-        assert!(self.log.is_some() || newest.is_none(), "headers are kept without a log");
-        assert!(self.headers.iter().is_sorted_by(|one, next| one.round < next.round), "rounds do not rise");
+        assert!(
+            self.log.is_some() || newest.is_none(),
+            "{} headers are kept without a log",
+            self.headers.len()
+        );
+        assert!(
+            self.headers.iter().is_sorted_by(|one, next| one.round < next.round),
+            "the stored headers are not in increasing round order"
+        );
         self.belief.check_state(self.servers.keys(), newest.map(|known| (known.round, &known.roster[..])));
         for known in &self.headers {
             for (server, it) in &known.disclaimers {
                 let fits = (Some(it.log), it.round, it.header) == (self.log, known.round, known.digest);
                 assert!(
                     fits && it.server == *server && known.roster.contains(server),
-                    "a disclaimer is misfiled"
+                    "the signed abort of {server} is stored under the wrong server or header in round {}",
+                    known.round
                 );
             }
         }
         let mut logs = BTreeSet::new();
         for (log, round) in &self.rounds {
-            assert!(logs.insert(log), "an earlier log is remembered twice");
+            assert!(logs.insert(log), "earlier log {log} is remembered twice");
             assert!(
                 Some(*log) != self.log || oldest.is_none_or(|it| it.round > *round),
-                "a header is replayed"
+                "a header of log {log} was accepted again, at or before round {round}"
             );
         }
         for (server, it) in &self.farewells {
             let is_farewell =
                 (Some(it.log), it.server, it.standing) == (self.log, *server, AnnouncedState::Leaving);
-            assert!(is_farewell, "an announcement is kept that is not a farewell to this log");
+            assert!(
+                is_farewell,
+                "the stored announcement of {server} is not its retirement notice for this log"
+            );
         }
         let Some(current) = &self.current else { return };
         let header = current.header();
-        assert_eq!(header.aggregator, self.config.me, "another aggregator's round is folded");
+        assert_eq!(
+            header.aggregator, self.config.me,
+            "round {} is folded although its header names another aggregator",
+            header.round
+        );
         let is_known = self.replicas.pinned(header.clients).is_some();
-        assert!(current.is_pinned() || !is_known, "the round waits for a registry that is known");
+        assert!(
+            current.is_pinned() || !is_known,
+            "round {} waits for a registry that is already known",
+            header.round
+        );
         current.check_state(self.config.params);
         if let Some(waiting) = current.waiting().filter(|it| it.missing.is_none() && header.repeat.is_none())
         {

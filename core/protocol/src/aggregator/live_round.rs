@@ -333,8 +333,17 @@ impl LiveRound {
             && let Stage::Folding(fold) = &mut self.stage
         {
             let participants = self.participants.bitmap().clone();
-            assert!(index(participants.count_ones()) == count, "for every participant the evidence is kept");
-            assert!(participants.is_disjoint(&self.refused), "no refused client is folded");
+            assert!(
+                index(participants.count_ones()) == count,
+                "round {} has {} participants, but evidence for {count}",
+                self.header.round,
+                participants.count_ones()
+            );
+            assert!(
+                participants.is_disjoint(&self.refused),
+                "a refused client is folded in round {}",
+                self.header.round
+            );
             let body = core::mem::replace(fold, Fold::new(0)).into_body();
             self.stage = Stage::Signing;
             self.lacked = self.told.take();
@@ -425,29 +434,45 @@ impl LiveRound {
     }
 
     pub(crate) fn check(&self) {
-        assert!(self.participants.count() <= self.eligible, "no more take part than may");
+        assert!(
+            self.participants.count() <= self.eligible,
+            "round {} has {} participants, but only {} eligible clients",
+            self.header.round,
+            self.participants.count(),
+            self.eligible
+        );
     }
 
     pub(crate) fn check_state(&self, params: RoundParams) {
         let (header, folded) = (&self.header, self.participants.bitmap());
-        assert_eq!(header.params, params, "a round with other parameters is folded");
+        assert_eq!(header.params, params, "round {} is folded with different round parameters", header.round);
         self.participants.check_state();
-        assert!(folded.is_disjoint(&self.refused), "a refused client is folded");
+        assert!(folded.is_disjoint(&self.refused), "a refused client is folded in round {}", header.round);
         if header.repeat.is_none() {
             let admitted = header.clients.count.saturating_sub(self.refused.count_ones());
-            assert_eq!(self.eligible, index(admitted), "the eligible clients are miscounted");
+            assert_eq!(
+                self.eligible,
+                index(admitted),
+                "the eligible clients of round {} are miscounted",
+                header.round
+            );
         }
         if let Some(clients) = self.clients.as_ref().filter(|clients| !clients.is_empty()) {
             assert_eq!(
                 clients.set().root,
                 header.clients.root,
-                "the round has another registry than its header"
+                "the registry of round {} differs from the one in its header",
+                header.round
             );
         }
         for client in &self.left_out {
             let is_eligible =
                 self.place_of(client).is_some_and(|it| !self.refused.get(it) && !folded.get(it));
-            assert!(is_eligible, "a client is left out that is not awaited anyway");
+            assert!(
+                is_eligible,
+                "client {client} is left out of round {}, but is unregistered, refused or already folded",
+                header.round
+            );
         }
     }
 

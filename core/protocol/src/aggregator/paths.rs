@@ -50,10 +50,13 @@ impl Paths {
     pub(super) fn check_state(&self, checks: &impl Checks) {
         let mut union = Bitmap::new(self.assigned.len());
         for clients in self.by_path.values() {
-            assert!(union.is_disjoint(clients) || !checks.enforce(Check::OnePath), "a client has two paths");
+            assert!(
+                union.is_disjoint(clients) || !checks.enforce(Check::OnePath),
+                "a client is assigned to two paths"
+            );
             union.union_with(clients);
         }
-        assert_eq!(union, self.assigned, "the assigned clients are not those that have a path");
+        assert_eq!(union, self.assigned, "the assigned clients differ from those that have a path");
     }
 }
 

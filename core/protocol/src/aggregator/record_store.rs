@@ -136,21 +136,38 @@ impl RecordStore {
     }
 
     pub(crate) fn check(&self) {
-        assert!(self.records.len() <= RECORDS_KEPT, "old records are forgotten");
+        assert!(
+            self.records.len() <= RECORDS_KEPT,
+            "{} records are kept, above the limit of {RECORDS_KEPT}",
+            self.records.len()
+        );
     }
 
     pub(crate) fn check_state(&self, log: Option<LogId>, now: Time, resend: Duration) {
         for (round, Kept { signed, forwarded, confirmed }) in &self.records {
-            assert_eq!((Some(signed.record.log), signed.record.round), (log, *round), "a record is misfiled");
-            assert!(signed.provisional(), "a record is kept without a majority of signatures");
+            assert_eq!(
+                (Some(signed.record.log), signed.record.round),
+                (log, *round),
+                "a record is stored under the wrong log or round"
+            );
+            assert!(
+                signed.provisional(),
+                "the record of round {round} is kept without a majority of signatures"
+            );
             assert!(
                 *forwarded && *confirmed == signed.confirmed(),
-                "a record or its signatures are held back"
+                "the record of round {round} or its signatures were not forwarded"
             );
         }
         if let Some((round, retry)) = self.missing {
-            assert!(round.0 > 0 && !self.is_confirmed(round), "a record is requested that is not missing");
-            assert!(retry.due <= now.after(resend), "the request for a record is repeated too late");
+            assert!(
+                round.0 > 0 && !self.is_confirmed(round),
+                "the record of round {round} is requested although it is not missing"
+            );
+            assert!(
+                retry.due <= now.after(resend),
+                "the request for the record of round {round} is retried too late"
+            );
         }
     }
 

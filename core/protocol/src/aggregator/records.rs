@@ -70,7 +70,10 @@ impl<C: Checks> Aggregator<C> {
 
     /// Answers a client's request for records, at most once per resend interval.
     pub(super) fn records_wanted(&mut self, from: PeerId, round: Round, out: &mut Outbox) {
-        let client = self.clients.get_mut(&from).expect("the caller has looked");
+        let client = self
+            .clients
+            .get_mut(&from)
+            .expect("a client's request for records is handled, but the client is unknown");
         if client.served.is_some_and(|at| self.now < at.after(self.config.resend)) {
             return;
         }

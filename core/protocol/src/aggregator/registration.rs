@@ -26,7 +26,8 @@ impl<C: Checks> Aggregator<C> {
         self.notify_if_unlisted(from, out);
         let refused = |reason| Err(("bundle", reason));
         let registered = self.replicas.newest().and_then(|registry| registry.get(&from));
-        let client = self.clients.get_mut(&from).expect("the caller has looked");
+        let client =
+            self.clients.get_mut(&from).expect("a client's bundle is handled, but the client is unknown");
         let (mut known, relay) = (client.bundle.as_deref().map(Verified::deref), client.via());
         let lately = client.shown.is_some_and(|at| self.now < at.after(self.config.resend));
         let is_awaited = self.current.as_ref().is_some_and(|current| current.awaits(&from));

@@ -104,19 +104,35 @@ impl Replicas {
     }
 
     pub(super) fn check(&self) {
-        assert!(self.versions.len() <= REPLICAS_KEPT, "old versions are forgotten");
+        assert!(
+            self.versions.len() <= REPLICAS_KEPT,
+            "{} registry versions are kept, above the limit of {REPLICAS_KEPT}",
+            self.versions.len()
+        );
         let versions = self.versions.iter().map(|replica| replica.registry.version());
         let rising = versions.is_sorted_by(|one, next| one < next);
-        assert!(rising, "versions of the registry rise");
+        assert!(rising, "the stored registry versions are not in increasing order");
     }
 
     /// The newest header, which is not a repeat, has pinned these clients and arrived at `since`.
     pub(super) fn check_state(&self, pinned: ClientSet, since: Time) {
         for Replica { registry, from, settled } in &self.versions {
-            assert!(*settled || self.changed_at >= since, "a version was not compared with the header");
-            assert!(*settled || !from.is_empty(), "the sources of an unconfirmed version are unknown");
+            assert!(
+                *settled || self.changed_at >= since,
+                "registry {:?} was not compared with the header",
+                registry.version()
+            );
+            assert!(
+                *settled || !from.is_empty(),
+                "unconfirmed registry {:?} has no recorded source",
+                registry.version()
+            );
             if *settled && registry.version() == pinned.version {
-                assert!(registry.set() == pinned && from.is_empty(), "a header had no effect on its version");
+                assert!(
+                    registry.set() == pinned && from.is_empty(),
+                    "confirmed registry {:?} differs from the header or still lists its sources",
+                    pinned.version
+                );
             }
         }
     }

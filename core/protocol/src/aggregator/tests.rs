@@ -55,46 +55,50 @@ fn every_flaw_of_an_aggregator_is_noticed() {
         Some(Batch { counter: Counter(counter), register, expire: vec![], barred, message: None, retry })
     }
     let changes: [Change; 17] = [
-        ("each bundle has a later epoch than the one before", |it, _| {
+        ("is not later than the current bundle's", |it, _| {
             it.bundle.request(Epoch(1), false, &mut Outbox::new())
         }),
-        ("old logs are forgotten", |it, _| it.rounds.extend([(LOG, Round(1)); LOGS_KEPT + 1])),
-        ("both lists of absent clients are one", |it, _| it.absent.corrupt_index()),
-        ("old records are forgotten", |it, committee| {
+        ("earlier logs are kept, above the limit", |it, _| {
+            it.rounds.extend([(LOG, Round(1)); LOGS_KEPT + 1])
+        }),
+        ("the two indexes of absent clients differ in length", |it, _| it.absent.corrupt_index()),
+        ("records are kept, above the limit", |it, committee| {
             committee.go(Step::Finalized);
             it.records.overfill(committee.machine.records().back().unwrap().clone());
         }),
-        ("old headers are forgotten", |it, _| {
+        ("headers are kept, above the limit", |it, _| {
             let known = it.headers.back().unwrap().clone();
             it.headers.extend(core::iter::repeat_n(known, HEADERS_KEPT));
         }),
-        ("old farewells are forgotten", |it, committee| {
+        ("retirement notices are kept, above the limit", |it, committee| {
             let said = committee.cast.servers[1].announce(9, AnnouncedState::Leaving);
             let said = said.verified(&Strict).unwrap().cloned();
             it.farewells.extend((0..100).map(|number| (PeerId([number; 32]), said)));
         }),
-        ("old versions are forgotten", |it, _| it.replicas.repeat_newest(REPLICAS_KEPT)),
-        ("versions of the registry rise", |it, _| it.replicas.repeat_newest(1)),
-        ("a registry is that of a log", |it, _| it.log = None),
-        ("the records are those of the log", |it, committee| {
+        ("registry versions are kept, above the limit", |it, _| it.replicas.repeat_newest(REPLICAS_KEPT)),
+        ("the stored registry versions are not in increasing order", |it, _| it.replicas.repeat_newest(1)),
+        ("the aggregator has a client registry, but no log", |it, _| it.log = None),
+        ("the newest record is not from the current log", |it, committee| {
             committee.go(Step::Finalized);
             let mut signed = committee.machine.records().back().unwrap().clone();
             Arc::make_mut(&mut signed.record).log = OTHER_LOG;
             it.records.insert(signed);
         }),
-        ("a batch has room for somebody", |it, _| it.batch_len = 0),
-        ("a batch changes something, and not too much", |it, _| it.batch = batch(vec![], 9)),
-        ("the outstanding batch is not in the registry", |it, _| it.batch = batch(vec![it.config.me], 1)),
-        ("the live round is one of the log", |it, _| {
+        ("the client batch size", |it, _| it.batch_len = 0),
+        ("changes, outside 1 to", |it, _| it.batch = batch(vec![], 9)),
+        ("is still outstanding although the registry has reached its counter", |it, _| {
+            it.batch = batch(vec![it.config.me], 1)
+        }),
+        ("is from another log than the current one", |it, _| {
             it.current.as_mut().unwrap().parts_mut().0.log = OTHER_LOG;
         }),
-        ("the live round is the newest that was seen", |it, _| it.headers.clear()),
-        ("no more take part than may", |it, _| {
+        ("does not have the newest header", |it, _| it.headers.clear()),
+        ("participants, but only", |it, _| {
             let (_, participants) = it.current.as_mut().unwrap().parts_mut();
             *participants = Participants::new(9);
             (0..9).for_each(|place| participants.insert(place, Signature::default()));
         }),
-        ("a record is due and was left undone", |it, _| it.records.expect(Round(1), it.now)),
+        ("missed the deadline for a record (", |it, _| it.records.expect(Round(1), it.now)),
     ];
     for (flaw, change) in changes {
         let (mut aggregator, mut committee) = folding();

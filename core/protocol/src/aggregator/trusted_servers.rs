@@ -191,8 +191,14 @@ impl Belief {
 
     /// Asserts the invariants that always hold.
     pub(crate) fn check(&self) {
-        assert!(self.roster.iter().all(|server| self.learnt.contains_key(server)), "a roster is learnt");
-        assert!(self.vouched.is_subset(&self.bootstrap), "only the operator's word vouches");
+        assert!(
+            self.roster.iter().all(|server| self.learnt.contains_key(server)),
+            "a server of the last roster is missing from the learned servers"
+        );
+        assert!(
+            self.vouched.is_subset(&self.bootstrap),
+            "a server is vouched for although it is not a bootstrap peer"
+        );
     }
 
     /// `newest` is the round and roster of the log's last accepted header.
@@ -205,25 +211,39 @@ impl Belief {
             assert_eq!(
                 self.vouched.contains(server),
                 self.pins.is_empty(),
-                "a bootstrap server is misjudged"
+                "bootstrap server {server} is vouched for despite pins, or not vouched for without pins"
             );
         }
         for (server, last) in &self.learnt {
             let age = self.headers.saturating_sub(*last);
-            assert!(age <= HEADERS_REMEMBERED, "a server is remembered for too long");
+            assert!(
+                age <= HEADERS_REMEMBERED,
+                "server {server} is remembered after {age} headers, above the limit of {HEADERS_REMEMBERED}"
+            );
             assert!(
                 self.headers == 0 || (age == 0) == self.roster.contains(server),
-                "a server's age is wrong"
+                "the age of server {server}, {age} headers, disagrees with the last roster"
             );
         }
         if self.learnt.is_empty() {
             assert!(self.forgotten.is_none(), "a server of a replaced committee is remembered");
         } else if !self.pins.is_empty() || !self.vouched.is_empty() {
-            assert_eq!(self.named, self.operator(), "the servers were learned for other named peers");
+            assert_eq!(
+                self.named,
+                self.operator(),
+                "the pins and bootstrap servers have changed since the servers were learned"
+            );
         }
         if let Some((round, roster)) = newest {
-            assert!(self.roster.iter().eq(roster), "the last roster is not that of the newest header");
-            assert!(self.rejected.is_none_or(|it| it > round), "a rejection has outlived a later header");
+            assert!(
+                self.roster.iter().eq(roster),
+                "the last roster is not that of the newest header, of round {round}"
+            );
+            assert!(
+                self.rejected.is_none_or(|it| it > round),
+                "the rejection of round {:?} is kept after the header of round {round}",
+                self.rejected
+            );
         }
     }
 }
@@ -268,10 +288,16 @@ mod tests {
         let mut belief = Belief::new(&[], &peers(&[1]), kept(&[4, 5], &[1]));
         belief.check();
         belief.learnt.clear();
-        assert_eq!(complaint(|| belief.check()), "a roster is learnt");
+        assert_eq!(
+            complaint(|| belief.check()),
+            "a server of the last roster is missing from the learned servers"
+        );
         belief.roster.clear();
         belief.vouched.insert(peer(9));
-        assert_eq!(complaint(|| belief.check()), "only the operator's word vouches");
+        assert_eq!(
+            complaint(|| belief.check()),
+            "a server is vouched for although it is not a bootstrap peer"
+        );
     }
 
     #[test]
@@ -319,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_majority_of_the_believed_vouches() {
+    fn vouching_needs_a_majority_of_the_trusted_servers() {
         let mut belief = Belief::new(&[], &[], kept(&[1, 2, 3, 4], &[]));
         assert!(!belief.is_vouched(&set(&[]), stayed, speaks));
         assert!(!belief.is_vouched(&set(&[1, 2]), stayed, speaks));

@@ -60,7 +60,8 @@ impl Entry {
         let signatures = note.signatures.iter().map(signed).collect();
         let message = wire::encode(&Message::Record { record: record.clone(), signatures });
         let compressed = compress_to_vec(&message, COMPRESSION_LEVEL);
-        let length = u32::try_from(compressed.len()).expect("a message has at most 80 MiB");
+        let length =
+            u32::try_from(compressed.len()).expect("the length of a compressed record exceeds 32 bits");
         let bytes = [&length.to_le_bytes()[..], &compressed].concat();
         Self::of(record, digest, note.signatures.len(), bytes.into())
     }

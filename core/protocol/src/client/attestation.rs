@@ -80,20 +80,32 @@ impl Attestations {
     }
 
     pub(super) fn check(&self) {
-        assert!(self.admitted.len() <= self.servers().count(), "old verdicts are forgotten");
+        assert!(
+            self.admitted.len() <= self.servers().count(),
+            "{} attestation verdicts are kept for {} servers",
+            self.admitted.len(),
+            self.servers().count()
+        );
     }
 
     /// `current` is the header of the round that the client takes part in, if its servers had to be admitted.
     pub(super) fn check_state(&self, current: Option<&Header>) {
-        assert!(current.is_none_or(|header| header.servers == self.sealed), "the sealed roster is outdated");
+        assert!(
+            current.is_none_or(|header| header.servers == self.sealed),
+            "the roster recorded as sealed differs from the current header's"
+        );
         let peers: BTreeSet<_> = self.shown.iter().chain(&self.sealed).map(|server| server.peer).collect();
-        assert_eq!(self.servers().count(), peers.len(), "a server is verified twice or never");
+        assert_eq!(
+            self.servers().count(),
+            peers.len(),
+            "the servers to verify contain a duplicate or lack a server"
+        );
         let unverified = self.unverified();
         let judged: BTreeSet<_> =
             self.servers().map(PadParty::from).filter(|it| !unverified.contains(it)).collect();
         assert!(
             self.admitted.keys().eq(&judged),
-            "a verdict is kept for no server, or its absence is hidden"
+            "the stored attestation verdicts differ from the verified servers"
         );
     }
 }

@@ -59,7 +59,11 @@ impl Baseline {
     }
 
     pub(super) fn check(&self) {
-        assert!(self.retired.len() <= FAREWELLS_MAX, "farewells are counted");
+        assert!(
+            self.retired.len() <= FAREWELLS_MAX,
+            "{} retirement notices are kept, above the limit of {FAREWELLS_MAX}",
+            self.retired.len()
+        );
     }
 
     #[cfg(test)]

@@ -141,7 +141,12 @@ impl<C: Checks> Client<C> {
         let Some(requirement) = &mut self.requirement else { return true };
         let topic = Topic { log: header.log, round: header.round, kind };
         let claims: Vec<Claim> = header.servers.iter().copied().zip(covered).collect();
-        assert_eq!(claims.len(), header.servers.len(), "every server of the roster has to countersign");
+        assert_eq!(
+            claims.len(),
+            header.servers.len(),
+            "the countersignatures required for round {} do not cover its roster",
+            header.round
+        );
         if let Some(pending) = requirement.pending.get(&topic).filter(|pending| pending.claims == claims) {
             return pending.missing.is_empty();
         }
@@ -214,13 +219,19 @@ impl<C: Checks> Client<C> {
         let awaited = self.awaited.keys().map(|(_, digest)| digest);
         let needed: BTreeSet<_> =
             awaited.chain(self.current.as_ref().map(|current| &current.digest)).collect();
-        assert!(requirement.sealed.keys().eq(needed), "the headers are not those of the envelopes");
+        assert!(
+            requirement.sealed.keys().eq(needed),
+            "the headers kept for countersignatures differ from those of the envelopes"
+        );
         assert!(
             requirement.recent.iter().all(|sets| sets.len() <= RECENT_MAX),
-            "old countersignatures are kept"
+            "more than {RECENT_MAX} recent sets of countersignatures are kept"
         );
         let overdue = requirement.overdue.as_ref();
-        assert!(overdue.is_none_or(|(_, servers)| !servers.is_empty()), "no server is to blame for a delay");
+        assert!(
+            overdue.is_none_or(|(_, servers)| !servers.is_empty()),
+            "countersignatures are overdue, but no server is listed as late"
+        );
         for (topic, pending) in &requirement.pending {
             let is_needed = match topic.kind {
                 Kind::Header => {
@@ -228,12 +239,29 @@ impl<C: Checks> Client<C> {
                 }
                 Kind::Disclaimer | Kind::Record => self.awaited.contains_key(&(topic.round, pending.header)),
             };
-            assert!(is_needed, "countersignatures are collected for nothing");
+            assert!(
+                is_needed,
+                "countersignatures are collected for round {}, which does not need them",
+                topic.round
+            );
             if pending.missing.is_empty() {
-                assert_ne!(topic.kind, Kind::Disclaimer, "countersigned disclaimers have had no effect");
+                assert_ne!(
+                    topic.kind,
+                    Kind::Disclaimer,
+                    "the countersigned aborts of round {} were not applied",
+                    topic.round
+                );
             } else {
-                assert!(requirement.is_subscribed, "countersignatures were never requested");
-                assert!(self.deadline().at <= pending.retry.due, "no timer requests countersignatures");
+                assert!(
+                    requirement.is_subscribed,
+                    "the missing countersignatures of round {} were never requested",
+                    topic.round
+                );
+                assert!(
+                    self.deadline().at <= pending.retry.due,
+                    "no timer retries the request for the countersignatures of round {}",
+                    topic.round
+                );
             }
         }
         for (round, header) in self.awaited.keys() {
@@ -244,7 +272,7 @@ impl<C: Checks> Client<C> {
                 let topic = Topic { log: signed.record.log, round: *round, kind: Kind::Record };
                 let waits =
                     requirement.pending.get(&topic).is_some_and(|pending| !pending.missing.is_empty());
-                assert!(waits, "a record lacks nothing, and is not confirmed");
+                assert!(waits, "the record of round {round} is fully countersigned, but is not confirmed");
             }
         }
     }

@@ -201,7 +201,8 @@ impl<C: Checks> Client<C> {
         }
         // Every rostered server has signed the header's floor, and an honest one unblinds no round below it.
         self.round_floor = Some(header.min_participants);
-        let epoch = self.keys.listed.expect("its bundle stands in the client set");
+        let epoch =
+            self.keys.listed.expect("the client seals an envelope without a bundle in the client set");
         self.count_round(&header, recipient);
         let header = Arc::new(header);
         if let Some(requirement) = &mut self.requirement {

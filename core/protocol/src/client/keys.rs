@@ -83,8 +83,14 @@ impl Keys {
 
     pub(super) fn check(&self) {
         self.current.check();
-        assert!(self.current.settled().is_none() || self.ends_at < Time::NEVER, "every round key has an end");
-        assert!(self.listed.is_none() || self.current.get().is_some(), "only a bundle can be enrolled");
+        assert!(
+            self.current.settled().is_none() || self.ends_at < Time::NEVER,
+            "the current round key has no expiry time"
+        );
+        assert!(
+            self.listed.is_none() || self.current.get().is_some(),
+            "the client is listed in the client set, but has no bundle"
+        );
     }
 }
 
@@ -231,15 +237,23 @@ impl<C: Checks> Client<C> {
 
     pub(super) fn check_state_of_keys(&self) {
         let keys = &self.keys;
-        assert!(keys.current.awaited().is_none(), "a bundle that was made is still awaited");
+        assert!(
+            keys.current.awaited().is_none(),
+            "the current bundle is still awaited after its job finished"
+        );
         match &keys.next {
-            Next::None => assert!(keys.renew_at <= keys.ends_at, "the round key outlives its end"),
-            Next::Preparing(_) => unreachable!("a key that was prepared is still awaited"),
+            Next::None => assert!(
+                keys.renew_at <= keys.ends_at,
+                "the round key is renewed at {:?}, after it expires at {:?}",
+                keys.renew_at,
+                keys.ends_at
+            ),
+            Next::Preparing(_) => unreachable!("the next round key is still awaited after its job finished"),
             Next::Ready { bundle, .. } => {
                 let is_later = keys.current.get().is_some_and(|current| current.epoch < bundle.epoch);
                 assert!(
                     is_later && keys.renew_at == Time::NEVER,
-                    "the next key does not follow the current one"
+                    "the next round key's epoch is not later, or a renewal is still scheduled"
                 );
             }
         }

@@ -44,7 +44,8 @@ impl SendQueue {
     pub(super) fn push(&mut self, request: RequestId, payload: Payload) {
         let entry = Entry { request, payload, attempts: 0, expired: false };
         self.entries.insert(self.next_number, entry);
-        self.next_number = self.next_number.checked_add(1).expect("2^64 messages are never reached");
+        self.next_number =
+            self.next_number.checked_add(1).expect("the send queue's counter overflowed 64 bits");
     }
 
     pub(super) fn len(&self) -> usize {
@@ -90,7 +91,7 @@ impl SendQueue {
     /// Selects the oldest queued message for the current round.
     pub(super) fn start_sealing(&mut self) -> Option<&Payload> {
         let number = self.oldest_queued()?;
-        assert!(self.sealing.replace(number).is_none(), "one message is sealed at a time");
+        assert!(self.sealing.replace(number).is_none(), "the send queue started sealing twice");
         self.payload(number)
     }
 
@@ -160,22 +161,35 @@ impl SendQueue {
 
     pub(super) fn check(&self) {
         let last = self.entries.last_key_value().map(|(number, _)| *number);
-        assert!(last.is_none_or(|last| last < self.next_number), "every message was published");
+        assert!(
+            last.is_none_or(|last| last < self.next_number),
+            "the send queue's numbering is ahead of its counter"
+        );
     }
 
     /// `written` are the messages in awaited envelopes, and the publisher waits for the outcomes of `unanswered`.
     pub(super) fn check_state(&self, written: &BTreeSet<u64>, unanswered: &BTreeSet<RequestId>) {
-        assert_eq!(self.sealed, *written, "a sealed message is in no envelope");
+        // `assert_eq!` would print both sides, which show whether the client has written.
+        assert!(self.sealed == *written, "the send queue disagrees with the envelopes that await an outcome");
         let mut taken = self.sealed.iter().chain(&self.sealing);
-        assert!(taken.all(|number| self.entries.contains_key(number)), "a finished message counts as sealed");
+        assert!(
+            taken.all(|number| self.entries.contains_key(number)),
+            "the send queue marks an entry as sealed that it does not hold"
+        );
         for (number, entry) in &self.entries {
-            assert!(entry.attempts < ATTEMPTS_MAX, "a message has had too many attempts");
-            assert!(!entry.expired || self.phase(*number) != Phase::Queued, "an expired message is queued");
+            assert!(
+                entry.attempts < ATTEMPTS_MAX,
+                "the send queue exceeded the limit of {ATTEMPTS_MAX} attempts"
+            );
+            assert!(
+                !entry.expired || self.phase(*number) != Phase::Queued,
+                "the send queue did not remove an expired entry"
+            );
         }
         let open = self.entries.values().filter(|entry| !entry.expired).map(|entry| entry.request);
         assert!(
             unanswered.is_subset(&open.collect()),
-            "the publisher waits for an outcome that will not come"
+            "the publisher awaits an outcome that the send queue does not track"
         );
     }
 

@@ -95,7 +95,7 @@ impl<C: Checks> Client<C> {
     /// Builds the sealing job for a repeat that [`Client::may_repeat`] has accepted.
     pub(super) fn repeat_job(&self, header: Arc<Header>, epoch: Epoch) -> Job {
         let tally = self.series.open.as_ref().and_then(|open| self.series.tallies.get(&open.id));
-        let tally = tally.expect("the open series has a tally");
+        let tally = tally.expect("a round is repeated, but the open series has no tally");
         let lot = tally.entry.lot();
         let mut cover = tally.written.is_none() | !header.lots().contains(lot);
         if !self.checks.enforce(Check::RepeatContent) {

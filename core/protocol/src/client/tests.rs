@@ -50,44 +50,46 @@ fn cover() -> Awaited {
 fn every_flaw_of_a_client_is_noticed() {
     type Change = (&'static str, fn(&mut Client<Strict>));
     let changes: [Change; 18] = [
-        ("old headers are forgotten", |it| {
+        ("headers are kept, above the limit", |it| {
             let known = it.headers.values().next().unwrap().clone();
             it.headers.extend((0..100).map(|round| (Round(round), known.clone())));
         }),
-        ("old records are forgotten", |it| {
+        ("records are kept, above the limit", |it| {
             let digest = Digest::default();
             let kept = Kept { digest, previous: digest, unconfirmed: None };
             it.records.extend((0..100).map(|round| (Round(round), kept.clone())));
         }),
-        ("farewells are counted", |it| {
+        ("retirement notices are kept, above the limit", |it| {
             it.baseline.retired_mut().extend((0..100).map(|number| (LOG, PeerId([number; 32]))));
         }),
-        ("logs are counted", |it| {
+        ("logs are tracked, above the limit", |it| {
             it.sealed.extend((0..100).map(|number| (LogId([number; 32]), Round(1))));
         }),
-        ("a header of the log names the aggregator", |it| it.log = None),
-        ("each bundle has a later epoch than the one before", |it| {
+        ("the client has a named aggregator, but no log", |it| it.log = None),
+        ("is not later than the current bundle's", |it| {
             it.keys.current.request(Epoch(1), false, &mut Outbox::new())
         }),
-        ("every round key has an end", |it| it.keys.ends_at = Time::NEVER),
-        ("only a bundle can be enrolled", |it| it.keys.current = Default::default()),
-        ("envelopes are under way in a log", |it| {
+        ("the current round key has no expiry time", |it| it.keys.ends_at = Time::NEVER),
+        ("the client is listed in the client set, but has no bundle", |it| {
+            it.keys.current = Default::default()
+        }),
+        ("the client awaits the outcome of envelopes, but has no log", |it| {
             (it.log, it.named) = (None, None);
             it.awaited.insert((Round(1), Digest::default()), cover());
         }),
-        ("old envelopes are forgotten", |it| {
+        ("envelopes await an outcome, above the limit", |it| {
             it.awaited.extend((0..100).map(|round| ((Round(round), Digest::default()), cover())));
         }),
-        ("a sealed message is in one envelope", |it| {
+        ("the send queue disagrees with the envelopes that await an outcome", |it| {
             it.queue.finish_sealing().unwrap();
         }),
-        ("the current round is one of the log", |it| it.log = Some(OTHER_LOG)),
-        ("the current round is the newest that was trusted", |it| it.headers.clear()),
-        ("a round is counted as sealed before its envelope is made", |it| it.sealed.clear()),
-        ("a message is sealed for the current round", |it| it.current = None),
-        ("every message was published", |it| it.queue.corrupt_numbering()),
-        ("a fresh round key is due and was left undone", |it| it.keys.renew_at = it.now),
-        ("a place in the client registry is due and was left undone", |it| {
+        ("is from log", |it| it.log = Some(OTHER_LOG)),
+        ("the current round is not the newest with a trusted header", |it| it.headers.clear()),
+        ("is not recorded as sealed", |it| it.sealed.clear()),
+        ("the send queue is sealing, but no round awaits an envelope", |it| it.current = None),
+        ("the send queue's numbering is ahead of its counter", |it| it.queue.corrupt_numbering()),
+        ("missed the deadline for a fresh round key (", |it| it.keys.renew_at = it.now),
+        ("missed the deadline for a place in the client registry (", |it| {
             (it.keys.listed, it.bundle_due) = (None, it.now);
         }),
     ];

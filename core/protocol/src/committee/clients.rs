@@ -136,7 +136,11 @@ impl<C: Checks> Committee<C> {
             self.withdraw(&refusal.client, &refusal.server);
             transitions.push(Transition::RefusalWithdrawn { server: refusal.server, client: refusal.client });
         }
-        let server = self.state.servers.get_mut(&refusal.server).expect("it was found above");
+        let server = self
+            .state
+            .servers
+            .get_mut(&refusal.server)
+            .expect("the server that signed a refusal is not registered");
         server.refusal_counter = refusal.counter;
         Ok(())
     }

@@ -75,20 +75,24 @@ impl Parts {
         assert_eq!(
             self.bytes,
             all.map(|(_, command)| command.len()).sum::<usize>(),
-            "the bytes are miscounted"
+            "the size of the stored round entries is miscounted"
         );
-        assert!(self.kept.len() <= RECORDS_KEPT, "the entries of a forgotten record are kept");
+        assert!(
+            self.kept.len() <= RECORDS_KEPT,
+            "the log entries of {} records are kept, above the limit of {RECORDS_KEPT}",
+            self.kept.len()
+        );
         if let Some((round, entries)) = self.kept.back() {
             let last = entries.last().map(|(index, _)| (*round, *index));
             assert_eq!(
                 last,
                 newest.map(|it| (it.round, it.index)),
-                "the entries do not end with the newest record"
+                "the stored log entries do not end with the newest record"
             );
         }
         let first = self.current.iter().flatten().next().map(|(index, _)| *index);
         let is_later = first.zip(newest).is_none_or(|(first, record)| record.index < first);
-        assert!(is_later, "the entries of a finalized round count toward the next one");
+        assert!(is_later, "log entry {first:?} of a finalized round counts toward the next round");
     }
 
     /// Whether the kept entries of the record's round reproduce its hash chain. Also true if none are kept.

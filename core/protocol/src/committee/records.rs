@@ -36,15 +36,15 @@ impl<C: Checks> Committee<C> {
 
     /// Turns the open round, whose partials have stripped the pads, into a record.
     pub(super) fn finalize(&mut self, index: u64, transitions: &mut Vec<Transition>) {
-        let mut open = self.state.open.take().expect("the caller has an open round");
-        let applied = open.aggregate.take().expect("partials are accepted only after the aggregate");
+        let mut open = self.state.open.take().expect("a round is finalized, but none is open");
+        let applied = open.aggregate.take().expect("a round is finalized without an aggregate");
         let params = open.header.params;
         let broadcast = match params.code() {
             Some(code) => self.decode(&code, &open, &applied),
             None => applied.body,
         };
-        let contents =
-            Contents::read(&params, &open.digest, &broadcast).expect("the committee made the broadcast");
+        let contents = Contents::read(&params, &open.digest, &broadcast)
+            .expect("the finalized broadcast does not match the round parameters");
         let previous = if self.checks.enforce(Check::ChainRecords) {
             self.state.previous.record
         } else {

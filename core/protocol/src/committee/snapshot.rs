@@ -82,7 +82,7 @@ pub(super) fn encode(state: &impl Serialize, series: Option<&impl Serialize>) ->
         None => postcard::to_allocvec(state),
         Some(series) => postcard::to_allocvec(&(state, series)),
     };
-    bytes.expect("the state holds nothing that postcard cannot encode")
+    bytes.expect("failed to encode the committee's snapshot")
 }
 
 impl<C: Checks> Committee<C> {

@@ -93,7 +93,9 @@ impl fmt::Debug for Signature {
 impl Serialize for Signature {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let (halves, _) = self.0.as_chunks::<32>();
-        let [first, second] = halves else { unreachable!("64 bytes are two halves of 32") };
+        let [first, second] = halves else {
+            unreachable!("a 64-byte signature did not split into two 32-byte halves")
+        };
         (first, second).serialize(serializer)
     }
 }
@@ -260,7 +262,7 @@ impl Identity {
     pub(crate) fn sign_checkpoint(&self, text: &str) -> Signature {
         assert!(
             text.len() > 32 && text.starts_with("zipnet/"),
-            "a text could be taken for a digest or a handshake"
+            "the checkpoint text to sign has at most 32 bytes or lacks the prefix `zipnet/`"
         );
         Signature(self.key.sign(text.as_bytes()).to_bytes())
     }

@@ -90,7 +90,7 @@ impl Random {
     /// If `n` is zero.
     #[must_use]
     pub fn below(&mut self, n: u64) -> u64 {
-        assert!(n > 0, "there is no number below zero");
+        assert!(n > 0, "the upper bound of a random number is zero");
         // Rejecting the lowest 2^64 mod n values leaves a multiple of n.
         let surplus = n.wrapping_neg().checked_rem(n).expect("n is not zero");
         loop {

@@ -63,7 +63,10 @@ impl Frontier {
     /// Appends an entry, given its [`leaf`] hash.
     pub fn push(&mut self, mut hash: Digest) {
         for _ in 0..self.size.trailing_ones() {
-            hash = node(&self.roots.pop().expect("each bit of the size has a root"), &hash);
+            hash = node(
+                &self.roots.pop().expect("the Merkle tree has fewer subtree roots than its size requires"),
+                &hash,
+            );
         }
         self.roots.push(hash);
         self.size = self.size.saturating_add(1);

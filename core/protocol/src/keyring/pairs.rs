@@ -99,7 +99,10 @@ impl Pairs {
         let age = |used: &u64| self.job.saturating_sub(*used);
         assert!(self.keys.values().all(|(_, used)| age(used) < KEEP_ROUNDS), "a stale pair key is not wiped");
         let used = self.keys.iter().filter(|(_, (_, used))| age(used) == 0).map(|(end, _)| *end);
-        assert!(used.eq(parties.collect::<BTreeSet<_>>()), "the age of a pair key is wrong");
+        assert!(
+            used.eq(parties.collect::<BTreeSet<_>>()),
+            "the pair keys marked as used differ from the job's parties"
+        );
     }
 
     /// Caches pair keys that a share derived.

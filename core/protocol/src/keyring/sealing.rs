@@ -24,7 +24,7 @@ impl<C: Checks> Keyring<C> {
             return Done::Withheld { round: header.round, header: digest };
         };
         let slot = self.draw(header.params.num_slots().into());
-        let slot = u32::try_from(slot).expect("a slot is below a number of 32 bits");
+        let slot = u32::try_from(slot).expect("the number of slots exceeds 32 bits");
         let mut heads = Heads::default();
         let padded = payload.as_bytes();
         let body = seal(&header.params, &digest, &pairs, slot, padded, cover, |body| heads.note::<C>(body));
@@ -47,8 +47,10 @@ impl<C: Checks> Keyring<C> {
         let LotRange { start, end } = LotRange::ALL;
         let lot = lot.unwrap_or_else(|| start.saturating_add(self.draw(end.saturating_sub(start))));
         let (padded, length) = (payload.as_bytes(), payload.text_len());
-        let entry =
-            Entry::new(lot, u16::try_from(length).expect("the length of a coded message has 16 bits"));
+        let entry = Entry::new(
+            lot,
+            u16::try_from(length).expect("the payload size of the coded layout exceeds 16 bits"),
+        );
         let mut heads = Heads::default();
         let body = seal_coded(&code, &digest, &pairs, entry, padded, cover, |body| heads.note::<C>(body));
         let envelope =

@@ -199,7 +199,7 @@ impl LotRange {
 /// Unless `padded` has [`Code::max_message_bytes`] bytes and `vector` has [`Code::vector_bytes`]. Neither comes from a
 /// peer.
 pub fn write(code: &Code, header: &Digest, entry: Entry, padded: &[u8], mask: u8, vector: &mut [u8]) {
-    assert_eq!(vector.len(), code.vector_bytes(), "a vector has a directory and all rows");
+    assert_eq!(vector.len(), code.vector_bytes(), "the vector's length does not match the coded layout");
     encode(code, header, entry, padded, mask, |offset, bytes| {
         xor_into(&mut vector[offset..][..bytes.len()], bytes);
     });
@@ -214,7 +214,11 @@ fn encode(
     mask: u8,
     mut xor: impl FnMut(usize, &[u8]),
 ) {
-    assert_eq!(padded.len(), code.max_message_bytes, "a message is padded to the limit");
+    assert_eq!(
+        padded.len(),
+        code.max_message_bytes,
+        "the padded payload's length does not match the coded layout"
+    );
     let mut sums = Zeroizing::new([0; sketch::SUMS]);
     sketch::add(entry.0 & u64::from_le_bytes([mask; 8]), &mut sums);
     for (offset, sum) in (0..).step_by(8).zip(sums.iter()) {

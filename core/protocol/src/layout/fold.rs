@@ -10,7 +10,7 @@ use core::fmt;
 /// If the lengths differ. The caller must first check the length of a vector that came from a peer.
 #[inline]
 pub fn xor_into(acc: &mut [u8], body: &[u8]) {
-    assert_eq!(acc.len(), body.len(), "only vectors of one length are combined");
+    assert_eq!(acc.len(), body.len(), "vectors of different lengths are XORed");
     for (byte, more) in acc.iter_mut().zip(body) {
         *byte ^= more;
     }

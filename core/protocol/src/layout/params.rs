@@ -114,7 +114,8 @@ impl RoundParams {
         match self.code {
             None => [self.num_slots, self.slot_bytes, self.tag_len],
             Some(code) => {
-                let most = u32::try_from(code.max_message_bytes()).expect("a length has 16 bits");
+                let most = u32::try_from(code.max_message_bytes())
+                    .expect("the maximum message size does not fit 32 bits");
                 [0, self.slot_bytes, most]
             }
         }

@@ -72,7 +72,7 @@ impl Payload {
     }
 
     fn parts(&self) -> (&[u8], &[u8; LENGTH_BYTES]) {
-        self.0.split_last_chunk().expect("every payload ends with its length")
+        self.0.split_last_chunk().expect("a payload is shorter than its length field")
     }
 }
 
@@ -102,14 +102,26 @@ impl SlotLayout {
     /// See [`write_slot`].
     pub(crate) fn write(&self, slot: u32, payload: &[u8], mask: u8, vector: &mut [u8]) {
         let Self { params, header } = self;
-        assert_eq!(payload.len(), params.payload_bytes(), "a payload fills its slot up to the tag");
-        assert_eq!(vector.len(), params.vector_bytes(), "a vector has all slots");
-        assert!(slot < params.num_slots(), "slot {slot} is outside {}", params.num_slots());
+        assert_eq!(
+            payload.len(),
+            params.payload_bytes(),
+            "the padded payload's length does not match the slot size"
+        );
+        assert_eq!(
+            vector.len(),
+            params.vector_bytes(),
+            "the vector's length does not match the round parameters"
+        );
+        assert!(
+            slot < params.num_slots(),
+            "the slot index is not below the number of slots, {}",
+            params.num_slots()
+        );
         let tag = tag(header, slot, payload);
         let place = vector
             .chunks_exact_mut(params.slot_bytes())
             .nth(index(slot))
-            .expect("the vector has all slots and this is one of them");
+            .expect("the slot is outside the vector");
         let content = payload.iter().chain(&tag[..params.tag_len()]);
         for (byte, written) in place.iter_mut().zip(content) {
             *byte ^= written & mask;

@@ -70,7 +70,11 @@ impl OwnBundle {
 
     pub(crate) fn check(&self) {
         let later = |epoch| self.get().is_none_or(|bundle| bundle.epoch < epoch);
-        assert!(self.making.is_none_or(later), "each bundle has a later epoch than the one before");
+        assert!(
+            self.making.is_none_or(later),
+            "the next bundle's epoch {:?} is not later than the current bundle's",
+            self.making
+        );
     }
 }
 

@@ -35,31 +35,31 @@ fn waiting() -> Reader<Strict> {
 fn every_flaw_of_a_reader_is_noticed() {
     type Change = (&'static str, fn(&mut Reader<Strict>, &mut Chain));
     let changes: [Change; 9] = [
-        ("logs are counted", |it, _| {
+        ("logs are followed, above the limit", |it, _| {
             it.chains.extend((0..100).map(|number| (LogId([number; 32]), Chain::default())));
         }),
-        ("the newest record is one of a log that is followed", |it, _| {
+        ("the newest record is from a log that is not followed", |it, _| {
             it.newest.as_mut().unwrap().log = OTHER_LOG;
         }),
-        ("old digests are forgotten", |_, chain| {
+        ("record digests are kept, above the limit", |_, chain| {
             let seen = *chain.seen.values().next().unwrap();
             chain.seen.extend((0..2000).map(|round| (Round(round), seen)));
         }),
-        ("records are not hoarded", |_, chain| {
+        ("records are kept, above the limit", |_, chain| {
             let kept = chain.kept.values().next().unwrap().clone();
             chain.kept.extend((0..100).map(|round| (Round(round), kept.clone())));
         }),
-        ("old signatures are forgotten", |_, chain| {
+        ("entries of record signatures are kept, above the limit", |_, chain| {
             chain.signed.extend((0..100).map(|round| (Round(round), BTreeMap::new())));
         }),
-        ("a majority has signed each record that is kept", |_, chain| {
+        ("a record is kept without a majority of signatures", |_, chain| {
             chain.kept.values_mut().next().unwrap().signed.signatures.clear();
         }),
-        ("what is chained is not behind the tip, and nothing else is", |_, chain| chain.tip = None),
-        ("only a record without its predecessor waits for it", |_, chain| {
+        ("the chained records are not exactly those up to the chain's tip", |_, chain| chain.tip = None),
+        ("the chain waits for a predecessor without holding a record, or the reverse", |_, chain| {
             chain.waiting = Some(Time::default());
         }),
-        ("a record is due and was left undone", |it, _| it.ask_due = it.now),
+        ("missed the deadline for a record (", |it, _| it.ask_due = it.now),
     ];
     for (flaw, change) in changes {
         let mut reader = waiting();

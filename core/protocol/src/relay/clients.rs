@@ -83,7 +83,8 @@ impl<C: Checks> Relay<C> {
             out.send(peer, &Message::BundleRefused { reason: Refused::Barred, last: None });
             return Ok(());
         }
-        let client = self.clients.get_mut(&peer).expect("the caller has looked");
+        let client =
+            self.clients.get_mut(&peer).expect("a client's bundle is handled, but the client is unknown");
         if client.bundle.as_ref() != Some(&bundle) {
             if bundle.peer != peer || bundle.role != Role::Client {
                 return Err(Refused::WrongRole);
@@ -124,8 +125,12 @@ impl<C: Checks> Relay<C> {
     pub(super) fn check_state_of_clients(&self) {
         assert!(!self.is_list_new, "a new allow-list is not applied");
         for (peer, client) in self.clients.iter().filter(|(_, client)| client.bundle.is_some()) {
-            assert!(self.allows(peer), "the bundle of an unlisted client is kept");
-            assert_eq!(client.reported_at.is_some(), client.is_subscribed, "a client's report is not noted");
+            assert!(self.allows(peer), "the bundle of unlisted client {peer} is kept");
+            assert_eq!(
+                client.reported_at.is_some(),
+                client.is_subscribed,
+                "client {peer} is subscribed without a report time, or the reverse"
+            );
         }
     }
 }

@@ -51,10 +51,14 @@ impl Cache {
     pub(super) fn check_state(&self, linked: &BTreeMap<PeerId, Role>) {
         assert!(
             self.subscribers.iter().all(|it| linked.contains_key(it)),
-            "an unlinked client is subscribed"
+            "an unlinked client is subscribed to countersignatures"
         );
         let topics: BTreeSet<Topic> = self.sets.iter().map(|set| set.topic).collect();
-        assert!(topics.len() == self.sets.len() && topics.len() <= KEPT, "old countersignatures are kept");
+        assert!(
+            topics.len() == self.sets.len() && topics.len() <= KEPT,
+            "the {} stored countersignature sets repeat a topic or exceed the limit of {KEPT}",
+            self.sets.len()
+        );
     }
 }
 

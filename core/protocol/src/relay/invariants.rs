@@ -16,15 +16,28 @@ impl<C: Checks> Relay<C> {
             return;
         }
         let with = |role: Role| linked.iter().filter(move |(_, it)| **it == role).map(|(peer, _)| peer);
-        assert!(self.clients.keys().eq(with(Role::Client)), "the clients are not the linked ones");
-        assert!(self.uplinks.keys().eq(with(Role::Aggregator)), "the aggregators are not the linked ones");
+        assert!(
+            self.clients.keys().eq(with(Role::Client)),
+            "the tracked clients differ from the linked clients"
+        );
+        assert!(
+            self.uplinks.keys().eq(with(Role::Aggregator)),
+            "the tracked aggregators differ from the linked aggregators"
+        );
         assert_ne!(
             self.orphaned_at.is_some(),
             self.aggregator().is_some(),
-            "an aggregator's absence is mistimed"
+            "the relay times an outage although it has an aggregator, or the reverse"
         );
-        assert_eq!(self.delegation.is_some(), self.current.is_some(), "a delegation and its round are apart");
-        assert!(self.header().is_none_or(|it| Some(it.log) == self.log()), "the records are of another log");
+        assert_eq!(
+            self.delegation.is_some(),
+            self.current.is_some(),
+            "the relay has a delegation without a live round, or the reverse"
+        );
+        assert!(
+            self.header().is_none_or(|it| Some(it.log) == self.log()),
+            "the relay's records and its header are from different logs"
+        );
         self.check_state_of_clients();
         self.current.iter().for_each(|current| current.check_state(self.config.params, self.now));
         self.outcomes.records.check_state(self.log(), self.now, self.config.resend);

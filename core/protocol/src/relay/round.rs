@@ -75,14 +75,27 @@ impl Assigned {
         let folded = self.round.participants().count();
         assert!(
             self.clients.iter_ones().all(|place| self.round.admits(place)),
-            "an assigned client is not admitted"
+            "an assigned client is not admitted to round {}",
+            self.round.header().round
         );
         let most = index(self.clients.count_ones()).saturating_add(folded);
-        assert!(self.round.eligible() <= most, "a client is admitted that is not assigned");
+        assert!(
+            self.round.eligible() <= most,
+            "{} clients are admitted, but at most {most} are assigned or folded",
+            self.round.eligible()
+        );
         if self.has_news {
-            assert!(now < self.not_before && !self.round.is_complete(), "a sum is overdue");
+            assert!(
+                now < self.not_before && !self.round.is_complete(),
+                "the sum of round {} is overdue",
+                self.round.header().round
+            );
         } else if self.round.open_registry().is_some() {
-            assert_eq!(index(self.sent), folded, "an envelope is in no sum, and none is planned");
+            assert_eq!(
+                index(self.sent),
+                folded,
+                "folded envelopes were not sent in a sum, and no sum is scheduled"
+            );
         }
     }
 }
@@ -146,7 +159,11 @@ impl<C: Checks> Relay<C> {
         pinned: ClientSet,
         out: &mut Outbox,
     ) -> Result<ClientRegistry, Refused> {
-        let registry = &mut self.uplinks.get_mut(&from).expect("the caller has looked").registry;
+        let registry = &mut self
+            .uplinks
+            .get_mut(&from)
+            .expect("a registry update is handled, but its aggregator is not linked")
+            .registry;
         if change.is_full {
             *registry = ClientRegistry::new();
         }

@@ -43,9 +43,9 @@ impl AllowList {
 
     pub(super) fn check_state(&self, newest: &ClientRegistry, pinned: Option<&ClientRegistry>) {
         let are_cached = [newest].into_iter().chain(pinned).all(|registry| self.cached(registry).is_some());
-        assert!(are_cached, "a registry in use would be verified again with every input");
+        assert!(are_cached, "the allow-list verdict for a registry in use is not cached");
         let is_repeated = matches!(&self.reviews[..], [one, other] if one.registry == other.registry);
-        assert!(!is_repeated, "a registry is reviewed twice");
+        assert!(!is_repeated, "the allow-list verdict for a registry is cached twice");
     }
 
     /// Whether a bundle was valid, if an earlier review has verified it.

@@ -130,7 +130,8 @@ impl<C: Checks> Server<C> {
                     !cfg!(self_checks)
                         || self.parts.make(record)
                         || !self.checks.enforce(Check::ChainRecords),
-                    "the entries of a round make its record"
+                    "the stored log entries of round {} do not reproduce its record",
+                    record.round
                 );
                 self.promises.finalized();
                 self.divergence.finalized(record);

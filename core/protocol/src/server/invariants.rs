@@ -15,7 +15,7 @@ impl<C: Checks> Server<C> {
     /// # Panics
     /// If an invariant is broken.
     pub fn check_state(&self, now: Time) {
-        assert!(self.now <= now, "the server's clock is ahead");
+        assert!(self.now <= now, "the server's time {:?} is ahead of the driver's, {now:?}", self.now);
         let rules = [Check::RoundRises, Check::PromiseKept, Check::RecordsApplied];
         if !rules.into_iter().all(|rule| self.checks.enforce(rule)) {
             return;
@@ -24,15 +24,23 @@ impl<C: Checks> Server<C> {
         let pinned = open.map(|open| &open.clients);
         for client in self.judged.keys() {
             let has = |all: &ClientRegistry| all.get(&client.peer).map(PadParty::from) == Some(*client);
-            assert!(has(committee.clients()) || pinned.is_some_and(has), "a former client's verdict is kept");
+            assert!(
+                has(committee.clients()) || pinned.is_some_and(has),
+                "the verdict on {} is kept although that bundle is no longer registered",
+                client.peer
+            );
         }
         if let (Some(pending), Some(open)) = (&self.pending, open) {
             let is_awaited = pending.aggregate.header == open.digest && open.aggregate.is_none();
-            assert!(is_awaited, "an aggregate is held that the open round does not await");
+            assert!(
+                is_awaited,
+                "an aggregate is pending that open round {} does not await",
+                open.header.round
+            );
         }
         assert!(
             !self.is_registered() || self.presence.is_present(),
-            "the server has missed its registration"
+            "the server is registered, but does not count itself as present"
         );
         let signing =
             committee.records().iter().filter(|kept| self.tried.contains_key(&Want::SignRecord(kept.digest)));
@@ -43,13 +51,17 @@ impl<C: Checks> Server<C> {
         self.detector.check_state(&self.links);
         self.divergence.check_state();
         if let (Some(turnout), Some((finalized, ..))) = (&self.turnout, self.newest()) {
-            assert!(finalized < turnout.round, "a low turnout is shown after a finalized round");
+            assert!(
+                finalized < turnout.round,
+                "the low turnout of round {} is shown after round {finalized} was finalized",
+                turnout.round
+            );
         }
         self.abandoned.iter().for_each(|last| self.check_state_of_abandoned(last));
         // A snapshot leaves the server without a bundle, and only the next input brings the rest up to date.
         if self.bundle.is_some() && !self.stopping.is_some_and(|stopping| stopping.finished) {
             let are_missing = self.entrusted.values().all(|said| membership::is_missing(committee, said));
-            assert!(are_missing, "an announcement is kept that the log no longer lacks");
+            assert!(are_missing, "an announcement is kept although the log already reflects it");
             self.allow_list.iter().for_each(|list| list.check_state(committee.clients(), pinned));
         }
     }
@@ -57,7 +69,9 @@ impl<C: Checks> Server<C> {
     fn check_state_of_abandoned(&self, last: &Abandoned) {
         assert!(
             self.committee.previous().round < last.round,
-            "an abandonment is shown after a finalized round"
+            "abandoned round {} is shown after round {} was finalized",
+            last.round,
+            self.committee.previous().round
         );
         if let Some(open) = self.committee.open() {
             let is_overcome = match last.reason {
@@ -65,13 +79,26 @@ impl<C: Checks> Server<C> {
                 Abandonment::NoAggregate | Abandonment::TooFewEnvelopes => open.aggregate.is_some(),
                 Abandonment::MissingPartial => false,
             };
-            assert!(!is_overcome, "an abandonment is shown although a later round has completed that step");
+            assert!(
+                !is_overcome,
+                "abandoned round {} is shown although a later round has completed the failed step",
+                last.round
+            );
         }
         let turnout = self.turnout.as_ref().map(|turnout| turnout.round);
         if last.reason == Abandonment::TooFewEnvelopes {
-            assert!(turnout >= Some(last.round), "too few envelopes are shown without their turnout");
+            assert!(
+                turnout >= Some(last.round),
+                "round {} is shown with too few envelopes, but without its turnout",
+                last.round
+            );
         } else {
-            assert!(turnout.is_none_or(|round| last.round < round), "a turnout is shown with another reason");
+            assert!(
+                turnout.is_none_or(|round| last.round < round),
+                "a low turnout is shown although round {} was abandoned as {:?}",
+                last.round,
+                last.reason
+            );
         }
         let blames = !last.missing.is_empty();
         let fits = match last.reason {
@@ -79,6 +106,12 @@ impl<C: Checks> Server<C> {
             Abandonment::NoAggregate => last.missing.len() <= 1,
             Abandonment::TooFewEnvelopes => !blames,
         };
-        assert!(fits, "the servers that an abandonment blames do not fit its reason");
+        assert!(
+            fits,
+            "abandoned round {} blames {} nodes, which does not fit the reason {:?}",
+            last.round,
+            last.missing.len(),
+            last.reason
+        );
     }
 }

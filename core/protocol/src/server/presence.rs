@@ -77,13 +77,21 @@ impl Presence {
         let counted = self.newest.map(|(round, ..)| round);
         assert!(
             !self.round_is_news || finalized.is_none() || counted == finalized,
-            "a finished round is not counted"
+            "the last counted round {counted:?} is not the finalized round {finalized:?}"
         );
     }
 
     pub(super) fn check(&self) {
-        assert!(!self.present || self.followed.is_some(), "whoever is present has registered");
-        assert_eq!(self.rounds == 0, self.newest.is_none(), "the newest round is one of those counted");
+        assert!(
+            !self.present || self.followed.is_some(),
+            "the server counts as present, but its last followed round is unknown"
+        );
+        assert_eq!(
+            self.rounds == 0,
+            self.newest.is_none(),
+            "the count of {} rounds disagrees with whether there is a newest round",
+            self.rounds
+        );
     }
 
     #[cfg(test)]

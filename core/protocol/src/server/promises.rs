@@ -127,7 +127,11 @@ impl Promises {
             None if self.making.contains_key(&open.digest) => {}
             None => {
                 let disclaimed = self.disclaimers.iter().any(|kept| kept.header == open.digest);
-                assert!(!disclaimed, "no partial is made under a disclaimed header");
+                assert!(
+                    !disclaimed,
+                    "a partial would be made for round {} after signing its abort",
+                    open.header.round
+                );
                 let participants = applied.participants.iter_ones();
                 let clients: Arc<[PadParty]> = participants
                     .filter_map(|index| Some(PadParty::from(open.clients.at(index)?.1)))
@@ -244,27 +248,44 @@ impl Promises {
     /// `signing` has the records whose signatures are being proposed.
     pub(super) fn check_state(&self, open: Option<&OpenRound>, has_key: bool, signing: &[&SignedRecord]) {
         if let Some(promise) = &self.current {
-            assert!(open.is_some(), "a promise outlives its round");
-            assert!(has_key || promise.withheld || promise.verdict.is_err(), "a promise outlives its key");
+            assert!(
+                open.is_some(),
+                "the promise for header {} is kept although no round is open",
+                promise.header
+            );
+            assert!(
+                has_key || promise.withheld || promise.verdict.is_err(),
+                "the promise for header {} is kept although its round key is gone",
+                promise.header
+            );
             let round = open.map(|open| (open.header.log, open.header.round));
-            assert!(promise.signature.is_none() || self.signed == round, "a signed header is not remembered");
+            assert!(
+                promise.signature.is_none() || self.signed == round,
+                "the header of {round:?} is signed, but the last one recorded as signed is {:?}",
+                self.signed
+            );
         }
         for kept in signing {
             let remembered = self.records_signed.get(&kept.record.round);
-            assert_eq!(remembered, Some(&kept.digest), "a signed record is not remembered");
+            assert_eq!(
+                remembered,
+                Some(&kept.digest),
+                "the signed record of round {} is not recorded as signed",
+                kept.record.round
+            );
         }
     }
 
     pub(super) fn check<C: Checks>(&self, committee: &Committee<C>) {
         if let Some(promise) = &self.current {
             let open = committee.open().is_none_or(|open| open.digest == promise.header);
-            assert!(open, "the promise is about the open round");
+            assert!(open, "the promised header {} is not that of the open round", promise.header);
             let signed = promise.signature.iter().all(|signature| signature.header == promise.header);
-            assert!(signed, "the signature is under the promised header");
+            assert!(signed, "the stored signature is not for the promised header {}", promise.header);
             let given = promise.partial.iter().all(|partial| partial.header == promise.header);
-            assert!(given, "the partial is under the promised header");
+            assert!(given, "the stored partial is not for the promised header {}", promise.header);
             let once = promise.partial.is_none() || !self.making.contains_key(&promise.header);
-            assert!(once, "a partial is made once");
+            assert!(once, "a second partial is being made for header {}", promise.header);
         }
         for disclaimer in &self.disclaimers {
             let made = self.making.contains_key(&disclaimer.header)
@@ -272,14 +293,23 @@ impl Promises {
                     promise.header == disclaimer.header
                         && (promise.verdict.is_ok() || promise.partial.is_some())
                 });
-            assert!(!made, "a disclaimed header is not promised again");
+            assert!(!made, "header {} has both a signed abort and a promise or partial", disclaimer.header);
         }
-        assert!(self.disclaimers.len() <= DISCLAIMERS_KEPT, "old disclaimers are forgotten");
-        assert!(self.records_signed.len() <= RECORDS_SIGNED, "old signatures of records are forgotten");
+        assert!(
+            self.disclaimers.len() <= DISCLAIMERS_KEPT,
+            "{} signed aborts are kept, above the limit of {DISCLAIMERS_KEPT}",
+            self.disclaimers.len()
+        );
+        assert!(
+            self.records_signed.len() <= RECORDS_SIGNED,
+            "{} signed records are remembered, above the limit of {RECORDS_SIGNED}",
+            self.records_signed.len()
+        );
         let signed = self.signed.filter(|(log, _)| committee.log() == Some(*log));
         assert!(
             signed.is_none_or(|(_, round)| round <= committee.opened()),
-            "only headers in the log are signed"
+            "the header of {signed:?} is signed, but the log has opened only round {}",
+            committee.opened()
         );
     }
 }
@@ -288,7 +318,7 @@ impl Promises {
 #[cfg(test)]
 impl Promises {
     pub(super) fn round_mut(&mut self) -> (&mut Promise, &mut BTreeMap<Digest, (u32, u32)>) {
-        (self.current.as_mut().expect("a round is open"), &mut self.making)
+        (self.current.as_mut().expect("the server has no promise for the open round"), &mut self.making)
     }
 
     pub(super) fn history_mut(&mut self) -> (&mut VecDeque<Disclaimer>, &mut BTreeMap<Round, Digest>) {

@@ -33,7 +33,11 @@ impl RateLimiter {
     }
 
     pub(super) fn check(&self) {
-        assert_eq!(self.answered.len(), self.windows.len(), "both lists of what was asked are one");
+        assert_eq!(
+            self.answered.len(),
+            self.windows.len(),
+            "the rate limiter's two indexes differ in length"
+        );
     }
 
     #[cfg(test)]

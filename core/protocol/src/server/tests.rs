@@ -534,7 +534,7 @@ fn a_round_with_a_partial_made_or_under_way_is_never_disclaimed() {
 }
 
 #[test]
-fn a_round_whose_key_is_gone_is_not_disclaimed() {
+fn a_round_is_not_disclaimed_after_its_key_is_deleted() {
     let mut play = Play::at(Step::Live);
     play.cast.servers[0].keyring.forget_round_key();
     play.commit_next(Step::Aggregated);
@@ -642,7 +642,7 @@ fn the_configured_aggregator_replaces_another() {
 }
 
 #[test]
-fn an_operator_approves_another_aggregator_whatever_was_configured() {
+fn an_operators_approval_overrides_the_configured_aggregator() {
     let mut play = Play::at(Step::Approved);
     let (first, second) = (play.cast.aggregator.bundle.clone(), play.cast.rival.bundle.clone());
     play.server.config.aggregator = Some(first.peer);
@@ -881,7 +881,7 @@ fn a_snapshot_of_a_peer_costs_the_key_and_no_more() {
 }
 
 #[test]
-fn what_a_server_keeps_of_a_round_makes_its_record() {
+fn the_stored_entries_of_a_round_reproduce_its_record() {
     let mut play = Play::at(Step::Finalized);
     let record = Arc::clone(&play.server.committee().records().back().unwrap().record);
     let entries = play.server.parts().of(record.round).unwrap();
@@ -1119,48 +1119,54 @@ fn every_flaw_of_a_server_is_noticed() {
         play.server.pending.insert(PendingAggregate { aggregate, received_at: play.server.now, leader: None })
     }
     let changes: [Change; 16] = [
-        ("the promise is about the open round", |play| promise(play).header = Digest([9; 32])),
-        ("the signature is under the promised header", |play| {
+        ("is not that of the open round", |play| promise(play).header = Digest([9; 32])),
+        ("the stored signature is not for the promised header", |play| {
             promise(play).signature.as_mut().unwrap().header = Digest([9; 32]);
         }),
-        ("the partial is under the promised header", |play| {
+        ("the stored partial is not for the promised header", |play| {
             promise(play).partial.as_mut().unwrap().header = Digest([9; 32]);
         }),
-        ("a partial is made once", |play| {
+        ("a second partial is being made for header", |play| {
             let header = promise(play).header;
             play.server.promises.round_mut().1.insert(header, (2, 2));
         }),
-        ("a disclaimed header is not promised again", |play| {
+        ("has both a signed abort and a promise", |play| {
             let header = promise(play).header;
             play.server.promises.history_mut().0.push_back(disclaimer(header));
         }),
-        ("old disclaimers are forgotten", |play| {
+        ("signed aborts are kept, above the limit", |play| {
             let many = core::iter::repeat_n(disclaimer(Digest([9; 32])), DISCLAIMERS_KEPT + 1);
             play.server.promises.history_mut().0.extend(many);
         }),
-        ("old signatures of records are forgotten", |play| {
+        ("signed records are remembered, above the limit", |play| {
             play.server.promises.history_mut().1.extend((0..20).map(|round| (Round(round), Digest([9; 32]))));
         }),
-        ("only headers in the log are signed", |play| play.server.promises.signs_header(LOG, Round(9))),
-        ("an aggregate that waits is one of the last round", |play| {
+        ("is signed, but the log has opened only round", |play| {
+            play.server.promises.signs_header(LOG, Round(9))
+        }),
+        ("the pending aggregate is not for the last opened round", |play| {
             pending(play).aggregate.round = Round(9);
         }),
-        ("only an aggregator asks to be approved", |play| {
+        ("the bundle offered for approval is not an aggregator's", |play| {
             let bundle = play.cast.clients[0].bundle.verified(&Strict).unwrap();
             play.server.offer = Some(bundle.cloned());
         }),
-        ("a server is taken at its own word about its leaving", |play| {
+        ("a server's announcement is stored under another server's id", |play| {
             let said = play.cast.servers[1].announce(9, AnnouncedState::Departed);
             let said = said.verified(&Strict).unwrap().cloned();
             play.server.entrusted.insert(play.cast.server(2), said);
         }),
-        ("both lists of what was asked are one", |play| {
+        ("the rate limiter's two indexes differ in length", |play| {
             play.server.rate_limiter.answered().insert((PeerId([9; 32]), RequestKind::Records), 1);
         }),
-        ("whoever is present has registered", |play| play.server.follow(None)),
-        ("the newest round is one of those counted", |play| play.server.presence.corrupt_count()),
-        ("nothing was seen in the future", |play| pending(play).received_at = Time::NEVER),
-        ("a stopped server wants nothing", |play| {
+        ("the server counts as present, but its last followed round is unknown", |play| {
+            play.server.follow(None)
+        }),
+        ("rounds disagrees with whether there is a newest round", |play| {
+            play.server.presence.corrupt_count()
+        }),
+        ("an event's time", |play| pending(play).received_at = Time::NEVER),
+        ("the server has stopped, but still retries", |play| {
             let since = play.server.now;
             play.server.stopping = Some(Stopping { since, handed_over: None, finished: true });
             play.server.tried.insert(Want::Register, Retry::at(Time::NEVER));
@@ -1181,5 +1187,9 @@ fn what_is_due_and_stays_undone_stops_a_server() {
     play.server.deadline().check(play.now);
     play.server.tried.insert(Want::Register, Retry::at(play.now));
     let said = complaint(|| play.server.deadline().check(play.now));
-    assert_eq!(said, "an answer from the log is due and was left undone");
+    let now = play.now;
+    assert_eq!(
+        said,
+        alloc::format!("missed the deadline for an answer from the log (due at {now:?}, now {now:?})")
+    );
 }

@@ -111,7 +111,7 @@ impl Bitmap {
     /// # Panics
     /// If the lengths differ. The caller must first check the length of a bitmap that came from a peer.
     pub fn union_with(&mut self, other: &Self) {
-        assert_eq!(self.len, other.len, "only bitmaps over one list are combined");
+        assert_eq!(self.len, other.len, "bitmaps of different lengths are combined");
         if self.bytes.len() < other.bytes.len() {
             self.bytes.resize(other.bytes.len(), 0);
         }

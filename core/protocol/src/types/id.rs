@@ -155,7 +155,7 @@ macro_rules! counter {
             /// If the counter overflows 64 bits.
             #[must_use]
             pub const fn next(self) -> Self {
-                Self(self.0.checked_add(1).expect("a counter of 64 bits does not run out"))
+                Self(self.0.checked_add(1).expect("a counter overflowed 64 bits"))
             }
         }
     };

@@ -93,7 +93,10 @@ impl ClientRegistry {
 
     fn build(version: RegistryVersion, counter: Counter, pages: Merkle<Page>) -> Self {
         let len = pages.items().iter().map(|page| page.items().len()).sum();
-        assert!(len <= index(CLIENTS_MAX), "the caller has checked has_room");
+        assert!(
+            len <= index(CLIENTS_MAX),
+            "the registry has {len} clients, above the limit of {CLIENTS_MAX}"
+        );
         Self(Arc::new(Inner { version, counter, len, pages, bundles: OnceBox::new() }))
     }
 
@@ -185,7 +188,7 @@ impl ClientRegistry {
     /// The number of clients.
     #[must_use]
     pub fn len(&self) -> u32 {
-        u32::try_from(self.0.len).expect("there are at most CLIENTS_MAX clients")
+        u32::try_from(self.0.len).expect("the number of registered clients exceeds 32 bits")
     }
 
     /// Whether no client is registered.

@@ -115,7 +115,7 @@ fn request(report: &Report) -> Vec<u8> {
 fn read(answer: &[u8]) -> Result<Vec<u8>, QuoteError> {
     let word = |at: usize| {
         let bytes = answer.get(at..at + 4).and_then(|bytes| bytes.try_into().ok());
-        u32::from_le_bytes(bytes.expect("an answer has its prelude"))
+        u32::from_le_bytes(bytes.expect("the quote service's answer is shorter than its header"))
     };
     let (kind, error, id, quote) = (word(4), word(12), word(16), word(20) as usize);
     if answer[..4] != VERSION || kind != QUOTE {

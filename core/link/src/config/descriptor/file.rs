@@ -175,7 +175,8 @@ pub fn statement_text(statement: &Statement) -> String {
 /// A statement as one line.
 #[must_use]
 pub fn statement_line(statement: &Statement) -> String {
-    serde_json::to_string(&StatementFile::from(statement)).expect("it is plain data") + "\n"
+    serde_json::to_string(&StatementFile::from(statement)).expect("failed to encode a statement as JSON")
+        + "\n"
 }
 
 impl From<&Statement> for StatementFile {
@@ -275,5 +276,5 @@ pub(super) fn read<T: DeserializeOwned>(text: &str, format: Format<'static>) -> 
 }
 
 pub(super) fn pretty(value: &impl Serialize) -> String {
-    serde_json::to_string_pretty(value).expect("it is plain data") + "\n"
+    serde_json::to_string_pretty(value).expect("failed to encode a descriptor or statement as JSON") + "\n"
 }

@@ -158,7 +158,11 @@ impl Counterparts {
 
     /// Records that `node` was asked for these quotes.
     pub fn ask(&mut self, now: Time, node: PeerId, peers: BTreeSet<PeerId>) {
-        assert!(peers.len() <= ASKED_MAX, "a node is asked for more than it answers");
+        assert!(
+            peers.len() <= ASKED_MAX,
+            "{} quotes are requested from {node}, above the limit of {ASKED_MAX}",
+            peers.len()
+        );
         for peer in &peers {
             let Some(known) = self.known.get_mut(peer) else { continue };
             let waits = 1_u32.checked_shl(known.attempts).unwrap_or(WAITS_MAX).min(WAITS_MAX);
@@ -232,30 +236,45 @@ impl Counterparts {
     pub(crate) fn check_state(&self, now: Time, wall: u64, queue: &VerificationQueue, is_verifying: bool) {
         let mut awaited = Vec::new();
         for (peer, known) in &self.known {
-            assert!(known.ask_at.since(now) <= ASK_AGAIN * WAITS_MAX, "a request for a quote waits too long");
+            assert!(
+                known.ask_at.since(now) <= ASK_AGAIN * WAITS_MAX,
+                "the request for the quote of {peer} is scheduled too late"
+            );
             match &known.state {
                 State::Admitted(judged) => {
                     assert_eq!(
                         known.question().as_ref(),
                         Some(judged.question()),
-                        "another quote was verified"
+                        "the verified quote of {peer} is not the stored one"
                     );
-                    assert!(wall < judged.clearance().until, "a counterpart's evidence has expired");
-                    assert_eq!(known.attempts, 0, "the quote of an admitted counterpart is requested");
+                    assert!(
+                        wall < judged.clearance().until,
+                        "{peer} is still admitted after its evidence expired"
+                    );
+                    assert_eq!(
+                        known.attempts, 0,
+                        "the quote of {peer} is still requested after its admission"
+                    );
                 }
                 State::Awaited => {
                     let has_hope = known.quote.is_some() || known.attempts < ASKED_MIN || now < known.ask_at;
                     assert!(
                         known.process.is_some() && has_hope,
-                        "a counterpart without evidence is not refused"
+                        "{peer} is not refused although no evidence can arrive"
                     );
                     awaited.extend(known.quote.is_some().then_some(Subject::Counterpart(*peer)));
                 }
                 State::Refused => {}
             }
             let is_untouched = known.quote.is_none() && known.asked.is_empty();
-            assert!(known.process.is_some() || is_untouched, "a quote is requested that nothing could match");
-            assert!(known.quote.as_ref().is_none_or(|quote| !quote.is_empty()), "an empty quote is kept");
+            assert!(
+                known.process.is_some() || is_untouched,
+                "the quote of {peer} is requested or stored without a process id to match"
+            );
+            assert!(
+                known.quote.as_ref().is_none_or(|quote| !quote.is_empty()),
+                "the stored quote of {peer} is empty"
+            );
         }
         queue.check_state(&awaited, is_verifying);
     }
@@ -264,10 +283,10 @@ impl Counterparts {
     pub(crate) fn check_state_after_answer(&self, node: &PeerId, peer: &PeerId) {
         assert!(
             self.known.get(peer).is_none_or(|known| !known.asked.contains(node)),
-            "a node may answer twice"
+            "{node} could answer twice for the quote of {peer}"
         );
         let is_owed = self.asked.as_ref().is_some_and(|(asked, peers)| asked == node && peers.contains(peer));
-        assert!(!is_owed, "an answer that has arrived is awaited");
+        assert!(!is_owed, "the answer of {node} for the quote of {peer} is still awaited after it arrived");
     }
 
     /// Refuses and returns the counterparts without evidence: no boot key signed their round key, or no node has their

@@ -202,7 +202,7 @@ impl Duplicates {
             assert_eq!(
                 arrival.map(|it| it.connection),
                 Some(id),
-                "a connection is neither chosen nor a challenger"
+                "a connection of {peer} is neither the current one nor a challenger"
             );
             connections += 1;
         }
@@ -210,11 +210,18 @@ impl Duplicates {
         assert_eq!(
             BTreeSet::from_iter(running),
             self.challenged,
-            "the deadlines are not those of the challenges"
+            "the challenge deadlines differ from the running challenges"
         );
-        assert_eq!(self.peers.len() + self.challenged.len(), connections, "a closed connection is kept");
+        assert_eq!(
+            self.peers.len() + self.challenged.len(),
+            connections,
+            "the number of tracked connections differs from the number of admitted ones"
+        );
         for (until, _) in &self.challenged {
-            assert!(now < *until && *until <= now.after(CHALLENGE), "a challenge does not end on time");
+            assert!(
+                now < *until && *until <= now.after(CHALLENGE),
+                "a challenge's deadline {until:?} is out of range at {now:?}"
+            );
         }
     }
 

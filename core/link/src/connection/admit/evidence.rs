@@ -270,7 +270,11 @@ impl VerificationQueue {
             self.remembered.clear();
         }
         self.remembered.insert(judged.question.digest(), judged.clearance.clone());
-        assert!(self.remembered.len() <= REMEMBERED_MAX, "the cache exceeds its capacity");
+        assert!(
+            self.remembered.len() <= REMEMBERED_MAX,
+            "the verdict cache has {} entries, above the limit of {REMEMBERED_MAX}",
+            self.remembered.len()
+        );
     }
 
     /// A cached result, if it is still valid.
@@ -282,14 +286,21 @@ impl VerificationQueue {
 
     /// `awaited` has the subjects that wait for a result, whatever their priority.
     pub(crate) fn check_state(&self, awaited: &[Subject], is_verifying: bool) {
-        assert!(is_verifying || self.waiting.is_empty(), "a queued verification is not started");
+        assert!(
+            is_verifying || self.waiting.is_empty(),
+            "{} verifications are queued, but none is running",
+            self.waiting.len()
+        );
         let unranked = |subject| match subject {
             Subject::Peer(_, id) => Subject::Peer(ConnectionClass::Member, id),
             Subject::Own | Subject::Counterpart(_) => subject,
         };
         let queued = BTreeSet::from_iter(self.waiting.iter().map(|(_, subject)| unranked(*subject)));
         let unqueued = awaited.iter().filter(|subject| !queued.contains(&unranked(**subject))).count();
-        assert!(unqueued <= usize::from(is_verifying), "a quote is neither queued nor being verified");
+        assert!(
+            unqueued <= usize::from(is_verifying),
+            "{unqueued} awaited quotes are not queued for verification"
+        );
     }
 
     /// Clears the cache after the gate was replaced.
@@ -449,7 +460,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_evidence_is_refused_by_name() {
+    fn malformed_evidence_is_refused_with_its_reason() {
         let examine = |shown: &[u8]| examine(Some(shown), GATED, &LINK, &INSTANCE, &Strict);
         assert_eq!(examine(&[1, 2, 3]), Err(Flaw::Unreadable));
         assert_eq!(examine(&[0; EVIDENCE_BYTES_MAX + 1]), Err(Flaw::Unreadable));

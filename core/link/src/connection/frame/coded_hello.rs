@@ -20,10 +20,10 @@ const _: () = assert!(zipnet_core::wire::WIRE_VERSION < CODED);
 /// The hello as it is sent.
 pub(super) fn pack(hello: &Hello) -> Cow<'_, Hello> {
     let Some(code) = hello.params.code() else { return Cow::Borrowed(hello) };
-    let narrow = |size: usize| u32::try_from(size).expect("a code's sizes have 16 bits");
+    let narrow = |size: usize| u32::try_from(size).expect("a size of the coded layout exceeds 32 bits");
     let params =
         RoundParams::new(narrow(code.max_message_bytes()), narrow(code.row_bytes()) + TAG_LEN, TAG_LEN)
-            .expect("the product is below 9 MB");
+            .expect("the coded layout does not fit the round parameters of a hello");
     Cow::Owned(Hello { wire_version: hello.wire_version | CODED, params, ..hello.clone() })
 }
 

@@ -211,7 +211,7 @@ impl PeerBook {
     /// # Panics
     /// If it is another node's.
     pub fn announce(&mut self, now: Time, entry: PeerEntry) {
-        assert_eq!(entry.peer, self.own, "a node announces itself");
+        assert_eq!(entry.peer, self.own, "the node announces another peer's address entry as its own");
         self.own_sequence = self.own_sequence.max(entry.sequence);
         if !self.kept.contains_key(&entry.peer) && self.kept.len() >= BOOK_LEN_MAX {
             let oldest =
@@ -227,9 +227,17 @@ impl PeerBook {
 
     /// Asserts the invariants that hold after every change.
     fn check(&self) {
-        assert!(self.kept.len() <= BOOK_LEN_MAX, "the book exceeds its capacity");
+        assert!(
+            self.kept.len() <= BOOK_LEN_MAX,
+            "the address book has {} entries, above the limit of {BOOK_LEN_MAX}",
+            self.kept.len()
+        );
         let own = self.kept.get(&self.own).map_or(0, |kept| kept.entry.sequence);
-        assert!(own <= self.own_sequence, "a node has signed more than it remembers");
+        assert!(
+            own <= self.own_sequence,
+            "the own address entry has sequence {own}, above the last signed sequence {}",
+            self.own_sequence
+        );
     }
 
     fn rank(&self, peer: &PeerId, vouched: bool) -> Rank {

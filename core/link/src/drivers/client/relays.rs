@@ -135,21 +135,36 @@ impl Routing {
     /// Asserts that the route and the relay in use agree, after an update at `now`.
     pub(super) fn check_state(&self, now: Time) {
         if let Route::Relay(rank) = self.route {
-            assert!(self.in_use == Some(rank) && self.has_choice, "the relay of the route is not in use");
-            assert!(!self.keeps(now, None), "a client with a relay keeps other links");
-            assert!(!self.keeps(now, rank.checked_add(1)), "a client keeps a relay that it prefers less");
+            assert!(
+                self.in_use == Some(rank) && self.has_choice,
+                "the route names relay {rank}, which is not in use"
+            );
+            assert!(!self.keeps(now, None), "the client keeps direct links while it uses relay {rank}");
+            assert!(
+                !self.keeps(now, rank.checked_add(1)),
+                "the client keeps a less preferred relay while it uses relay {rank}"
+            );
         }
         if let Some(rank) = self.in_use {
-            assert!(self.keeps(now, Some(rank)), "the link to the relay in use is closed");
+            assert!(
+                self.keeps(now, Some(rank)),
+                "the link to relay {rank} would be closed while it is in use"
+            );
             assert!(
                 !self.has_choice || !self.keeps_failing(now, rank),
-                "a failing relay is used without need"
+                "failing relay {rank} is used although there is an alternative"
             );
         }
         for (rank, failures) in self.failures.iter().enumerate() {
             let is_avoided = self.has_choice && now < failures.avoided_until;
-            assert!(!is_avoided || !self.keeps(now, Some(rank)), "a client keeps a relay that it avoids");
-            assert!(failures.avoided_until <= failures.watched_until, "an avoided relay is not watched");
+            assert!(
+                !is_avoided || !self.keeps(now, Some(rank)),
+                "the client keeps its link to relay {rank}, which it avoids"
+            );
+            assert!(
+                failures.avoided_until <= failures.watched_until,
+                "relay {rank} is avoided for longer than its failures are tracked"
+            );
         }
     }
 

@@ -15,12 +15,19 @@ impl<H: Host> Endpoint<H> {
     pub(in crate::endpoint) fn check_state_of_evidence(&self, driver: &dyn Driver<H>, now: Time) {
         let it = &self.attesting;
         if it.boot.is_some() {
-            assert_eq!(it.quoting, it.quote_at <= now, "a quote is requested exactly when one is due");
+            assert_eq!(it.quoting, it.quote_at <= now, "a quote is due but not requested, or the reverse");
             if it.no_quote.is_some() {
-                assert!(it.quote_at <= now.after(QUOTE_RETRY), "a failed request for a quote is not retried");
+                assert!(
+                    it.quote_at <= now.after(QUOTE_RETRY),
+                    "a failed request for a quote is not retried within {QUOTE_RETRY:?}"
+                );
             } else {
-                assert!(it.quote.is_some(), "a missing quote has caused no warning");
-                assert_eq!(it.quote_at, it.quoted_at.after(QUOTE_REFRESH), "a quote is not renewed on time");
+                assert!(it.quote.is_some(), "the node has no quote and has not warned about it");
+                assert_eq!(
+                    it.quote_at,
+                    it.quoted_at.after(QUOTE_REFRESH),
+                    "the quote's renewal is not scheduled {QUOTE_REFRESH:?} after it was made"
+                );
             }
         }
         let Some(gate) = &self.config.attestation.gate else { return };
@@ -31,14 +38,17 @@ impl<H: Host> Endpoint<H> {
         }
         assert!(
             it.rejected.values().all(|(_, at)| now.since(*at) < REJECTED_TTL),
-            "an old rejection is listed"
+            "a rejected peer is listed for longer than {REJECTED_TTL:?}"
         );
         it.kept.check_state(|kept| it.kept.is_under_way() || *kept == it.seen);
         if self.announce_at == now.after(self.config.announce_interval) {
             let edition = gate.edition();
             let is_seen =
                 edition.numbers.iter().all(|(name, number)| it.seen.numbers.get(name) == Some(number));
-            assert!(is_seen && edition.newest <= it.seen.newest, "the edition in use could be rolled back");
+            assert!(
+                is_seen && edition.newest <= it.seen.newest,
+                "the attestation edition in use is not recorded, so it could be rolled back"
+            );
         }
     }
 
@@ -53,11 +63,23 @@ impl<H: Host> Endpoint<H> {
             let Some(admitted) = entry.admitted() else { continue };
             let role = admitted.hello().role;
             if let Some(judged) = admitted.judged() {
-                assert!(attestation.asks().of(role), "evidence was verified needlessly");
-                assert!(wall < judged.clearance().until, "a peer's evidence has expired");
+                assert!(
+                    attestation.asks().of(role),
+                    "the evidence of {} was verified although role {role} needs none",
+                    entry.peer
+                );
+                assert!(
+                    wall < judged.clearance().until,
+                    "{} is still admitted after its evidence expired",
+                    entry.peer
+                );
             } else if attestation.asks().of(role) && checks.enforce(Check::EvidenceShown) {
                 let is_reader = role == Role::Client && !driver.is_registered(&entry.peer);
-                assert!(attestation.exempts_readers && is_reader, "a peer is admitted without evidence");
+                assert!(
+                    attestation.exempts_readers && is_reader,
+                    "{} is admitted without attestation evidence",
+                    entry.peer
+                );
             }
         }
         self.counterparts.check_state(now, wall, &it.queue, it.is_verifying);
@@ -77,7 +99,7 @@ impl<H: Host> Endpoint<H> {
             for end in early.chain(is_soon.then_some((clearance.until, clearance.then.reason))) {
                 assert!(
                     it.announced.contains(&end),
-                    "a warning of an expiry is missing, or would be repeated"
+                    "the warning that evidence expires is missing, or would be repeated"
                 );
                 nodes += 1;
             }
@@ -85,12 +107,12 @@ impl<H: Host> Endpoint<H> {
         assert_eq!(
             it.ending_nodes.values().sum::<u64>(),
             nodes,
-            "the nodes whose evidence ends are miscounted"
+            "the nodes with expiring evidence are miscounted"
         );
         assert_eq!(
             it.ending.is_empty(),
             nodes == 0,
-            "the status warns exactly while evidence is about to end"
+            "the status's expiry warning does not match the {nodes} nodes with expiring evidence"
         );
     }
 }

@@ -13,8 +13,7 @@ use crate::status::common::CommonView;
 use crate::status::node_view::NodeView;
 use crate::status::round::{OpenRound, RoundView};
 
-const _: () =
-    assert!(LATE.as_secs() < CONNECT_TIMEOUT.as_secs(), "what is late is named before a publisher gives up");
+const _: () = assert!(LATE.as_secs() < CONNECT_TIMEOUT.as_secs(), "LATE is not shorter than CONNECT_TIMEOUT");
 
 /// The open round, if it has waited for too long.
 pub(super) fn late(round: &RoundView) -> Option<&OpenRound> {

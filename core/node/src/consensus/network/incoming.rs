@@ -360,7 +360,7 @@ async fn follow<W: World, M: Machine, Args: Send + 'static, T: Send + 'static>(
             Verdict::OtherVote(other) => return Err(Reply::HigherVote(other)),
         }
     }
-    unreachable!("the second look has ended it")
+    unreachable!("the validation of a consensus request gave no result after two attempts")
 }
 
 async fn append<W: World, M: Machine>(

@@ -75,9 +75,10 @@ impl Forwarding {
         for request in self.0.values() {
             assert!(
                 request.sent_at.after(RESEND) > now,
-                "an unanswered request for a quote blocks the next one"
+                "an unanswered request for a quote, sent at {:?}, still blocks the next at {now:?}",
+                request.sent_at
             );
-            assert!(!request.askers.is_empty(), "a quote is requested for nobody");
+            assert!(!request.askers.is_empty(), "a forwarded request for a quote has no requester");
         }
     }
 }

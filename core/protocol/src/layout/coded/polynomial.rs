@@ -7,7 +7,7 @@ use super::field::{add_multiple, invert, mul};
 /// Divides by a monic polynomial in place. Returns the remainder, which has one coefficient less than the divisor
 /// unless the dividend has even fewer, and the quotient.
 pub(super) fn divide<'a>(dividend: &'a mut [u64], divisor: &[u64]) -> (&'a [u64], &'a [u64]) {
-    let (_, lower) = divisor.split_last().expect("a monic polynomial has a leading coefficient");
+    let (_, lower) = divisor.split_last().expect("the divisor is an empty polynomial");
     for shift in (0..dividend.len().saturating_sub(lower.len())).rev() {
         let (rest, quotient) = dividend[shift..].split_at_mut(lower.len());
         if quotient[0] != 0 {

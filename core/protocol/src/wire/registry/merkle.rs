@@ -57,7 +57,8 @@ impl<T: Hashed> Merkle<T> {
 
     /// The digest above the one at the even place `left`. An unpaired last digest moves up unchanged.
     fn parent(&self, height: usize, left: usize) -> Digest {
-        let digest = self.get(height, left).expect("the caller's place is within the level");
+        let digest =
+            self.get(height, left).expect("a node's position is outside its level of the Merkle tree");
         self.get(height, left | 1).map_or(digest, |right| node(&digest, &right))
     }
 }

@@ -15,49 +15,78 @@ pub(crate) struct Before {
 
 impl PeerBook {
     pub(crate) fn check_state(&self, now: Time, members: &BTreeSet<PeerId>, accepts_hearsay: bool) {
-        assert_eq!(self.precious, *members, "the book protects other peers than the members");
+        assert_eq!(
+            self.precious, *members,
+            "the peers that the address book protects from eviction differ from the members"
+        );
         let interval = self.lifetime / INTERVALS_MAX;
         let mut oldest = None;
         for (peer, Kept { entry, since, vouched, from }) in &self.kept {
             assert_eq!(
                 (entry.peer, entry.instance),
                 (*peer, self.instance),
-                "an entry is in the wrong place"
+                "an address entry is stored under the wrong peer or instance"
             );
-            assert!(entry.role != Role::Client && entry.within_limits(), "an invalid entry is kept");
-            assert!(!self.is_news(entry), "a known entry would be verified again");
-            assert!(*vouched || !members.contains(peer), "a member's entry is not vouched for");
-            assert!(*vouched || accepts_hearsay || from == peer, "hearsay is kept");
-            assert_eq!(self.is_renewal(entry), *vouched, "exactly the vouched entries have been forwarded");
+            assert!(
+                entry.role != Role::Client && entry.within_limits(),
+                "the stored address entry of {peer} is invalid"
+            );
+            assert!(!self.is_news(entry), "the stored address entry of {peer} would be verified again");
+            assert!(
+                *vouched || !members.contains(peer),
+                "the address entry of member {peer} is not vouched for"
+            );
+            assert!(
+                *vouched || accepts_hearsay || from == peer,
+                "the unvouched address entry of {peer} was accepted from another peer, {from}"
+            );
+            assert_eq!(
+                self.is_renewal(entry),
+                *vouched,
+                "the address entry of {peer} counts as forwarded but is not vouched for, or the reverse"
+            );
             if *peer == self.own {
-                assert!(now.since(*since) <= interval, "the own entry was not renewed");
+                assert!(
+                    now.since(*since) <= interval,
+                    "the own address entry was not renewed within {interval:?}"
+                );
             } else if *vouched {
                 oldest = oldest.max(Some(now.since(*since)));
             }
         }
         let unvouched = self.kept.values().filter(|kept| !kept.vouched).count();
-        assert!(unvouched <= STRANGERS_MAX, "too many unvouched entries are kept");
+        assert!(
+            unvouched <= STRANGERS_MAX,
+            "the address book has {unvouched} unvouched entries, above the limit of {STRANGERS_MAX}"
+        );
         if self.is_current(now) {
-            assert!(oldest.is_some_and(|age| age <= interval * 2), "a missed renewal goes unnoticed");
+            assert!(
+                oldest.is_some_and(|age| age <= interval * 2),
+                "the address book counts as current, but its oldest vouched entry has age {oldest:?}"
+            );
         } else {
-            assert!(oldest.is_none_or(|age| age >= interval), "a renewal is missed before it is due");
+            assert!(
+                oldest.is_none_or(|age| age >= interval),
+                "the address book counts as outdated, but its oldest vouched entry has age {oldest:?}"
+            );
         }
     }
 
     pub(crate) fn check_state_after_expiry(&self, now: Time) {
         assert!(
             self.kept.values().all(|kept| now.since(kept.since) < self.lifetime),
-            "an expired entry is kept"
+            "the address book holds an entry older than {:?}",
+            self.lifetime
         );
         assert!(
             self.newer_than(&self.digest()).len() <= self.kept.len().saturating_sub(DIGEST_LEN_MAX),
-            "a peer with the same book would get entries"
+            "a peer with an identical address book would be sent entries"
         );
         let vouched = self.kept.values().filter(|kept| kept.vouched).count();
         assert_eq!(
             self.newer_than(&[]).len(),
             vouched,
-            "a new peer would not get exactly the vouched entries"
+            "a peer with an empty address book would not be sent exactly the vouched entries"
         );
     }
 
@@ -71,25 +100,46 @@ impl PeerBook {
     pub(crate) fn check_state_after_entry(&self, before: Option<&Before>, entry: &PeerEntry, source: Source) {
         let Some(before) = before else { return };
         let (old, new) = (before.kept.get(&entry.peer), self.kept.get(&entry.peer));
-        assert!(old.is_none() || self.kept.len() == before.len, "a known peer's entry has evicted another");
+        assert!(
+            old.is_none() || self.kept.len() == before.len,
+            "updating the address entry of {} evicted another entry",
+            entry.peer
+        );
         let is_vouched = |kept: Option<&Kept>| kept.is_some_and(|kept| kept.vouched);
         let is_held = new.is_some_and(|kept| kept.entry == *entry);
         if is_held && source.vouches || is_vouched(old) {
-            assert!(is_vouched(new), "a peer that a trusted one has introduced is not vouched for");
+            assert!(
+                is_vouched(new),
+                "{} is not vouched for although a trusted peer introduced it",
+                entry.peer
+            );
         } else if !self.precious.contains(&entry.peer) {
-            assert!(!is_vouched(new), "a peer that no trusted one has introduced is vouched for");
+            assert!(!is_vouched(new), "{} is vouched for although no trusted peer introduced it", entry.peer);
         }
         if let Some(old) = old.filter(|old| old.entry.sequence >= entry.sequence || entry.peer == self.own) {
             let is_same = |new: &Kept| (&new.entry, new.since) == (&old.entry, old.since);
-            assert!(new.is_some_and(is_same), "a replayed entry has replaced or renewed the known one");
+            assert!(
+                new.is_some_and(is_same),
+                "a replayed address entry of {} replaced or renewed the stored one",
+                entry.peer
+            );
         }
         for (peer, evicted) in before.kept.iter().filter(|(peer, _)| !self.kept.contains_key(peer)) {
-            assert!(old.is_none() && is_held, "an entry was evicted without a successor");
-            assert!(*peer != self.own && !self.precious.contains(peer), "a member's entry was evicted");
-            assert!(is_vouched(new) || !evicted.vouched, "an unvouched entry has evicted a vouched one");
+            assert!(
+                old.is_none() && is_held,
+                "the address entry of {peer} was evicted although no entry was added"
+            );
+            assert!(
+                *peer != self.own && !self.precious.contains(peer),
+                "the protected address entry of {peer} was evicted"
+            );
+            assert!(
+                is_vouched(new) || !evicted.vouched,
+                "an unvouched address entry evicted the vouched entry of {peer}"
+            );
             let unvouched = before.kept.values().filter(|kept| !kept.vouched).count();
             let is_full = before.kept.len() == BOOK_LEN_MAX || !is_vouched(new) && unvouched == STRANGERS_MAX;
-            assert!(is_full, "an entry was evicted although there was room");
+            assert!(is_full, "the address entry of {peer} was evicted although there was room");
         }
     }
 }
