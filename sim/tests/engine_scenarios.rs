@@ -380,7 +380,7 @@ fn what_a_leader_without_a_vote_does_to_the_log_costs_nobody_his_anonymity() {
 }
 
 #[test]
-fn nobody_sees_from_outside_whether_a_client_writes() {
+fn an_observer_cannot_tell_whether_a_client_writes() {
     let (code, lines) = run(&[&scenario("unlinkable", ""), "--seeds", "3", "--unlink"]);
     assert_eq!(code, 0, "{lines:?}");
     assert!(lines.iter().all(|line| line["unlinked"] == true), "{lines:?}");

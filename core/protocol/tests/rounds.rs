@@ -676,7 +676,7 @@ proptest! {
     /// Two runs that differ only in which clients publish how much look the same to a network observer, even when
     /// messages are lost, links break and rounds are abandoned.
     #[test]
-    fn nobody_can_tell_who_writes(
+    fn traffic_does_not_reveal_which_client_writes(
         seed in any::<u64>(),
         lost in 0..40_u64,
         delay_ms in 1..800_u64,

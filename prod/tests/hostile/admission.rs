@@ -23,7 +23,7 @@ use crate::support::attacker::{Attacker, address, hear, identity, say, shown_out
 use crate::support::{COMMITTEE_SECRET, Instance, Node, PATIENCE, cpu_turn, long_fold, until, until_fits};
 
 #[test]
-fn strangers_do_not_stop_a_committee() {
+fn unregistered_peers_do_not_stop_a_committee() {
     let turn = cpu_turn();
     let instance = Instance::start(3, |_| {});
     let runtime = Runtime::new().unwrap();
@@ -519,7 +519,7 @@ fn requests_without_end_are_answered_with_a_pace() {
 }
 
 #[test]
-fn a_refusal_by_somebody_met_by_rumour_ends_no_joiner() {
+fn a_refusal_from_a_server_learned_by_gossip_stops_no_joining_server() {
     let mut instance = Instance::new(0, |_| {});
     let runtime = Runtime::new().unwrap();
     let _entered = runtime.enter();
@@ -564,7 +564,7 @@ fn a_refusal_by_somebody_met_by_rumour_ends_no_joiner() {
 }
 
 #[test]
-fn whoever_is_not_listed_is_not_let_in_and_a_voter_is_not_cut_off() {
+fn an_unlisted_server_is_refused_but_an_unlisted_voter_stays_linked() {
     let list = |names: &[&str]| {
         names.iter().map(|name| identity(name).peer().to_string()).collect::<Vec<_>>().join(",")
     };

@@ -145,7 +145,7 @@ pub(super) fn join_as_member(instance: &Instance, watch: Watch) -> Task {
 }
 
 #[test]
-fn a_server_that_signs_two_records_is_convicted_by_whoever_reads() {
+fn a_reader_convicts_a_server_that_signs_two_records() {
     let instance = Instance::start(2, |_| {});
     let runtime = Runtime::new().unwrap();
     let _entered = runtime.enter();
@@ -187,7 +187,7 @@ fn a_server_that_signs_two_records_is_convicted_by_whoever_reads() {
 }
 
 #[test]
-fn a_server_witnesses_only_members_only_what_they_signed_and_not_too_often() {
+fn a_server_witnesses_only_signed_checkpoints_of_members_at_a_limited_rate() {
     let mut instance = Instance::start(2, |node| {
         node.set("RUST_LOG", "info,zipnet_node::links=debug");
     });

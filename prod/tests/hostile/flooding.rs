@@ -82,7 +82,7 @@ async fn trouble_maker(number: usize, to: Address, stop: Arc<AtomicBool>) {
 }
 
 #[test]
-fn many_strangers_at_once_cost_no_round_and_no_memory() {
+fn a_flood_of_unregistered_peers_costs_no_round_and_no_memory() {
     let (lasting, strangers) = trouble();
     let _turn = cpu_turn();
     // Rounds get the default deadline.
@@ -148,7 +148,7 @@ fn mutated(message: &Bytes, seed: u32) -> Bytes {
 }
 
 #[test]
-fn a_holder_of_the_secret_ends_no_server_by_what_it_sends() {
+fn messages_from_a_holder_of_the_secret_stop_no_server() {
     let (lasting, _) = trouble();
     let _turn = cpu_turn();
     let instance = Instance::start(2, |_| {});
@@ -214,7 +214,7 @@ fn a_holder_of_the_secret_ends_no_server_by_what_it_sends() {
 }
 
 #[test]
-fn a_member_ends_no_server_by_what_it_sends() {
+fn messages_from_a_member_stop_no_server() {
     let (lasting, _) = trouble();
     let instance = Instance::start(2, |_| {});
     let runtime = Runtime::new().unwrap();

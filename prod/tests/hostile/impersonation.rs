@@ -80,7 +80,7 @@ pub(super) fn genuine_header(runtime: &Runtime, aggregator: &Address) -> Arc<Hea
 }
 
 #[test]
-fn strangers_who_call_themselves_servers_do_not_move_the_aggregator() {
+fn server_impostors_do_not_redirect_the_aggregator() {
     let mut instance = Instance::start(2, |node| {
         if node.role == "client" {
             node.set("ZIPNET_MIN_SERVERS", "2");
@@ -146,7 +146,7 @@ async fn receive_clients(stranger: Arc<Attacker>, greeted: Arc<AtomicU64>, envel
 }
 
 #[test]
-fn whoever_calls_himself_an_aggregator_gets_no_envelope() {
+fn an_aggregator_impostor_gets_no_envelope() {
     let instance = Instance::start(2, |_| {});
     let runtime = Runtime::new().unwrap();
     let _entered = runtime.enter();

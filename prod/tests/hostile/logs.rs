@@ -42,7 +42,7 @@ fn pester(runtime: &Runtime, name: &str, role: Role, to: Address) -> tokio::task
 }
 
 #[test]
-fn strangers_that_speak_of_a_log_end_no_server_without_a_leader() {
+fn log_claims_of_unregistered_peers_stop_no_leaderless_server() {
     let mut instance = Instance::start(2, |_| {});
     let runtime = Runtime::new().unwrap();
     let _entered = runtime.enter();
@@ -78,7 +78,7 @@ fn strangers_that_speak_of_a_log_end_no_server_without_a_leader() {
 }
 
 #[test]
-fn strangers_that_speak_of_a_log_take_none_from_fresh_servers() {
+fn log_claims_of_unregistered_peers_make_no_fresh_server_discard_its_log() {
     let mut instance = Instance::new(2, |_| {});
     let runtime = Runtime::new().unwrap();
     let _entered = runtime.enter();

@@ -122,7 +122,7 @@ fn a_log_that_its_own_node_has_rewritten_contradicts_the_witnesses() {
 }
 
 #[test]
-fn what_is_cut_off_withheld_or_renamed_is_missed_by_the_witnesses() {
+fn witnesses_expose_a_truncated_withheld_or_renamed_log() {
     let changes: [fn(&mut Run); 3] = [
         |run| run.rewrite(CULPRIT, CULPRIT, |log| log.entries.truncate(5)),
         |run| drop(run.of("server-3").pop()),

@@ -64,7 +64,7 @@ async fn next(connection: &QuicConnection) -> Result<(Channel, Bytes), LinkError
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn both_ends_know_whom_they_talk_to_and_share_a_secret() {
+async fn both_ends_authenticate_each_other_and_share_a_secret() {
     let (one, other, dialled, accepted) = connected().await;
     assert_eq!(dialled.peer(), identity("other").peer());
     assert_eq!(accepted.peer(), identity("one").peer());
@@ -213,7 +213,7 @@ async fn a_peer_that_does_not_take_messages_fills_its_own_queue_only() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stranger_may_send_what_a_client_needs_and_a_trusted_peer_a_snapshot() {
+async fn unregistered_peers_may_send_client_sized_messages_and_trusted_peers_snapshots() {
     let (_one, _other, dialled, accepted) = connected().await;
     dialled.send(Channel::Protocol, Bytes::from(vec![1; STRANGER_MESSAGE])).unwrap();
     assert_eq!(next(&accepted).await.unwrap().1.len(), STRANGER_MESSAGE);
@@ -239,7 +239,7 @@ async fn a_stranger_may_send_what_a_client_needs_and_a_trusted_peer_a_snapshot()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stranger_is_held_to_a_rate() {
+async fn an_unregistered_peer_is_rate_limited() {
     let (_one, _other, dialled, accepted) = connected().await;
     // Eight messages a second, and a second's worth at once.
     const COUNT: usize = 26;
@@ -350,7 +350,7 @@ async fn who_sends_a_byte_at_a_time_delays_nobody() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_shows_no_key_or_speaks_something_else_is_not_let_in() {
+async fn a_peer_without_its_own_key_or_with_another_protocol_is_refused() {
     let node = link("node");
     let address = node.local_address().unwrap();
     for shows in [Shows::Nothing, Shows::Certificate, Shows::KeyForAnotherProtocol, Shows::AnothersKey] {

@@ -480,7 +480,7 @@ mod tests {
     }
 
     #[test]
-    fn who_may_send_what() {
+    fn each_request_is_accepted_only_from_permitted_senders() {
         // 1 is this node, and 2 and 3 are voters. A change in progress replaces 3 with 4. 5 and 6 are learners.
         let (committed, effective) = (members(&[&[1, 2, 3]], &[5]), members(&[&[1, 2, 3], &[1, 2, 4]], &[6]));
         let believed = AcceptedSenders {
@@ -722,7 +722,7 @@ mod tests {
     }
 
     #[test]
-    fn snapshots_do_not_contradict_what_is_firm() {
+    fn snapshots_do_not_contradict_firm_entries() {
         let (two, three) = (members(&[&[1, 2]], &[]), members(&[&[1, 2, 3]], &[]));
         let no = Err(Refusal::Contradiction);
         let table = [
@@ -754,7 +754,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_does_not_contradict_what_its_leader_has_sent() {
+    fn a_snapshot_does_not_contradict_its_leaders_entries() {
         let vote = Vote::new_committed(6, NodeId(id(2)));
         let meta = |last| SnapshotMeta {
             last_log_id: Some(last),

@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn the_operator_points_and_only_a_server_without_voters_believes_whoever_has_the_secret() {
+    fn only_a_server_without_voters_or_bootstrap_servers_trusts_any_holder_of_the_secret() {
         let linked: BTreeSet<_> = (1..=3).map(raft).collect();
         let all: &[u8] = &[1, 2, 3];
         // The bootstrap peers, those that are not servers, whether the log has voters, and the trusted servers.

@@ -20,7 +20,7 @@ use zipnet_node::consensus::{AcceptedSenders, ChangeError, Command, Event, NodeI
 use super::{FOLLOW, Group, Node, block_on, change, eventually, heartbeat, id, send, send_reply};
 
 #[test]
-fn whoever_is_no_member_is_refused_and_changes_nothing() {
+fn a_non_member_is_refused_and_changes_nothing() {
     block_on(async {
         let group = Group::with_commands(3, 10).await;
         let far = at(1000, 1_000_000);
@@ -232,7 +232,7 @@ fn impossible_numbers_are_refused_before_anything_is_believed() {
 }
 
 #[test]
-fn what_is_committed_is_not_contradicted_and_a_leader_does_not_contradict_itself() {
+fn a_leader_cannot_contradict_committed_entries_or_its_own() {
     block_on(async {
         let (group, node) = followed_puppet().await;
         let term = 5;

@@ -306,7 +306,7 @@ fn pads_of_equal_round_keys_do_not_cancel() {
 
 /// Two clients with the same round key have different pads with a server.
 #[test]
-fn a_copied_client_key_takes_nobody_s_pad_out_of_a_partial() {
+fn clients_with_equal_round_keys_have_pads_that_do_not_cancel_in_a_partial() {
     let Story { mut servers, mut clients, registry, header } = story();
     let mut ends = ends(&registry).to_vec();
     ends[1].round_key = ends[0].round_key;

@@ -165,7 +165,7 @@ fn a_live_header_gives_the_union_of_refusals() {
 
 /// The committee would refuse such a signature, but the receiver of a live header does not see the log.
 #[test]
-fn a_signature_that_refuses_nearly_everybody_makes_no_header_live() {
+fn a_signature_that_refuses_too_many_clients_makes_no_header_live() {
     let (servers, _, mut live) = live(3, 40);
     let mut resign = |refused: u32| {
         let signed = &mut live.signatures[1];

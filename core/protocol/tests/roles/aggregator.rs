@@ -937,7 +937,7 @@ fn bundle_that_came_before_the_registry_is_judged_by_it_when_it_comes_again() {
 
 /// A Byzantine server sends a registry with forged client epochs.
 #[test]
-fn a_registry_that_headers_contradict_keeps_nobody_out() {
+fn a_registry_that_headers_contradict_excludes_no_client() {
     for version in [1, 2, 1 << 40] {
         let mut play = registered(Strict);
         let [honest, liar] = [0, 2].map(|server| play.cast.server(server));

@@ -112,7 +112,7 @@ fn hear_record<C: Checks>(play: &mut Play<Client<C>>, record: &Record, signers: 
 }
 
 #[test]
-fn a_client_that_asks_servers_what_they_run_seals_for_no_others() {
+fn a_client_that_requires_attestation_seals_only_for_attested_servers() {
     let mut play = linked(Strict, |_, config| config.gates_servers = true);
     let (live, effects) = join(&mut play, &Plan::round(1));
     let nothing = |effects: &[Effect]| bodies(effects).is_empty() && untrusted(effects).is_empty();
@@ -671,7 +671,7 @@ fn bundles_to(effects: &[Effect]) -> Vec<PeerId> {
 const FALSE: PeerId = PeerId([0x66; 32]);
 
 #[test]
-fn envelope_goes_to_the_aggregator_that_the_header_names_whoever_shows_it() {
+fn envelope_goes_to_the_aggregator_in_the_header_not_to_the_headers_sender() {
     let mut play = plain();
     let named = aggregator(&play);
     play.feed(machine::Input::Linked { peer: FALSE, role: Role::Aggregator });
@@ -963,7 +963,7 @@ fn a_stop_drops_only_the_messages_that_cannot_have_been_read() {
 
 /// A Byzantine aggregator can replay a client's old bundles one after another.
 #[test]
-fn a_key_ends_at_its_age_under_whatever_epochs_it_is_announced() {
+fn a_key_expires_at_its_maximum_age_despite_new_epochs() {
     let mut play = plain();
     let mut former = Cast::new();
     let key = play.cast.clients[0].keyring.round_key();
@@ -981,7 +981,7 @@ fn a_key_ends_at_its_age_under_whatever_epochs_it_is_announced() {
 /// The aggregator controls when a client gets a record and can time its next action, so processing time must not reveal
 /// whether the client sent a message.
 #[test]
-fn a_record_takes_no_longer_for_whoever_has_written() {
+fn a_record_takes_no_longer_for_a_client_that_has_written() {
     let mut cast = Cast::new();
     cast.params = RoundParams::new(16_384, 256, 16).unwrap();
     let client = Client::new(cast.client_config(), Strict);

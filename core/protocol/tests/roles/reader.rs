@@ -219,7 +219,7 @@ fn the_oldest_that_can_be_had_is_named_if_an_older_one_was_asked_for() {
 }
 
 #[test]
-fn two_records_of_a_round_are_reported_with_who_signed_both() {
+fn two_records_of_a_round_are_reported_with_the_signers_of_both() {
     let (mut play, records) = with_chain(1);
     hear_signed(&mut play, &records[0]);
     let other = changed(&records[0], |it| it.broadcast[0] ^= 1);
@@ -260,7 +260,7 @@ fn convicted(effects: &[Effect]) -> Vec<Contradiction> {
 }
 
 #[test]
-fn who_signed_both_is_convicted_once_whichever_came_first() {
+fn a_signer_of_both_records_is_convicted_once_in_either_order() {
     let (mut play, records) = with_chain(1);
     let other = changed(&records[0], |it| it.broadcast[0] ^= 1);
     let late = play.cast.sign_record(&records[0], &[2]);

@@ -414,7 +414,7 @@ fn a_provisional_record_decides_no_outcome() {
 }
 
 #[test]
-fn a_message_of_a_spoiled_round_counts_as_read_whatever_the_verdict() {
+fn a_message_of_a_spoiled_round_counts_as_read_under_either_verdict() {
     // Noise in the directory, and in the rows.
     for (noisy, verdict, rounds) in [(0..1024, Verdict::Unreadable, 3), (1024..1504, Verdict::Garbled, 1)] {
         let mut world = World::coded(None, 1, HALF);

@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_convicts_whom_it_names_and_nobody_else() {
+    fn an_evidence_file_convicts_only_the_server_that_it_names() {
         let folder = tempfile::tempdir().unwrap();
         let pair = pair();
         let path = write(&folder.path().join("new"), &pair).unwrap();

@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_is_no_server_says_nothing_of_a_log() {
+    fn only_a_servers_hello_may_describe_a_log() {
         for role in [Role::Client, Role::Aggregator] {
             let good = hello(role);
             let table = [

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn retired_voters_have_no_word_in_approvals_and_testimonies() {
+fn retired_voters_do_not_count_in_approvals_and_failure_votes() {
     let mut stage = Stage::at(Step::Registered);
     let gone = stage.cast.server(2);
     stage.announce(2, 2, AnnouncedState::Leaving);

@@ -184,7 +184,7 @@ fn a_header_names_the_aggregator_of_the_log_and_only_that_one_folds() {
 }
 
 #[test]
-fn a_record_says_what_it_was_made_of() {
+fn a_record_commits_to_its_aggregate_partials_and_log_entries() {
     let mut stage = Stage::at(Step::Aggregated);
     stage.machine.chain(40, b"an entry");
     let aggregate = stage.open().aggregate.unwrap().digest;

@@ -41,7 +41,7 @@ fn a_server_registers_with_fresh_keys_by_its_own_word() {
 }
 
 #[test]
-fn who_leaves_for_good_does_not_register_again() {
+fn a_retired_server_cannot_register_again() {
     let mut stage = Stage::at(Step::Registered);
     stage.announce(0, 2, AnnouncedState::Leaving);
     let again = stage.cast.servers[0].register_anew(2, 3);

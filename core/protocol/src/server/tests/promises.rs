@@ -207,7 +207,7 @@ fn asks_for_partial(effects: &[Effect]) -> bool {
 
 /// Even with the server's own check disabled, the keyring makes only one partial per header.
 #[test]
-fn a_machine_that_was_talked_into_it_gets_nothing_from_the_key() {
+fn the_keyring_refuses_a_second_partial_without_the_servers_check() {
     let mut play = enrolled_without(Check::PromiseKept);
     let (before, header) = give_partial(&mut play);
     let first = play.log.iter().filter(|command| matches!(command, Command::SubmitPartial(_))).count();
@@ -333,7 +333,7 @@ fn no_false_disclaimer() {
 
 /// A leader cannot keep a round key alive by never ending a round.
 #[test]
-fn a_key_ends_at_its_age_whatever_is_open() {
+fn a_key_expires_at_its_maximum_age_even_in_an_open_round() {
     let mut play = Play::at(Step::Live);
     let key = play.cast.servers[0].keyring.round_key();
     assert!(key.is_some());

@@ -163,7 +163,7 @@ pub(super) fn left_out(effects: &[Effect]) -> Vec<Vec<u32>> {
 }
 
 #[test]
-fn only_clients_that_have_shown_what_they_run_take_part_with_a_server_that_asks() {
+fn a_server_that_requires_attestation_excludes_unattested_clients() {
     let mut play = gated();
     judge(&mut play, 0, true);
     judge(&mut play, 1, false);
