@@ -15,7 +15,7 @@ use zipnet_sim_engine::site::cast::{Cast, NodeId};
 use zipnet_sim_world::util::count;
 
 use self::latencies::Latencies;
-use crate::Machines;
+use crate::machines::Machines;
 
 mod latencies;
 

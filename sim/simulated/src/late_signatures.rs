@@ -17,7 +17,7 @@ use zipnet_sim_world::network::Tap;
 use zipnet_sim_world::runtime::{SimRuntime, now};
 use zipnet_sim_world::util::{count, lock};
 
-use crate::Machines;
+use crate::machines::Machines;
 
 /// The signatures that a machine withholds. Clones share state.
 #[derive(Clone, Debug, Default)]

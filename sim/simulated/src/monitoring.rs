@@ -19,7 +19,7 @@ use zipnet_sim_world::disk::DiskImage;
 use zipnet_sim_world::runtime::{SimRuntime, now};
 
 use self::plans::flaw_in_plans;
-use crate::Machines;
+use crate::machines::Machines;
 
 /// How often gauges are compared with what servers hold.
 const EVERY: Duration = Duration::from_secs(5);

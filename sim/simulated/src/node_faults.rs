@@ -8,7 +8,7 @@ use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_world::disk::DISK_DELAY_MAX;
 use zipnet_sim_world::processor::RIGHT;
 
-use super::{Machine, Machines};
+use crate::machines::{Machine, Machines};
 
 impl Machines {
     /// A node fault begins or ends.

@@ -10,7 +10,7 @@ use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_engine::site::wires::Paths;
 use zipnet_sim_world::network::{Model, Ways};
 
-use super::Machines;
+use crate::machines::Machines;
 
 /// Ends the count on a path that loses everything.
 const LOSSES_MAX: u32 = 64;

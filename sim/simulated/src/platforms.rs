@@ -17,7 +17,7 @@ use zipnet_sim_world::util::lock;
 use zipnet_tdx::date::DAY;
 use zipnet_tdx::measurement::ReportData;
 
-use super::{Machines, VIEW_WAIT};
+use crate::machines::{Machines, VIEW_WAIT};
 
 /// How long a quote takes: a few milliseconds over vsock, up to a second through the kernel.
 const QUOTE: (Duration, Duration) = (Duration::from_millis(3), Duration::from_secs(1));

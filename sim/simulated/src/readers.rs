@@ -41,9 +41,9 @@ use zipnet_sim_world::util::lock;
 
 pub(super) use self::counters::Counters;
 pub(super) use self::sizes::Sizes;
-use crate::Machines;
 use crate::archive::{Archive, Folder};
 use crate::collector::Collector;
+use crate::machines::Machines;
 
 mod corruption;
 mod counters;

@@ -24,10 +24,10 @@ use zipnet_sim_world::network::NetworkConfig;
 use zipnet_sim_world::random::{Branch, enter_branch};
 use zipnet_sim_world::{decodings, loops, panics, simulate};
 
-use crate::Machines;
 use crate::answers::Answers;
 use crate::collector::Collector;
 use crate::ledger::Ledger;
+use crate::machines::Machines;
 
 /// The options of a run besides its scenario and seed. Only `defect`, `branch`, `until` and `endless_poll` change what
 /// happens.

@@ -32,7 +32,8 @@ use zipnet_sim_world::{Process, heap};
 use crate::answers::Answers;
 use crate::archive::Archive;
 use crate::ledger::Ledger;
-use crate::{Machines, VIEW_WAIT, build_of, key_scan, migration, verification, wake};
+use crate::machines::{Machines, VIEW_WAIT, build_of, wake};
+use crate::{key_scan, migration, verification};
 
 /// How long the tool waits for a server.
 const TOOL_WAIT: Duration = Duration::from_secs(60);

@@ -31,13 +31,14 @@ use zipnet_sim_world::runtime::now;
 use zipnet_sim_world::util::lock;
 
 use self::manual::Program;
+use crate::checkpoints;
 use crate::collector::Start;
 use crate::expanding::Expanding;
 use crate::impostor::Impostor;
 use crate::inspector::Inspector;
 use crate::late_signatures::Withholding;
+use crate::machines::{Machines, first_address};
 use crate::traffic::Observed;
-use crate::{Machines, checkpoints, first_address};
 
 impl Machines {
     pub(super) fn start_process(&mut self, node: NodeId, hint: &Hint) -> Started {

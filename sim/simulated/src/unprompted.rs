@@ -7,7 +7,7 @@ use zipnet_sim_adversary::unprompted_every;
 use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_world::runtime::SimRuntime;
 
-use crate::Machines;
+use crate::machines::Machines;
 
 impl Machines {
     /// Goes on until the node has another deviation.

@@ -11,7 +11,8 @@ use zipnet_node::descriptor::statement_text;
 use zipnet_scenarios_format::node::Role;
 use zipnet_sim_engine::site::cast::NodeId;
 
-use super::{Machines, reader};
+use super::machines::Machines;
+use super::reader;
 
 impl Machines<'_> {
     /// Replaces a file next to a node's state folder, and returns its path.

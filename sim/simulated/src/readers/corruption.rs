@@ -11,7 +11,8 @@ use zipnet_sim_engine::site::{Refusal, Site as _};
 use zipnet_sim_world::util::lock;
 
 use super::POSITION_FILE;
-use crate::{Machines, verification};
+use crate::machines::Machines;
+use crate::verification;
 
 /// How many rounds an edit takes a position back. That is more than a server keeps.
 const REWIND: u8 = 12;
