@@ -14,8 +14,8 @@ use zipnet_node::config::{PeerAddress, is_harmless, is_plain_name, parse_peer_ad
 use crate::terminal;
 #[doc(hidden)]
 pub use crate::terminal::{
-    cut_off, escape as tame, finish, fitted, is_cut_off, to_stderr as say, to_stdout as print,
-    to_stdout_async as print_patiently,
+    cut_off, escape as tame, finish, fitted, is_cut_off, raw_to_stdout as print,
+    raw_to_stdout_async as print_patiently, to_stderr as say,
 };
 
 /// The end of the help text.
@@ -208,7 +208,7 @@ pub fn print_generated(mut command: Command, matches: &ArgMatches) -> bool {
         }
         _ => return false,
     }
-    terminal::to_stdout(&String::from_utf8_lossy(&text));
+    terminal::raw_to_stdout(&String::from_utf8_lossy(&text));
     true
 }
 

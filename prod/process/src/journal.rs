@@ -282,7 +282,7 @@ fn timestamp(now: SystemTime) -> String {
 }
 
 fn human(timestamp: &str, level: &str, target: &str, text: &str) -> String {
-    format!("{timestamp} {level:>5} {target}: {}\n", terminal::escape(text).replace('\n', "\\n"))
+    format!("{timestamp} {level:>5} {target}: {}\n", terminal::one_line(text))
 }
 
 /// Renders one line, including its newline.

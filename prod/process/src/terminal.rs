@@ -26,16 +26,37 @@ pub(crate) fn record_failure(printed: io::Result<()>) {
     }
 }
 
-/// Writes a result to standard output as it is: [`escape`] untrusted text first. [`finish`] reports a write error, and
-/// a command that prints indefinitely checks [`is_cut_off`].
+/// Writes a result to standard output, with control characters [escaped](escape).
+///
+/// Line breaks and tabs stay, so pass untrusted text that is part of a line through [`one_line`]. [`finish`] reports a
+/// write error, and a command that prints indefinitely checks [`is_cut_off`].
 pub fn to_stdout(text: &str) {
-    let mut to = io::stdout().lock();
-    record_failure(to.write_all(text.as_bytes()).and_then(|()| to.flush()));
+    raw_to_stdout(&escape(text));
 }
 
 /// Like [`to_stdout`], on a blocking thread, so that a slow consumer does not stall the runtime.
 pub async fn to_stdout_async(text: String) {
     tokio::task::spawn_blocking(move || to_stdout(&text)).await.unwrap_or_default();
+}
+
+/// Like [`to_stdout`], but writes the exact bytes.
+///
+/// This is for JSON and documents, which the filter would make invalid, for intended escape sequences, and for text
+/// that has passed a filter of its own.
+pub fn raw_to_stdout(text: &str) {
+    let mut to = io::stdout().lock();
+    record_failure(to.write_all(text.as_bytes()).and_then(|()| to.flush()));
+}
+
+/// Like [`raw_to_stdout`], on a blocking thread.
+pub async fn raw_to_stdout_async(text: String) {
+    tokio::task::spawn_blocking(move || raw_to_stdout(&text)).await.unwrap_or_default();
+}
+
+/// Like [`escape`], but also writes line breaks as `\n`, so that untrusted text cannot add lines to the output.
+#[must_use]
+pub fn one_line(text: &str) -> String {
+    escape(text).replace('\n', "\\n")
 }
 
 /// Whether standard output is unusable, because a write has failed or the pipe is closed.
@@ -95,7 +116,37 @@ fn wrapped(text: &str, columns: usize) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::process::Command;
+
     use super::*;
+
+    const UNTRUSTED: &str = "\x1b[2Ja\r\u{202e}\tb\n";
+
+    /// The test runs itself as a child process, whose standard output it can read.
+    #[test]
+    fn only_raw_output_keeps_control_characters() {
+        const CHILD: &str = "TERMINAL_TEST_CHILD";
+        if std::env::var_os(CHILD).is_some() {
+            let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+            to_stdout(UNTRUSTED);
+            runtime.block_on(to_stdout_async(UNTRUSTED.to_owned()));
+            raw_to_stdout(UNTRUSTED);
+            runtime.block_on(raw_to_stdout_async(UNTRUSTED.to_owned()));
+            return;
+        }
+        let mut child = Command::new(std::env::current_exe().unwrap());
+        let output = child.arg("only_raw_output_keeps_control_characters").env(CHILD, "1").output().unwrap();
+        let printed = String::from_utf8(output.stdout).unwrap();
+        let expected = "\\u{1b}[2Ja\\u{d}\\u{202e}\tb\n".repeat(2) + &UNTRUSTED.repeat(2);
+        assert!(printed.contains(&expected), "{printed:?}");
+    }
+
+    #[test]
+    fn untrusted_text_stays_on_one_line() {
+        let line = one_line("a\r\nb is healthy\u{2028}");
+        assert_eq!(line, r"a\u{d}\nb is healthy\u{2028}");
+        assert_eq!(escape(&line), line, "printing must not escape it again");
+    }
 
     #[test]
     fn long_lines_are_wrapped_between_words() {

@@ -74,9 +74,13 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
         }));
     }
     if flags::is_json(matches) {
-        text = format!("{}\n", json!({ "at": now, "standing": worst, "collateral": values }));
+        terminal::raw_to_stdout(&format!(
+            "{}\n",
+            json!({ "at": now, "standing": worst, "collateral": values })
+        ));
+    } else {
+        terminal::to_stdout(&text);
     }
-    terminal::to_stdout(&text);
     Ok(code(worst))
 }
 

@@ -87,7 +87,10 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
             })
             .collect();
         // A guest without a disk can hand its quote out only as text.
-        terminal::to_stdout(&format!("{}\n", json!({ "ok": is_well, "findings": values, "quote": quote })));
+        terminal::raw_to_stdout(&format!(
+            "{}\n",
+            json!({ "ok": is_well, "findings": values, "quote": quote })
+        ));
     } else {
         let mut text = String::new();
         for Finding { what, found, is_needed } in &findings {

@@ -12,7 +12,7 @@ use crate::{flags, terminal};
 
 pub(super) fn command() -> Command {
     Command::new("measure")
-        .about("Compute the MR_TD of a firmware image, for both orders in which a host may add its pages")
+        .about("Compute the launch measurement (MR_TD) of firmware, for both orders in which a host may add its pages")
         .arg(file_argument("firmware", "FIRMWARE", "Firmware image, such as OVMF.inteltdx.fd").required(true))
         .arg(flags::format_argument())
 }
@@ -27,7 +27,10 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
     if flags::is_json(matches) {
         let values: serde_json::Map<_, _> =
             values.iter().map(|(order, value)| ((*order).to_owned(), json!(value))).collect();
-        terminal::to_stdout(&format!("{}\n", json!({ "mr_td": values, "sections": firmware.sections() })));
+        terminal::raw_to_stdout(&format!(
+            "{}\n",
+            json!({ "mr_td": values, "sections": firmware.sections() })
+        ));
         return Ok(0);
     }
     let mut text = String::new();

@@ -16,7 +16,7 @@ const ATTRIBUTES: [(u32, &str); 4] =
 
 pub(super) fn command() -> Command {
     Command::new("quote")
-        .about("Inspect quotes")
+        .about("Inspect quotes, in which a TDX processor reports what a guest runs")
         .subcommand_required(true)
         .arg_required_else_help(true)
         .subcommand(
@@ -56,7 +56,7 @@ fn show(matches: &ArgMatches) -> Outcome {
             "fmspc": fmspc,
             "platform": ppid,
         });
-        terminal::to_stdout(&format!("{value}\n"));
+        terminal::raw_to_stdout(&format!("{value}\n"));
         return Ok(0);
     }
     let mut text = String::new();

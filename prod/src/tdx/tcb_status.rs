@@ -76,7 +76,11 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
     let paths = matches.get_many::<PathBuf>("quote").into_iter().flatten();
     let quotes = paths.map(|path| Ok((path.display().to_string(), read_quote(path)?)));
     let answer = question.answer(&quotes.collect::<Result<Vec<_>, CliError>>()?);
-    terminal::to_stdout(&if flags::is_json(matches) { format!("{}\n", answer.value) } else { answer.text });
+    if flags::is_json(matches) {
+        terminal::raw_to_stdout(&format!("{}\n", answer.value));
+    } else {
+        terminal::to_stdout(&answer.text);
+    }
     Ok(answer.code)
 }
 

@@ -150,7 +150,7 @@ fn shown(genuine: &Genuine, release: &str, until: Date, now: Date) -> Value {
 fn print_accepted(matches: &ArgMatches, fields: &Value, is_bound: bool) {
     let verdict = if is_bound { "attested" } else { "released" };
     if flags::is_json(matches) {
-        terminal::to_stdout(&format!("{}\n", json!({ "verdict": verdict, "quote": fields })));
+        terminal::raw_to_stdout(&format!("{}\n", json!({ "verdict": verdict, "quote": fields })));
         return;
     }
     let field = |name: &str| match &fields[name] {
@@ -161,7 +161,7 @@ fn print_accepted(matches: &ArgMatches, fields: &Value, is_bound: bool) {
     for name in ["status", "evaluation_number", "platform", "fmspc", "mr_td", "report_data"] {
         text.push_str(&format!("  {name:<18} {}\n", field(name)));
     }
-    terminal::to_stdout(&terminal::escape(&text));
+    terminal::to_stdout(&text);
     if !is_bound {
         terminal::to_stderr("the report data was not checked: any node could present this quote");
     }
@@ -169,7 +169,7 @@ fn print_accepted(matches: &ArgMatches, fields: &Value, is_bound: bool) {
 
 fn print_refused(matches: &ArgMatches, refused: &Refused) {
     if flags::is_json(matches) {
-        terminal::to_stdout(&format!("{}\n", json!({ "verdict": "refused", "refused": refused })));
+        terminal::raw_to_stdout(&format!("{}\n", json!({ "verdict": "refused", "refused": refused })));
     } else {
         let (reason, have, need) = (refused.reason(), refused.have(), refused.need());
         let remedy = refused.remedy();

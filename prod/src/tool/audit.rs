@@ -85,7 +85,7 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
         object["exit"] = json!(audit.exit().code());
         object["skipped"] = json!(skipped);
         object["need_simulation"] = json!(need_simulation());
-        terminal::to_stdout(&format!("{object}\n"));
+        terminal::raw_to_stdout(&format!("{object}\n"));
     } else {
         terminal::to_stdout(&text::of(&audit, &skipped));
     }

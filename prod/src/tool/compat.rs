@@ -43,7 +43,7 @@ pub(super) async fn run(matches: &ArgMatches) -> Outcome {
     let path = |name: &str| Path::new(matches.get_one::<String>(name).expect("it is required"));
     let (old, new) = (source::candidates(path("old")).await?, source::candidates(path("new")).await?);
     let (lines, procedure) = report(&old, &new);
-    terminal::to_stdout(&terminal::escape(&(lines.join("\n") + "\n")));
+    terminal::to_stdout(&(lines.join("\n") + "\n"));
     Ok(u8::from(procedure != Some(Procedure::Roll)))
 }
 

@@ -135,7 +135,7 @@ impl<'a> Destination<'a> {
 
     fn write(&self, text: &str) -> Result<(), CliError> {
         let Some(path) = self.0 else {
-            terminal::to_stdout(text);
+            terminal::raw_to_stdout(text);
             return Ok(());
         };
         files::replace(path, text.as_bytes()).path_context("failed to write", path)

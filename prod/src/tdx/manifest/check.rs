@@ -72,7 +72,7 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
     terminal::to_stdout(&format!(
         "manifest {} is signed by {key}, and admits {}\n",
         manifest.number,
-        terminal::escape(&admitted.join(", "))
+        admitted.join(", ")
     ));
     Ok(0)
 }

@@ -111,7 +111,7 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
     // Report a broken rule before the manifest is signed.
     let _read: SignedManifest = text.parse().failed_to()?;
     notes.iter().for_each(|note| terminal::to_stderr(note));
-    terminal::to_stdout(&text);
+    terminal::raw_to_stdout(&text);
     Ok(0)
 }
 

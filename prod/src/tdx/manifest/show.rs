@@ -45,7 +45,7 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
             "grace_until": manifest.grace_until,
             "format": manifest.format(),
         });
-        terminal::to_stdout(&format!("{value}\n"));
+        terminal::raw_to_stdout(&format!("{value}\n"));
         return Ok(0);
     }
     let signature = match signer {
@@ -84,6 +84,6 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
         list(manifest.accepted_advisories.clone()),
         manifest.evaluation_number_min,
     ));
-    terminal::to_stdout(&terminal::escape(&text));
+    terminal::to_stdout(&text);
     Ok(0)
 }

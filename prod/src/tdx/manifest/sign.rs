@@ -28,6 +28,6 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
     let seed =
         seed.ok_or_else(|| format!("failed to read {}: expected 64 hexadecimal digits", path.display()))?;
     let signed = manifest.sign(&ReleaseSecret::from_seed(&seed.0)).failed_to()?;
-    terminal::to_stdout(&signed.to_json());
+    terminal::raw_to_stdout(&signed.to_json());
     Ok(0)
 }

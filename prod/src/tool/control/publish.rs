@@ -129,15 +129,15 @@ async fn publish(
             has_warned = page(folder, "/status").await.is_ok_and(|status| warn(&status));
         }
     }
-    let line = if flags::is_json(matches) {
-        serde_json::to_string(&published).expect("it is plain data")
+    if flags::is_json(matches) {
+        terminal::raw_to_stdout_async(serde_json::to_string(&published).expect("it is plain data") + "\n")
+            .await;
     } else {
         let round = published.round.map(|round| format!(" round=r{round}")).unwrap_or_default();
         let participants =
             published.participants.map(|count| format!(" participants={count}")).unwrap_or_default();
-        format!("{}{round}{participants}", published.outcome)
-    };
-    terminal::to_stdout_async(line + "\n").await;
+        terminal::to_stdout_async(format!("{}{round}{participants}\n", published.outcome)).await;
+    }
     let outcome = Fate::ALL.into_iter().find(|outcome| outcome.name() == published.outcome);
     match outcome {
         Some(Fate::Landed) => {}

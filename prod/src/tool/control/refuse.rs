@@ -88,7 +88,7 @@ fn below_floor(status: &Status) -> Option<String> {
 async fn list(folder: &Path, matches: &ArgMatches) -> Outcome {
     if flags::is_json(matches) {
         let page: Value = page(folder, "/refused").await?;
-        terminal::to_stdout(&format!("{page}\n"));
+        terminal::raw_to_stdout(&format!("{page}\n"));
         return Ok(0);
     }
     let list: List = page(folder, "/refused").await?;
@@ -101,7 +101,7 @@ async fn list(folder: &Path, matches: &ArgMatches) -> Outcome {
         };
         writeln!(text, "{client:<66}{state}").expect("writing to a string does not fail");
     }
-    terminal::to_stdout(&terminal::escape(&text));
+    terminal::to_stdout(&text);
     Ok(0)
 }
 

@@ -52,6 +52,6 @@ pub(super) fn run(files: Files) -> Outcome {
     }
     deployment.describe(&steps);
     let report = &deployment.report;
-    terminal::to_stdout(&terminal::escape(&report.text(deployment.files.root(), true)));
+    terminal::to_stdout(&report.text(deployment.files.root(), true));
     Ok(u8::from(!report.is_settled()))
 }

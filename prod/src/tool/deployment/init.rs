@@ -97,7 +97,7 @@ pub(in crate::tool) fn run(matches: &ArgMatches, environment: &BTreeMap<String, 
         deployment.save().inspect_err(|_| drop(fs::remove_dir_all(folder)))?;
     }
     let traffic = group(&deployment.next, matches).summary(Rounds::of(&deployment.next));
-    terminal::to_stdout(&terminal::escape(&next_steps(&mut deployment, &traffic, is_dry)));
+    terminal::to_stdout(&next_steps(&mut deployment, &traffic, is_dry));
     founding::warn_of_stalls(&deployment.next);
     Ok(0)
 }

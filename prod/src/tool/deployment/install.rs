@@ -88,7 +88,7 @@ pub(super) fn all(deployment: &Deployment, starts: bool) -> Outcome {
             Some(_) | None => {}
         }
         chosen.iter().try_for_each(|folder| {
-            terminal::to_stdout(&terminal::escape(&format!("\nInstalling {}:\n", folder.name)));
+            terminal::to_stdout(&format!("\nInstalling {}:\n", folder.name));
             install(&source(deployment, folder)?, &Options { starts, ..Options::default() })
         })
     };
@@ -155,7 +155,7 @@ fn install(source: &Source, options: &Options<'_>) -> Result<(), CliError> {
         machine.commit(&service, &decision)?;
         lines.extend(next_steps(&service, &decision, needs_restart, starts));
     }
-    terminal::to_stdout(&terminal::escape(&(lines.join("\n") + "\n")));
+    terminal::to_stdout(&(lines.join("\n") + "\n"));
     if starts { start(&service) } else { Ok(()) }
 }
 

@@ -81,7 +81,7 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
     let written = files::replace(&path, text.as_bytes()).map(|()| make_public(&path, 0o644));
     written.path_context("failed to write", &path)?;
     terminal::to_stderr(&summary(&history));
-    terminal::to_stdout(&format!("{}\n", path.display()));
+    terminal::raw_to_stdout(&format!("{}\n", path.display()));
     Ok(0)
 }
 

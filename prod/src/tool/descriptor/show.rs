@@ -38,9 +38,8 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
         }
         (Document::Descriptor(descriptor), false) => descriptor_rows(descriptor).join("\n"),
     };
-    // JSON has escaped control characters already, and must stay valid.
-    let text = if flags::is_json(matches) { text } else { terminal::escape(&text).into_owned() };
-    terminal::to_stdout(&format!("{text}\n"));
+    let print = if flags::is_json(matches) { terminal::raw_to_stdout } else { terminal::to_stdout };
+    print(&format!("{text}\n"));
     if let Document::Descriptor(descriptor) = &document
         && let Some(reason) = unusable(descriptor)
     {
@@ -77,7 +76,7 @@ pub(super) const fn attestation(descriptor: &Descriptor) -> &'static str {
 }
 
 /// Why clients cannot take part with a descriptor.
-pub(super) fn unusable(descriptor: &Descriptor) -> Option<String> {
+pub(in crate::tool) fn unusable(descriptor: &Descriptor) -> Option<String> {
     let operators = &descriptor.operators;
     operators.is_suspended().then(|| {
         format!(

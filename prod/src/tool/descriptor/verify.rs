@@ -77,7 +77,7 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
     lines.extend(
         descriptor.operators.pins(&BTreeSet::new()).servers.iter().map(|server| format!("pin: {server}")),
     );
-    terminal::to_stdout(&terminal::escape(&format!("{}\n", lines.join("\n"))));
+    terminal::to_stdout(&format!("{}\n", lines.join("\n")));
     if expected.is_none() {
         terminal::to_stderr(
             "note: anyone can create a valid descriptor; compare the fingerprint with an operator's",

@@ -43,18 +43,16 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
             Ok(status) => causes(status),
             Err(error) => error.to_string(),
         };
-        let line = if flags::is_json(matches) {
+        if flags::is_json(matches) {
             let status = answer.unwrap_or_default();
             let node = target.to_string();
-            json!({ "node": node, "healthy": healthy, "detail": detail, "peer": status["peer"], "role": status["role"] }).to_string()
+            let line = json!({ "node": node, "healthy": healthy, "detail": detail, "peer": status["peer"], "role": status["role"] });
+            terminal::raw_to_stdout(&format!("{line}\n"));
         } else {
-            terminal::escape(&format!(
-                "{target} is {}: {detail}",
-                if healthy { "healthy" } else { "unhealthy" }
-            ))
-            .into_owned()
-        };
-        terminal::to_stdout(&(line + "\n"));
+            let verdict = if healthy { "healthy" } else { "unhealthy" };
+            // One node must not be able to add a line about another.
+            terminal::to_stdout(&format!("{target} is {verdict}: {}\n", terminal::one_line(&detail)));
+        }
     }
     Ok(u8::from(!all_healthy))
 }

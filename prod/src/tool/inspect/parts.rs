@@ -26,7 +26,7 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let round: zipnet::Round = *matches.get_one("round").expect("it is required");
     let path = format!("/parts/{}", round.0);
     let print = |piece: &str| {
-        terminal::to_stdout(piece);
+        terminal::raw_to_stdout(piece);
         !terminal::is_cut_off()
     };
     admin::read(folder, &path, print).await?;

@@ -42,12 +42,13 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     };
     let format = if flags::is_json(matches) { "" } else { "?table" };
     let answer = target.ask(&format!("/plan/{step}/{peer}{format}")).await?;
-    let text = terminal::escape(&answer.body);
-    terminal::to_stdout(&if flags::is_json(matches) {
-        text.into_owned()
+    if !flags::is_json(matches) {
+        terminal::to_stdout(&terminal::fitted(&Term::stdout(), &answer.body));
+    } else if serde_json::from_str::<Value>(&answer.body).is_ok() {
+        terminal::raw_to_stdout(&answer.body);
     } else {
-        terminal::fitted(&Term::stdout(), &text)
-    });
+        terminal::to_stdout(&answer.body);
+    }
     Ok(u8::from(answer.status != 200))
 }
 

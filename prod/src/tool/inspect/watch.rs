@@ -27,11 +27,12 @@ pub(super) async fn show(
     let look = async || -> Result<String, NotFound> {
         let target = node::target(matches, environment).await?;
         let text = report(&target, json).await;
+        // Filtered here, because the sequence that clears the screen is printed with it.
         text.map(|text| if json { text } else { terminal::escape(&text).into_owned() })
             .map_err(NotFound::Silent)
     };
     let Some(interval) = matches.get_one::<Duration>("watch") else {
-        terminal::to_stdout(&look().await?);
+        terminal::raw_to_stdout(&look().await?);
         return Ok(0);
     };
     let before = match (json, std::io::stdout().is_terminal()) {
@@ -42,10 +43,10 @@ pub(super) async fn show(
     let watching = async {
         loop {
             match look().await {
-                Ok(text) => terminal::to_stdout_async(format!("{before}{text}")).await,
+                Ok(text) => terminal::raw_to_stdout_async(format!("{before}{text}")).await,
                 // The node may be restarting.
                 Err(NotFound::Silent(error)) => {
-                    terminal::to_stdout_async(before.to_owned()).await;
+                    terminal::raw_to_stdout_async(before.to_owned()).await;
                     terminal::to_stderr(&format!("error: {error}"));
                 }
                 Err(NotFound::Wrong(error)) => return Err(error),

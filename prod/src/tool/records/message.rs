@@ -1,4 +1,6 @@
 //! Prints and saves published messages. Their authors are untrusted, and must not control the reader's terminal.
+//!
+//! The results are printed with `raw_to_stdout`, because the general filter would escape parts of emoji and ligatures.
 
 use std::path::Path;
 use std::{fs, io};

@@ -55,7 +55,7 @@ pub(crate) fn run(matches: &ArgMatches) -> Outcome {
     let mut code = 0;
     for path in matches.get_many::<String>("file").expect("it is required") {
         match verify(path, &servers, operators.as_ref().map(|it| it.instance())) {
-            Ok(said) => terminal::to_stdout(&said),
+            Ok(said) => terminal::raw_to_stdout(&said),
             Err(reason) => {
                 terminal::to_stderr(&format!("error: {reason}"));
                 code = 1;

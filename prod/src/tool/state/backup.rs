@@ -49,7 +49,7 @@ pub(crate) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) 
             files::replace(Path::new(path), text.as_bytes())
                 .with_context(|| format!("failed to write {path}"))?;
         }
-        None => terminal::to_stdout(&text),
+        None => terminal::raw_to_stdout(&text),
     }
     terminal::to_stderr(
         "store ZIPNET_SECRET and, for a server, ZIPNET_COMMITTEE_SECRET separately: backups do not include \

@@ -144,7 +144,7 @@ async fn unless_interrupted<T>(
 /// Prints a result as text or as one line of JSON.
 fn print(matches: &ArgMatches, result: &(impl Serialize + ToString)) {
     if flags::is_json(matches) {
-        terminal::to_stdout(&(serde_json::to_string(result).expect("it is plain data") + "\n"));
+        terminal::raw_to_stdout(&(serde_json::to_string(result).expect("it is plain data") + "\n"));
     } else {
         terminal::to_stdout(&result.to_string());
     }

@@ -20,9 +20,9 @@ pub(super) fn rounds(folder: &Path, is_json: bool) -> Outcome {
     let records = migration::records(folder)?;
     terminal::to_stderr("note: these records have state format 1. They are printed as stored, unverified");
     if is_json {
-        terminal::to_stdout(&format!("{}\n", records.iter().map(data).collect::<Value>()));
+        terminal::raw_to_stdout(&format!("{}\n", records.iter().map(data).collect::<Value>()));
     } else {
-        terminal::to_stdout(&records.iter().map(text).collect::<String>());
+        terminal::raw_to_stdout(&records.iter().map(text).collect::<String>());
     }
     Ok(0)
 }
