@@ -9,20 +9,21 @@ use std::time::{Duration, Instant};
 use clap::ArgMatches;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
 use zipnet_core::crypto::key::Identity;
-use zipnet_core::types::id::Role;
+use zipnet_core::types::id::{PeerId, Role};
 use zipnet_facts::{ExitCode, Fact};
 use zipnet_node::config::{Config, Part};
 use zipnet_node::event::Event;
 use zipnet_node::metrics::{BuildInfo, Metrics};
-use zipnet_node::node;
+use zipnet_node::node::{self, Controls, Exit, Handle};
 use zipnet_node::world::{Address, Link};
 use zipnet_transport::platform;
 use zipnet_world::attestation::Trust;
 use zipnet_world::disk::{Folder, KEPT};
 use zipnet_world::ground::{Ground, GroundError};
 use zipnet_world::migration::{MigrationError, Plan};
-use zipnet_world::network::{FAREWELL, Unanswered};
+use zipnet_world::network::{FAREWELL, QuicLink, Unanswered};
 use zipnet_world::world::{RealWorld, run as run_node};
 use zipnet_world::{addresses, derivation, environment};
 
@@ -87,9 +88,17 @@ pub fn act(role: Role, matches: &ArgMatches, trust: &Trust) -> u8 {
         }
     };
     match answer(role, matches, trust, &runtime) {
-        Ok(code) => terminal::finish(code.number()),
-        Err(task) => run(*task, trust, runtime, &signals),
+        Next::Exit(code) => terminal::finish(code.number()),
+        Next::Run(task) => run(*task, trust, runtime, &signals),
     }
+}
+
+/// What a process does after it has read its command line and settings.
+enum Next {
+    /// It has run a subcommand or refused its settings, and exits.
+    Exit(ExitCode),
+    /// It runs a node.
+    Run(Box<Task>),
 }
 
 /// The settings of a node that is about to run.
@@ -101,28 +110,28 @@ struct Task {
     server_list: Option<Source>,
 }
 
-/// Handles subcommands and invalid settings. If a node should run instead, returns it as the error.
-fn answer(role: Role, matches: &ArgMatches, trust: &Trust, runtime: &Runtime) -> Result<ExitCode, Box<Task>> {
+/// Handles subcommands and invalid settings, and says what is left to do.
+fn answer(role: Role, matches: &ArgMatches, trust: &Trust, runtime: &Runtime) -> Next {
     if flags::print_generated(flags::command(role), matches) {
-        return Ok(ExitCode::Stopped);
+        return Next::Exit(ExitCode::Stopped);
     }
     if let Some(("build-info", matches)) = matches.subcommand() {
         print_about(matches);
-        return Ok(ExitCode::Stopped);
+        return Next::Exit(ExitCode::Stopped);
     }
     let environment = match environment::of_process() {
         Ok(environment) => environment,
-        Err(mistakes) => return Ok(refuse(&mistakes)),
+        Err(mistakes) => return Next::Exit(refuse(&mistakes)),
     };
     let settings = match Settings::collect(role, matches, &environment) {
         Ok(settings) => settings,
-        Err(sentences) => return Ok(refuse(&sentences)),
+        Err(sentences) => return Next::Exit(refuse(&sentences)),
     };
     if let Some(("config", matches)) = matches.subcommand()
         && let Some(("show", matches)) = matches.subcommand()
     {
         terminal::to_stdout(&settings.show(role, matches.get_flag("origin")));
-        return Ok(ExitCode::Stopped);
+        return Next::Exit(ExitCode::Stopped);
     }
     let warn_of_folder =
         || settings.other_folder().inspect(|text| terminal::to_stderr(&format!("warning: {text}")));
@@ -130,12 +139,12 @@ fn answer(role: Role, matches: &ArgMatches, trust: &Trust, runtime: &Runtime) ->
         Ok(config) => config,
         Err(mistakes) => {
             warn_of_folder();
-            return Ok(refuse(&mistakes));
+            return Next::Exit(refuse(&mistakes));
         }
     };
     let stdin = role == Role::Client && matches.get_flag("stdin");
     let stdin = stdin.then(|| Stdin { within: matches.get_one("within").copied() });
-    Ok(match matches.subcommand() {
+    Next::Exit(match matches.subcommand() {
         Some(("keys", _)) => {
             // The identity that a start would have. Its other warnings are left to `check`.
             warn_of_folder();
@@ -155,7 +164,7 @@ fn answer(role: Role, matches: &ArgMatches, trust: &Trust, runtime: &Runtime) ->
             checked.map_or_else(|refusal| fail(&refusal), |()| ExitCode::Stopped)
         }
         _ => {
-            return Err(Box::new(Task {
+            return Next::Run(Box::new(Task {
                 config,
                 warnings,
                 environment,
@@ -171,11 +180,12 @@ pub fn print_about(matches: &ArgMatches) {
     let about = About::this();
     // A node has no separate `--format` for this, and uses its log format.
     let format = |name| matches.try_get_one::<String>(name).ok().flatten();
-    let text = match format("format").or_else(|| format("ZIPNET_FORMAT")).map(String::as_str) {
-        Some("json") => serde_json::to_string(&about).expect("it is plain data") + "\n",
-        _ => about.to_string(),
-    };
-    terminal::to_stdout(&text);
+    match format("format").or_else(|| format("ZIPNET_FORMAT")).map(String::as_str) {
+        Some("json") => {
+            terminal::raw_to_stdout(&(serde_json::to_string(&about).expect("it is plain data") + "\n"))
+        }
+        _ => terminal::to_stdout(&about.to_string()),
+    }
 }
 
 fn refuse<T: ToString>(mistakes: &[T]) -> ExitCode {
@@ -194,6 +204,10 @@ struct NoStart {
 impl NoStart {
     const fn new(code: ExitCode, sentence: String) -> Self {
         Self { code, sentence }
+    }
+
+    fn failed_to(what: &str, reason: &std::io::Error) -> Self {
+        Self::new(ExitCode::Failed, format!("failed to {what}: {reason}"))
     }
 
     fn metrics(address: &Address, reason: &std::io::Error) -> Self {
@@ -260,6 +274,7 @@ pub fn stop_on_panic(journal: &Journal) {
     }));
 }
 
+/// Starts the node and the tasks around it, and stops those tasks when the node has ended.
 async fn serve(
     ground: Ground,
     warnings: &[String],
@@ -269,15 +284,7 @@ async fn serve(
     server_list: Option<Source>,
 ) -> Result<ExitCode, NoStart> {
     journal.identify(ground.me);
-    let plan = Plan::of(ground.folder.path(), &ground.config, ground.me)?;
-    plan.apply(&ground.folder, &ground.config)?;
-    let migrated = plan.migrates().then(|| {
-        format!(
-            "migrated the state folder from format 1: the voters of the old log start a new one, from r1. The old files \
-             are in {}; zipnet rounds --legacy prints their records",
-            ground.folder.path().join(KEPT).display()
-        )
-    });
+    let migrated = migrate(&ground)?;
     let (handle, controls) = node::control();
     signals.stop(&handle);
     if let (Some(folder), Some(secret)) = (&ground.config.audit_log, &ground.config.secret) {
@@ -288,12 +295,67 @@ async fn serve(
         journal.tell(Fact::Warning { text });
     }
     let Ground { config, folder, link, me, passing, criteria, .. } = ground;
-    let failed = |what: &str, reason: std::io::Error| {
-        NoStart::new(ExitCode::Failed, format!("failed to {what}: {reason}"))
-    };
     addresses::leave_note(&folder, me, &link.address())
-        .map_err(|reason| failed("write the state folder", reason))?;
+        .map_err(|reason| NoStart::failed_to("write the state folder", &reason))?;
 
+    let observed = start_metrics(&config, me, &handle);
+    let departed = Arc::new(OnceLock::new());
+    let sink = event_sink(&config, &link, observed.clone(), journal.clone(), Arc::clone(&departed));
+    let world =
+        RealWorld::new(link.clone(), folder.clone(), Arc::new(sink)).with_build_name(&About::this().short());
+
+    let refusals = match config.role() {
+        Role::Server => Some(
+            Refusals::start(folder.clone(), handle.clone())
+                .map_err(|sentence| NoStart::new(ExitCode::Config, sentence))?,
+        ),
+        Role::Aggregator | Role::Client => None,
+    };
+    start_endpoints(&config, &folder, &link, observed, refusals.clone()).await?;
+    let watching = tokio::spawn(watch_folder(folder.clone(), journal.clone()));
+    if let Some(refusals) = refusals {
+        drop(tokio::spawn(refusals.watch(warn_in(journal.clone()))));
+    }
+    watch_allow_lists(&config, server_list, &handle, journal);
+    if let Some((criteria, fact)) = criteria {
+        journal.tell(fact);
+        let lines = journal.clone();
+        drop(tokio::spawn(criteria.watch(handle.clone(), move |fact| lines.tell(fact))));
+    }
+    let (ended, end) = oneshot::channel();
+    let params = config.build.params;
+    let publishing =
+        stdin.map(|stdin| tokio::spawn(publish_lines(stdin, handle.clone(), journal.clone(), params, end)));
+
+    let exit = run_to_exit(world, config, controls).await;
+
+    let spent = departed.get().map_or(Duration::ZERO, Instant::elapsed);
+    link.shut_down(EXIT_BUDGET.saturating_sub(spent).clamp(EXIT_RESERVE, FAREWELL)).await;
+    admin::close(folder.path());
+    let unpublished = match publishing {
+        Some(publishing) => !finish_publishing(publishing, ended).await,
+        None => false,
+    };
+    watching.abort();
+    passing.forget();
+    Ok(if exit.code == ExitCode::Stopped && unpublished { ExitCode::Failed } else { exit.code })
+}
+
+/// Migrates the state folder if it has an older format. Returns a warning if it did.
+fn migrate(ground: &Ground) -> Result<Option<String>, NoStart> {
+    let plan = Plan::of(ground.folder.path(), &ground.config, ground.me)?;
+    plan.apply(&ground.folder, &ground.config)?;
+    Ok(plan.migrates().then(|| {
+        format!(
+            "migrated the state folder from format 1: the voters of the old log start a new one, from r1. The old files \
+             are in {}; zipnet rounds --legacy prints their records",
+            ground.folder.path().join(KEPT).display()
+        )
+    }))
+}
+
+/// Creates the node's metrics, whose clock starts with this call.
+fn start_metrics(config: &Config, me: PeerId, handle: &Handle) -> Observed {
     let about = BuildInfo {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         wire_version: config.build.wire_version,
@@ -309,37 +371,43 @@ async fn serve(
         zipnet_core::types::time::Time(u64::try_from(started.elapsed().as_nanos()).unwrap_or(u64::MAX))
     };
     let metrics = Metrics::new(now(), config.instance.name(), me, &about, floor);
-    let observed = Observed::new(handle.clone(), metrics, now);
-    let departed = Arc::new(OnceLock::new());
-    let sink = {
-        let (observed, journal) = (observed.clone(), journal.clone());
-        let departed = Arc::clone(&departed);
-        let unanswered = Unanswered::new(link.clone(), &config.bootstrap);
-        move |event: Event| {
-            if matches!(event, Event::Departing) {
-                // Only the first event counts.
-                departed.set(Instant::now()).unwrap_or_default();
-            }
-            observed.observe(&event);
-            supervisor::notify(about.role, &event);
-            if let Some(text) = unanswered.observe(&event) {
-                journal.tell(Fact::Warning { text });
-            }
-            if let Some(fact) = event.fact() {
-                journal.tell(fact);
-            }
-        }
-    };
-    let world =
-        RealWorld::new(link.clone(), folder.clone(), Arc::new(sink)).with_build_name(&About::this().short());
+    Observed::new(handle.clone(), metrics, now)
+}
 
-    let refusals = match config.role() {
-        Role::Server => Some(
-            Refusals::start(folder.clone(), handle.clone())
-                .map_err(|sentence| NoStart::new(ExitCode::Config, sentence))?,
-        ),
-        Role::Aggregator | Role::Client => None,
-    };
+/// Passes each event to the metrics, the supervisor and the log. Sets `departed` when the node begins to stop.
+fn event_sink(
+    config: &Config,
+    link: &QuicLink,
+    observed: Observed,
+    journal: Journal,
+    departed: Arc<OnceLock<Instant>>,
+) -> impl Fn(Event) + Send + Sync + use<> {
+    let role = config.role();
+    let unanswered = Unanswered::new(link.clone(), &config.bootstrap);
+    move |event: Event| {
+        if matches!(event, Event::Departing) {
+            // Only the first event counts.
+            departed.set(Instant::now()).unwrap_or_default();
+        }
+        observed.observe(&event);
+        supervisor::notify(role, &event);
+        if let Some(text) = unanswered.observe(&event) {
+            journal.tell(Fact::Warning { text });
+        }
+        if let Some(fact) = event.fact() {
+            journal.tell(fact);
+        }
+    }
+}
+
+/// Serves the admin socket, and the metrics port if one is set.
+async fn start_endpoints(
+    config: &Config,
+    folder: &Folder,
+    link: &QuicLink,
+    observed: Observed,
+    refusals: Option<Refusals>,
+) -> Result<(), NoStart> {
     let mut listening =
         Listening { udp_port: link.local_address().ok().map(|local| local.port()), metrics_port: None };
     if let Some(address) = &config.metrics {
@@ -348,39 +416,37 @@ async fn serve(
         listening.metrics_port = listener.local_addr().ok().map(|local| local.port());
         drop(tokio::spawn(observation::serve(listener, pages().with_state(observed.clone()))));
     }
-    let socket = admin::open(folder.path()).map_err(|reason| failed("open the admin socket", reason))?;
+    let socket =
+        admin::open(folder.path()).map_err(|reason| NoStart::failed_to("open the admin socket", &reason))?;
     drop(tokio::spawn(observation::serve(
         socket,
-        admin::routes(observed, refusals.clone()).merge(listening.route()),
+        admin::routes(observed, refusals).merge(listening.route()),
     )));
-    let watching = tokio::spawn(watch_folder(folder.clone(), journal.clone()));
-    if let Some(refusals) = refusals {
-        let lines = journal.clone();
-        let warn = move |text| lines.tell(Fact::Warning { text });
-        drop(tokio::spawn(refusals.watch(warn)));
-    }
+    Ok(())
+}
+
+/// Reloads each allow-list that came from a file when that file changes.
+fn watch_allow_lists(config: &Config, server_list: Option<Source>, handle: &Handle, journal: &Journal) {
     let client_list = config.allowed_clients_file.as_ref().map(|path| Source::Clients(path.into()));
     let servers = if let Part::Server(part) = &config.part { part.allowed.as_ref() } else { None };
     for (source, peers) in
         client_list.zip(config.allowed_clients.as_deref()).into_iter().chain(server_list.zip(servers))
     {
-        let lines = journal.clone();
-        let warn = move |text| lines.tell(Fact::Warning { text });
+        let warn = warn_in(journal.clone());
         drop(tokio::spawn(allow_list::watch(source, peers.clone(), handle.clone(), warn)));
     }
-    if let Some((criteria, fact)) = criteria {
-        journal.tell(fact);
-        let lines = journal.clone();
-        drop(tokio::spawn(criteria.watch(handle.clone(), move |fact| lines.tell(fact))));
-    }
-    let (ended, end) = oneshot::channel();
-    let params = config.build.params;
-    let publishing =
-        stdin.map(|stdin| tokio::spawn(publish_lines(stdin, handle.clone(), journal.clone(), params, end)));
+}
 
+/// A function that logs its argument as a warning.
+fn warn_in(journal: Journal) -> impl Fn(String) {
+    move |text| journal.tell(Fact::Warning { text })
+}
+
+/// Runs the node's event loop until it ends.
+async fn run_to_exit(world: RealWorld, config: Config, controls: Controls) -> Exit {
     // On a worker, the event loop exchanges messages with its connections without waking another thread. A server's
     // steps can be long, so it keeps this thread.
-    let exit = if config.role() == Role::Server {
+    if config.role() == Role::Server {
         run_node(world, config, controls).await
     } else {
         let is_client = config.role() == Role::Client;
@@ -390,22 +456,15 @@ async fn serve(
             tokio::time::sleep(LAST_ANSWERS).await;
         }
         exit
-    };
-    let spent = departed.get().map_or(Duration::ZERO, Instant::elapsed);
-    link.shut_down(EXIT_BUDGET.saturating_sub(spent).clamp(EXIT_RESERVE, FAREWELL)).await;
-    admin::close(folder.path());
-    let unpublished = match publishing {
-        Some(publishing) => {
-            // The task may have ended already.
-            ended.send(()).unwrap_or_default();
-            // A stuck consumer of the outcomes must not delay the exit.
-            !matches!(tokio::time::timeout(LAST_FATES, publishing).await, Ok(Ok(true)))
-        }
-        None => false,
-    };
-    watching.abort();
-    passing.forget();
-    Ok(if exit.code == ExitCode::Stopped && unpublished { ExitCode::Failed } else { exit.code })
+    }
+}
+
+/// Ends the task that publishes standard input. Returns whether it has reported success in time.
+async fn finish_publishing(publishing: JoinHandle<bool>, ended: oneshot::Sender<()>) -> bool {
+    // The task may have ended already.
+    ended.send(()).unwrap_or_default();
+    // A stuck consumer of the outcomes must not delay the exit.
+    matches!(tokio::time::timeout(LAST_FATES, publishing).await, Ok(Ok(true)))
 }
 
 /// Warns once if the state folder is deleted or replaced while the node runs.
