@@ -1,9 +1,11 @@
 //! File helpers of both tools: atomic replacement, secret files, and decoding text.
 
-use std::fs::{self, File, Metadata, OpenOptions, Permissions};
+use std::fs::{self, Metadata, OpenOptions, Permissions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown};
 use std::path::Path;
+
+use zipnet_transport::folder::sync;
 
 /// The permissions of an ordinary file, before the umask.
 const PUBLIC: u32 = 0o666;
@@ -60,7 +62,7 @@ fn put_beside(path: &Path, content: &[u8], earlier: Option<&Metadata>) -> io::Re
     file.write_all(content)?;
     file.as_file().sync_all()?;
     file.persist(path)?;
-    File::open(folder)?.sync_all()
+    sync(folder)
 }
 
 /// Writes a secret to a new file that only its owner can read.
@@ -86,7 +88,7 @@ mod tests {
         replace(&path, b"first").unwrap();
         fs::set_permissions(&path, Permissions::from_mode(0o640)).unwrap();
         std::os::unix::fs::symlink(&path, &link).unwrap();
-        let earlier = File::open(&path).unwrap();
+        let earlier = fs::File::open(&path).unwrap();
         replace(&link, b"second").unwrap();
         assert!(fs::symlink_metadata(&link).unwrap().is_symlink());
         assert_eq!(fs::read(&path).unwrap(), b"second");

@@ -11,7 +11,7 @@ pub enum Activity<'a> {
     Sent(Channel, &'a [u8]),
     /// The node or its Raft set a timer. QUIC's timers are not included.
     TimerSet,
-    /// A database, a small file or the state folder was synced.
+    /// A database, a small file or a folder was synced.
     Synced,
 }
 

@@ -1,7 +1,7 @@
 //! `zipnet-tdx collateral fetch`: downloads collateral, verifies it, and replaces files with it.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File, Permissions};
+use std::fs::{self, Permissions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
@@ -10,6 +10,7 @@ use clap::{ArgGroup, ArgMatches, Command};
 use zipnet_tdx::collateral::{Collateral, PckCa, Validity, Verified};
 use zipnet_tdx::measurement::Fmspc;
 use zipnet_tdx::verifier::{Verifier, platform_of};
+use zipnet_transport::folder::sync;
 use zipnet_world::attestation::is_early;
 
 use self::http::Client;
@@ -242,7 +243,7 @@ fn replace(path: &Path, text: &str) -> io::Result<()> {
     file.as_file().set_permissions(Permissions::from_mode(0o644))?;
     file.as_file().sync_all()?;
     file.persist(&path)?;
-    File::open(folder)?.sync_all()
+    sync(folder)
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use zipnet_reader::Store;
 use zipnet_reader::layout::{HISTORIES, INDEX};
 
 use crate::file_lock::FileLock;
+use crate::folder::sync;
 
 const LOCK: &str = ".lock";
 const TEMPORARY: &str = ".new";
@@ -69,13 +70,13 @@ impl Store for Folder {
         let parent = path.parent().unwrap_or(&self.path);
         if !parent.exists() {
             fs::create_dir(parent)?;
-            File::open(parent.join(".."))?.sync_all()?;
+            sync(&parent.join(".."))?;
         }
         let mut file = File::create(&temporary)?;
         file.write_all(bytes)?;
         file.sync_all()?;
         fs::rename(temporary, &path)?;
-        File::open(parent)?.sync_all()
+        sync(parent)
     }
 
     fn append(&self, name: &str, bytes: &[u8]) -> io::Result<()> {

@@ -15,6 +15,7 @@ use std::{iter, thread};
 
 use serde::{Deserialize, Serialize};
 use zipnet_input::FILE_BYTES_MAX;
+use zipnet_transport::folder::sync;
 
 use super::{Changes, Mode};
 use crate::error::{CliError, Context as _, bail};
@@ -188,7 +189,7 @@ fn undo(root: &Path, entries: &[Entry]) -> Result<(), CliError> {
 }
 
 fn sync_folders(root: &Path, entries: &[Entry]) -> Result<(), CliError> {
-    let sync = || -> io::Result<()> {
+    let sync_each = || -> io::Result<()> {
         if entries.len() > SINGLE_SYNCS_MAX {
             #[cfg(target_os = "linux")]
             rustix::fs::syncfs(File::open(root)?)?;
@@ -198,10 +199,9 @@ fn sync_folders(root: &Path, entries: &[Entry]) -> Result<(), CliError> {
         }
         let folders = entries.iter().flat_map(|entry| entry.path.ancestors().skip(1)).chain([Path::new("")]);
         let mut folders = BTreeSet::from_iter(folders).into_iter();
-        folders
-            .try_for_each(|folder| unless_missing(File::open(root.join(folder)).and_then(|it| it.sync_all())))
+        folders.try_for_each(|folder| unless_missing(sync(&root.join(folder))))
     };
-    sync().path_context("failed to sync", root)
+    sync_each().path_context("failed to sync", root)
 }
 
 fn unless_missing(result: io::Result<()>) -> io::Result<()> {
