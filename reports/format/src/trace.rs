@@ -17,6 +17,9 @@ const MAGIC: &[u8] = b"zipnet trace 2\n";
 const MAGIC_1: &[u8] = b"zipnet trace 1\n";
 const _: () = assert!(zipnet_facts::formats::TRACE.is_named_by(MAGIC));
 
+/// The detail of the `fault` event that ends a fault of a disk. Stored traces contain it, so it must not change.
+pub const DISK_IS_SOUND: &str = "the disk is sound";
+
 /// The most bytes of text in a trace. Readers reject more.
 const TEXT_BYTES_MAX: usize = 1 << 30;
 

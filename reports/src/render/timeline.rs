@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_facts::Fact;
+use zipnet_reports_format::trace::DISK_IS_SOUND;
 
 use crate::effect::{Decoded, Effect, Milestone};
 use crate::events::{Event, Events};
@@ -109,7 +110,7 @@ impl<'a> Timeline<'a> {
             }
             ("note", "pause") => self.begin(faults("process"), "paused"),
             ("note", "start" | "resume") => self.end(faults("process")),
-            ("fault", _) if event.detail == "the disk is sound" => self.end(faults("disk")),
+            ("fault", _) if event.detail == DISK_IS_SOUND => self.end(faults("disk")),
             ("fault", _) if event.is_at_machine() => self.begin(faults("disk"), event.detail),
             ("fault", "cut") => self.cut.extend([link()]),
             ("fault", "mend") => drop(self.cut.remove(&link())),

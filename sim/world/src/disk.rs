@@ -10,6 +10,7 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use zipnet_node::world::Disk;
+use zipnet_reports_format::trace::DISK_IS_SOUND;
 use zipnet_scenarios_values::words::{Aspect, Concern, Damage};
 
 use crate::chain::{Kind, NodeIndex, Recorder, Tamper};
@@ -163,7 +164,7 @@ impl DiskImage {
         let mut state = self.state();
         state.trouble = trouble;
         let text = match trouble {
-            None => "the disk is sound",
+            None => DISK_IS_SOUND,
             Some(Trouble::Full) => "the disk is full",
             Some(Trouble::Failing) => "the disk fails",
             Some(Trouble::Dead) => "the disk is dead",
