@@ -1,7 +1,8 @@
-//! The program `zipnet`, with which operators set up, inspect and control an instance.
+//! The program `zipnet`, with which members take part in an instance, and operators set up, inspect and control it.
 //!
 //! Each subcommand has a module of its name, with its definition in `command` and its action in `run`:
 //!
+//! - `join`: a member's client and page
 //! - `inspect`: read-only queries of a running node
 //! - `control`: requests that change a running node
 //! - `state`: backing up, restoring and wiping a state folder
@@ -11,7 +12,7 @@
 //! - `audit`, `compat` and `keys` stand alone
 //!
 //! The commands share `node`, which finds and queries a running node, and `parameters`, `secret`, `shell` and
-//! `signals`.
+//! `signals`. `help` lists them by task.
 
 use std::collections::BTreeMap;
 use std::process;
@@ -29,7 +30,9 @@ mod compat;
 mod control;
 mod deployment;
 mod descriptor;
+mod help;
 mod inspect;
+mod join;
 mod keys;
 mod node;
 mod parameters;
@@ -40,7 +43,9 @@ mod signals;
 mod state;
 mod testnet;
 
-const EXIT_CODES: &str = "Select the node with --state-dir, or with --instance if only one node of that \
+const HELP_WIDTH_MAX: usize = 110;
+
+const EXIT_CODES: &str = "zipnet help COMMAND explains a command.\n\nSelect a running node with --state-dir, or with --instance if only one node of that \
      instance runs on this machine. zipnet connects to the socket in the state folder, so run it as \
      the node's user or as root. Read-only commands also accept the node's ZIPNET_METRICS address \
      (--endpoint).\n\nExit codes: 0 success, 1 failure (refused, timed out, no answer; for health: \
@@ -92,6 +97,7 @@ async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Ou
         "refuse" => control::refuse::run(matches, environment).await,
         "stop" => control::stop::run(matches, environment).await,
         "publish" => control::publish::run(matches, environment).await,
+        "join" => join::run(matches, environment).await,
         "wipe" => state::wipe::run(matches),
         "backup" => state::backup::run(matches, environment),
         "restore" => state::restore::run(matches),
@@ -116,46 +122,69 @@ async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Ou
 }
 
 fn command() -> Command {
-    Command::new("zipnet")
-        .about("Inspects and controls running zipnet nodes")
+    let command = Command::new("zipnet")
+        .about("Anonymous broadcast: take part in an instance, or set one up and operate it")
         .version(env!("CARGO_PKG_VERSION"))
         .after_help(EXIT_CODES)
-        .max_term_width(110)
+        .max_term_width(HELP_WIDTH_MAX)
         .subcommand_required(true)
-        .arg_required_else_help(true)
-        .subcommand(inspect::status::command())
-        .subcommand(inspect::health::command())
-        .subcommand(inspect::nodes::command())
-        .subcommand(inspect::members::command())
-        .subcommand(inspect::rounds::command())
-        .subcommand(inspect::parts::command())
-        .subcommand(inspect::wait::command())
-        .subcommand(inspect::plan::command())
-        .subcommand(control::retire::command())
-        .subcommand(control::leave::command())
-        .subcommand(control::transfer_leadership::command())
-        .subcommand(control::approve::command())
-        .subcommand(control::refuse::command())
-        .subcommand(control::stop::command())
-        .subcommand(state::wipe::command())
-        .subcommand(state::backup::command())
-        .subcommand(state::restore::command())
-        .subcommand(compat::command())
-        .subcommand(control::publish::command())
-        .subcommand(records::tail::command())
-        .subcommand(records::archive::command())
-        .subcommand(records::evidence::command())
-        .subcommand(records::receipt::command())
-        .subcommand(audit::command())
-        .subcommand(testnet::local::command())
-        .subcommand(testnet::bench::command())
-        .subcommand(deployment::init::command())
-        .subcommand(deployment::command())
-        .subcommand(descriptor::command())
-        .subcommand(keys::command())
-        .subcommand(flags::about_command())
-        .subcommand(flags::completions_command())
-        .subcommand(flags::man_command())
+        .arg_required_else_help(true);
+    let groups = vec![
+        ("Take part", vec![join::command(), control::publish::command(), records::tail::command()]),
+        ("Try it on this machine", vec![testnet::local::command(), testnet::bench::command()]),
+        (
+            "Set up and change an instance",
+            vec![
+                deployment::init::command(),
+                deployment::command(),
+                descriptor::command(),
+                keys::command(),
+                compat::command(),
+            ],
+        ),
+        (
+            "Inspect a running node",
+            vec![
+                inspect::status::command(),
+                inspect::health::command(),
+                inspect::wait::command(),
+                inspect::nodes::command(),
+                inspect::members::command(),
+                inspect::rounds::command(),
+                inspect::parts::command(),
+                inspect::plan::command(),
+            ],
+        ),
+        (
+            "Control a running node",
+            vec![
+                control::stop::command(),
+                control::leave::command(),
+                control::retire::command(),
+                control::transfer_leadership::command(),
+                control::approve::command(),
+                control::refuse::command(),
+            ],
+        ),
+        (
+            "Manage a state folder",
+            vec![state::backup::command(), state::restore::command(), state::wipe::command()],
+        ),
+        (
+            "Archive and verify",
+            vec![
+                records::archive::command(),
+                records::receipt::command(),
+                records::evidence::command(),
+                audit::command(),
+            ],
+        ),
+        (
+            "About this program",
+            vec![flags::about_command(), flags::completions_command(), flags::man_command()],
+        ),
+    ];
+    help::grouped(command, groups)
 }
 
 #[cfg(test)]

@@ -31,12 +31,12 @@ mod node_folder;
 mod plan;
 mod rehearsal;
 mod remove;
-mod report;
-mod request;
+pub(super) mod report;
+pub(super) mod request;
 mod rotate;
 mod select;
 mod set;
-mod settings;
+pub(super) mod settings;
 mod statements;
 mod steps;
 mod traffic;
@@ -94,7 +94,7 @@ pub(super) fn command() -> Command {
 pub(super) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
     match matches.subcommand().expect("clap requires it") {
         ("schema", _) => {
-            terminal::to_stdout(&file::schema());
+            terminal::raw_to_stdout(&file::schema());
             Ok(0)
         }
         ("request", matches) => request::run(matches),
@@ -135,9 +135,7 @@ fn change(name: &str, matches: &ArgMatches, environment: &BTreeMap<String, Strin
     if !is_dry {
         deployment.save()?;
     }
-    terminal::to_stdout(&terminal::escape(
-        &(summary + &deployment.report.text(deployment.files.root(), is_dry) + &rehearsal),
-    ));
+    terminal::to_stdout(&(summary + &deployment.report.text(deployment.files.root(), is_dry) + &rehearsal));
     if installs { install::all(&deployment, matches.get_flag("start")) } else { Ok(0) }
 }
 

@@ -128,7 +128,7 @@ pub(super) fn names(all: &[String]) -> String {
     }
 }
 
-pub(super) fn fill(text: &str, first: &str, others: &str) -> String {
+pub(in crate::tool) fn fill(text: &str, first: &str, others: &str) -> String {
     let options = Options::new(COLUMNS).initial_indent(first).subsequent_indent(others).break_words(false);
     textwrap::fill(text, options.word_splitter(WordSplitter::NoHyphenation))
 }

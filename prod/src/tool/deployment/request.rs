@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use clap::{ArgMatches, Command};
 use zipnet_core::checks::Strict;
 use zipnet_core::signatures::descriptor::{Declaration, Statement};
+use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::{ADVERTISE, INSTANCE};
 use zipnet_input::FILE_BYTES_MAX;
 use zipnet_node::config::parse_peer_address;
@@ -74,6 +75,15 @@ impl Request {
     }
 }
 
+/// The request of a client whose secret is kept elsewhere than in a deployment folder.
+pub(in crate::tool) fn member_request(instance: &str, member: PeerId) -> String {
+    request_text(instance, &Node::new(Kind::Client, member, None))
+}
+
+fn request_text(instance: &str, node: &Node) -> String {
+    format!("{LABEL} {instance} {}\n{}\n", node.kind.name(), list_value([&node.entry()]))
+}
+
 pub(super) fn command() -> Command {
     subcommand("request", "Create a node's secret on this machine, and a public file for the operators")
         .after_help(
@@ -125,7 +135,7 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
     }
     let text = match &signed {
         Some((_, statement)) => statement_text(statement),
-        None => format!("{LABEL} {instance} {}\n{}\n", kind.name(), list_value([&node.entry()])),
+        None => request_text(instance, &node),
     };
     files.write(folder.path(REQUEST), text.clone(), Mode::Public);
     files.commit(|| record_signed(&signed.into_iter().collect()))?;
@@ -141,11 +151,7 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
     );
     let command =
         format!("zipnet deployment apply {} deployment.toml \\\n    --fingerprint DIGITS", word(root));
-    terminal::to_stdout(&terminal::escape(&format!(
-        "peer id: {}\n{}\n  {command}\n",
-        node.peer,
-        fill(&sentence, "", "")
-    )));
+    terminal::to_stdout(&format!("peer id: {}\n{}\n  {command}\n", node.peer, fill(&sentence, "", "")));
     Ok(0)
 }
 

@@ -13,13 +13,13 @@ use zipnet_node::config::parse_duration;
 use super::node::Kind;
 use crate::flags;
 
-pub(super) struct Shared {
-    pub(super) variable: &'static str,
+pub(in crate::tool) struct Shared {
+    pub(in crate::tool) variable: &'static str,
     pub(super) flag: &'static str,
     /// The nodes that read it.
     pub(super) kinds: &'static [Kind],
     /// Its value in a new deployment.
-    pub(super) default: &'static str,
+    pub(in crate::tool) default: &'static str,
     pub(super) parse: fn(&str) -> Result<String, String>,
     value_name: &'static str,
     pub(super) help: &'static str,
@@ -27,7 +27,7 @@ pub(super) struct Shared {
 
 /// No other variable can be set through the description, so another operator cannot name files or set
 /// arbitrary timeouts.
-pub(super) const SHARED: [Shared; 4] = [
+pub(in crate::tool) const SHARED: [Shared; 4] = [
     Shared {
         variable: MAX_ABSENT,
         flag: "max-absent",

@@ -6,16 +6,21 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{ArgMatches, Command};
-use zipnet::{Config, PeerAddress, Reader, Round};
+use zipnet::{Config, NodeSecret, PeerAddress, Reader, Round};
+use zipnet_core::crypto::key::Identity;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::signatures::descriptor::{Declaration, ENTRIES_MAX};
+use zipnet_node::descriptor::Descriptor;
 
+use self::demo::Demo;
 use super::processes::{Network, Node, bin_dir, keep};
 use crate::error::{CliError, Context as _, Outcome, bail};
+use crate::tool::join::Membership;
+use crate::tool::join::page::Page;
 use crate::tool::records::tail::style::Style;
 use crate::tool::secret::{fresh_secret, identity};
 use crate::tool::shell::quoted;
-use crate::tool::{descriptor, parameters, signals};
+use crate::tool::{descriptor, join, parameters, signals};
 use crate::{files, flags, terminal};
 
 mod demo;
@@ -34,8 +39,10 @@ pub(crate) fn command() -> Command {
         )
         .arg(count("servers", "3", "Number of servers"))
         .arg(count("clients", "4", "Number of clients; each publishes a message in every round"))
-        // For tests that publish, whose messages could otherwise collide with the demo messages.
-        .arg(flags::switch("silent").hide(true))
+        .arg(flags::switch("page").help(
+            "Add a client with the page of zipnet join, and publish only one demo message",
+        ))
+        .arg(flags::switch("silent").help("Publish no demo messages, which could collide with yours"))
         .arg(
             flags::option("rounds", "N")
                 .value_parser(clap::value_parser!(u64).range(1..))
@@ -57,7 +64,7 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let (servers, clients) = (number("servers"), number("clients"));
     let rounds = matches.get_one("rounds").copied();
     let period: Duration = *matches.get_one("period").expect("it has a default");
-    let is_silent = matches.get_flag("silent");
+    let demo = Demo { period, is_silent: matches.get_flag("silent"), has_page: matches.get_flag("page") };
     let asked = signals::termination()?;
 
     let mut network = Network::new(matches, "local.demo", "info,zipnet_node::roles::client=debug")?;
@@ -75,7 +82,7 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     }
     let mut nodes = Vec::new();
     let outcome = tokio::select! {
-        outcome = run_network(&mut network, &mut nodes, (servers, clients), params, period, is_silent, rounds) => outcome,
+        outcome = run_network(&mut network, &mut nodes, (servers, clients), params, demo, rounds) => outcome,
         () = asked => Ok(0),
         () = terminal::cut_off() => Ok(0),
     };
@@ -89,14 +96,13 @@ async fn run_network(
     nodes: &mut Vec<Node>,
     (servers, clients): (usize, usize),
     params: RoundParams,
-    period: Duration,
-    is_silent: bool,
+    demo: Demo,
     rounds: Option<u64>,
 ) -> Outcome {
     let path = start(network, nodes, servers, clients, params).await?;
-    terminal::to_stderr(
-        "every node is up; each client publishes a message in every round. Ctrl-C stops them all",
-    );
+    let traffic =
+        if demo.is_silent || demo.has_page { "" } else { "; each client publishes a message in every round" };
+    terminal::to_stderr(&format!("every node is up{traffic}. Ctrl-C stops them all"));
     terminal::to_stderr(&format!("descriptor: {}", path.display()));
     terminal::to_stderr(&format!(
         "try this in another terminal:\n    zipnet publish --state-dir {} hello\n    zipnet nodes --state-dir {} --watch\n    zipnet tail --descriptor {}",
@@ -106,16 +112,36 @@ async fn run_network(
     ));
     let clients = nodes.iter().filter(|node| node.name.starts_with("client"));
     let clients: Vec<_> = clients.map(|node| (node.name.clone(), node.folder.clone())).collect();
-    let config = Config::from_descriptor(&path)?;
+    let (config, folder) = (Config::from_descriptor(&path)?, network.folder("member"));
     let config =
         config.listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).state_dir(&network.folder("reader"));
-    let mut reader = Reader::connect(config).await?;
+    let mut reader = Reader::connect(config.clone()).await?;
+    let member = async {
+        if !demo.has_page {
+            terminal::to_stderr("to read and write in a browser, start zipnet local with --page");
+            return std::future::pending().await;
+        }
+        serve_page(config, &path, &folder).await
+    };
     let outcome = tokio::select! {
-        outcome = watch(network, nodes, &mut reader, rounds, !is_silent && demo::fits(&params)) => outcome,
-        () = demo::publish(&clients, period), if !is_silent => unreachable!("clients publish until the end"),
+        outcome = watch(network, nodes, &mut reader, rounds, demo.expects_message(&params), demo.has_page) => outcome,
+        () = demo.publish(&clients) => unreachable!("the clients stopped publishing"),
+        ended = member => ended.map(|()| 0),
     };
     let closed = reader.close().await.map_err(CliError::from);
     outcome.and_then(|code| closed.map(|()| code))
+}
+
+/// Runs one more client in this process, with the page of `zipnet join`.
+async fn serve_page(config: Config, descriptor: &Path, folder: &Path) -> Result<(), CliError> {
+    let secret = NodeSecret::from_bytes(zipnet_world::world::random());
+    let descriptor = descriptor::read(descriptor, Descriptor::parse)?;
+    let membership =
+        Membership::new(&descriptor, Identity::from_secret(&secret).peer(), config.payload_bytes());
+    let page = Page::bind(0).await?;
+    join::show_page(&page.address());
+    let config = config.secret(secret).state_dir(folder);
+    join::session::run(page, config, membership, Duration::from_secs(600), std::future::pending()).await
 }
 
 /// Starts every node, and returns the path of the descriptor.
@@ -178,16 +204,20 @@ async fn start_node(
 
 /// Prints the broadcasts, the clients' outcomes and the nodes' errors, until enough rounds were read.
 ///
-/// If it `expects_message`, it skips the empty rounds that began before the first message was queued.
+/// If it `expects_message`, it skips the empty rounds that began before the first message was queued. If it
+/// `has_page`, it prints no empty round, so that the page's address stays on the screen.
 async fn watch(
     network: &mut Network,
     nodes: &mut [Node],
     reader: &mut Reader,
     rounds: Option<u64>,
     expects_message: bool,
+    has_page: bool,
 ) -> Outcome {
     let mut seen = 0;
     let mut first_round: Option<Round> = None;
+    // A user may stop a node to see what happens, but a run with a number of rounds would then never end.
+    let check = if rounds.is_some() { Node::check } else { Node::check_unless_stopped };
     let mut look = tokio::time::interval(Duration::from_millis(500));
     loop {
         tokio::select! {
@@ -195,20 +225,23 @@ async fn watch(
                 let Some((name, line)) = said else { bail!("every node has exited") };
                 let text = line["message"].as_str().unwrap_or_default();
                 if line["event"] == "published" || line["level"] == "ERROR" {
-                    terminal::to_stdout_async(format!("{name:<14}{text}\n")).await;
+                    terminal::to_stdout_async(format!("{name:<14}{}\n", terminal::one_line(text))).await;
                 }
             }
             item = reader.next_with_decoding() => match item {
                 None => bail!("the reader stopped unexpectedly"),
                 Some(Err(doubt)) => return Err(doubt.into()),
                 Some(Ok((broadcast, decoding))) => {
-                    if !expects_message || !broadcast.messages.is_empty() || broadcast.garbled > 0 {
+                    let is_empty = broadcast.messages.is_empty() && broadcast.garbled == 0;
+                    if !expects_message || !is_empty {
                         first_round = first_round.or(Some(broadcast.round));
                     }
                     if first_round.is_none_or(|first| broadcast.round < first) {
                         continue;
                     }
-                    terminal::to_stdout_async(Style::Human.render(&broadcast, decoding)).await;
+                    if !(has_page && is_empty) {
+                        terminal::raw_to_stdout_async(Style::Human.render(&broadcast, decoding)).await;
+                    }
                     // A provisional round is delivered again when it is confirmed.
                     seen += u64::from(broadcast.confirmed);
                     if rounds.is_some_and(|rounds| seen >= rounds) {
@@ -216,7 +249,7 @@ async fn watch(
                     }
                 }
             },
-            _ = look.tick() => nodes.iter_mut().try_for_each(Node::check)?,
+            _ = look.tick() => nodes.iter_mut().try_for_each(check)?,
         }
     }
 }

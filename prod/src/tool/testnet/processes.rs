@@ -61,6 +61,14 @@ impl Node {
             Ok(None) | Err(_) => Ok(()),
         }
     }
+
+    /// Fails once the process has ended, unless it was stopped gracefully.
+    pub(super) fn check_unless_stopped(&mut self) -> Result<(), CliError> {
+        match self.child.try_wait() {
+            Ok(Some(status)) if !status.success() => self.check(),
+            Ok(_) | Err(_) => Ok(()),
+        }
+    }
 }
 
 /// What all nodes of the instance have in common.

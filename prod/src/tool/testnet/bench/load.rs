@@ -37,7 +37,7 @@ const SYNTHETIC_MAX: i64 = 250_000;
 
 pub(super) fn command() -> Command {
     Command::new("load")
-        .about("Measure CPU time and memory per client on loopback, and compare them with bare quinn")
+        .about("Measure CPU time and memory per client on loopback, and compare them with QUIC alone")
         .args(arguments())
         .arg(
             flags::option("synthetic-clients", "N")

@@ -8,27 +8,41 @@ use zipnet_core::layout::params::RoundParams;
 use crate::admin::{self, PENDING, Published};
 use crate::tool::node::order_with;
 
-/// Whether the first message fits into a round. Clients refuse one that is too long.
-pub(super) fn fits(params: &RoundParams) -> bool {
-    message(1, "client-1").len() <= params.payload_bytes()
+/// What the clients of a local instance send.
+#[derive(Clone, Copy)]
+pub(super) struct Demo {
+    pub(super) period: Duration,
+    pub(super) is_silent: bool,
+    /// Whether a person writes on the page. More demo messages would crowd that person's out, or collide with them.
+    pub(super) has_page: bool,
 }
 
-/// Publishes through these clients, given by name and state folder. Never returns.
-///
-/// The first message has a round to itself, so that it cannot collide. After that, every client publishes in every
-/// round.
-pub(super) async fn publish(clients: &[(String, PathBuf)], period: Duration) {
-    if let Some((name, folder)) = clients.first() {
-        while !lands(folder, message(1, name), period).await {
-            tokio::time::sleep(period).await;
-        }
+impl Demo {
+    /// Whether a first message is sent. Clients refuse one that is too long.
+    pub(super) fn expects_message(self, params: &RoundParams) -> bool {
+        !self.is_silent && message(1, "client-1").len() <= params.payload_bytes()
     }
-    for number in 2..=u64::MAX {
-        for (name, folder) in clients {
-            // A client that is not ready yet keeps the message.
-            drop(admin::ask(folder, "/publish", Some(message(number, name).into_bytes())).await);
+
+    /// Publishes through these clients, given by name and state folder. Never returns.
+    ///
+    /// The first message has a round to itself, so that it cannot collide. After that, every client publishes in every
+    /// round, unless there is a page.
+    pub(super) async fn publish(self, clients: &[(String, PathBuf)]) {
+        if let Some((name, folder)) = clients.first().filter(|_| !self.is_silent) {
+            while !lands(folder, message(1, name), self.period).await {
+                tokio::time::sleep(self.period).await;
+            }
         }
-        tokio::time::sleep(period).await;
+        if self.is_silent || self.has_page {
+            return std::future::pending().await;
+        }
+        for number in 2..=u64::MAX {
+            for (name, folder) in clients {
+                // A client that is not ready yet keeps the message.
+                drop(admin::ask(folder, "/publish", Some(message(number, name).into_bytes())).await);
+            }
+            tokio::time::sleep(self.period).await;
+        }
     }
 }
 

@@ -1,0 +1,123 @@
+//! A member's folder. None of its files depends on whether or what the member writes.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use zipnet::{Digest, PeerId};
+use zipnet_node::descriptor::Descriptor;
+use zipnet_transport::folder::{FolderError, StateFolder};
+
+use crate::error::{CliError, Context as _, bail};
+use crate::files;
+use crate::tool::descriptor;
+use crate::tool::secret::{fresh_secret, identity};
+
+const SECRET: &str = "secret";
+const REQUEST: &str = "member.request";
+/// The address of the page, with its token. It is valid only while the folder is locked.
+const PAGE: &str = "page-address";
+
+/// How long a program that was just started may take to serve its page.
+const START: Duration = Duration::from_secs(30);
+
+/// The folder, locked until this is dropped.
+pub(super) struct MemberFolder(StateFolder);
+
+impl MemberFolder {
+    /// Creates the folder if necessary. `None` if another process has locked it.
+    pub(super) fn lock(path: &Path) -> Result<Option<Self>, CliError> {
+        let folder = match StateFolder::open(path) {
+            Ok(folder) => Self(folder),
+            Err(FolderError::Taken { .. }) => return Ok(None),
+            Err(FolderError::Unusable { reason, .. }) => {
+                return Err(reason).path_context("failed to use", path).advice("choose another --state-dir");
+            }
+        };
+        folder.forget_page();
+        Ok(Some(folder))
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        self.0.path()
+    }
+
+    /// The copy of the descriptor that the member has joined with.
+    pub(super) fn descriptor(&self) -> PathBuf {
+        self.path().join(descriptor::FILE)
+    }
+
+    /// The state folder of the member's client.
+    pub(super) fn client(&self) -> PathBuf {
+        self.path().join("client")
+    }
+
+    pub(super) fn keep(&self, descriptor: &Descriptor) -> Result<(), CliError> {
+        self.write(descriptor::FILE, &descriptor.text()).map(drop)
+    }
+
+    /// The member's secret and peer id. A secret is created only for a member that has never had one.
+    pub(super) fn identity(&self) -> Result<(String, PeerId), CliError> {
+        let path = self.path().join(SECRET);
+        let remedy = || {
+            let request = self.path().join(REQUEST);
+            format!("restore it, or delete it and {} to ask for admission as a new member", request.display())
+        };
+        if path.symlink_metadata().is_err() && !self.path().join(REQUEST).exists() {
+            self.write(SECRET, &fresh_secret())?;
+        }
+        let bytes = zipnet_input::bytes(&path, zipnet_input::FILE_BYTES_MAX);
+        let secret = files::decode(&bytes.path_context("failed to read", &path).advice(remedy())?);
+        let Some(identity) = identity(&secret) else {
+            bail!("{} does not hold 64 hexadecimal digits; {}", path.display(), remedy());
+        };
+        Ok((secret.trim().to_owned(), identity.peer()))
+    }
+
+    /// Returns the path of the file.
+    pub(super) fn write_request(&self, request: &str) -> Result<PathBuf, CliError> {
+        self.write(REQUEST, request)
+    }
+
+    pub(super) fn write_page(&self, address: &str) -> Result<(), CliError> {
+        self.write(PAGE, &format!("{address}\n")).map(drop)
+    }
+
+    fn forget_page(&self) {
+        // Usually there is no such file. One that cannot be removed cannot be replaced either, which is an error.
+        drop(std::fs::remove_file(self.path().join(PAGE)));
+    }
+
+    fn write(&self, name: &str, text: &str) -> Result<PathBuf, CliError> {
+        let path = self.path().join(name);
+        self.0.write(name, text).path_context("failed to write", &path).map(|()| path)
+    }
+}
+
+impl Drop for MemberFolder {
+    fn drop(&mut self) {
+        self.forget_page();
+    }
+}
+
+/// The fingerprint of the descriptor that the member has joined with, if there is one.
+pub(super) fn fingerprint(folder: &Path) -> Result<Option<Digest>, CliError> {
+    let path = folder.join(descriptor::FILE);
+    let earlier = path.exists().then(|| descriptor::read(&path, Descriptor::parse)).transpose();
+    Ok(earlier.advice("pass --fingerprint to replace that copy")?.map(|it| it.fingerprint()))
+}
+
+/// The address of the page of the program that runs, or is about to run, with this folder.
+pub(super) async fn await_page(folder: &Path) -> Result<String, CliError> {
+    let waiting = async {
+        loop {
+            match std::fs::read_to_string(folder.join(PAGE)) {
+                Ok(address) => return address.trim().to_owned(),
+                Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
+            }
+        }
+    };
+    tokio::time::timeout(START, waiting).await.map_err(|_| {
+        format!("the program that uses {} served no page within {} s", folder.display(), START.as_secs())
+            .into()
+    })
+}

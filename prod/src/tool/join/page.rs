@@ -1,0 +1,155 @@
+//! Serves a member's page on loopback, to that member's browser alone.
+//!
+//! The three static files hold no data. Everything else needs the token, which the script takes from the fragment of the
+//! address and sends in a header. A cookie would also go to other users' servers on this host, and a query into logs.
+
+use std::net::Ipv4Addr;
+
+use axum::Router;
+use axum::body::{Body, to_bytes};
+use axum::extract::{Path, Request, State};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
+use tokio::net::TcpListener;
+use tokio::sync::{mpsc, oneshot};
+use zipnet_transport::system::{random, wall_clock};
+
+use super::board::{Phase, SharedBoard};
+use crate::error::{CliError, Context as _};
+use crate::observation;
+
+const HEADERS: [(&str, &str); 7] = [
+    (
+        "content-security-policy",
+        "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; base-uri 'none'; \
+         form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'",
+    ),
+    ("cache-control", "no-store"),
+    ("cross-origin-opener-policy", "same-origin"),
+    ("cross-origin-resource-policy", "same-origin"),
+    ("referrer-policy", "same-origin"),
+    ("x-content-type-options", "nosniff"),
+    ("x-dns-prefetch-control", "off"),
+];
+
+/// A page that has its port, and is not served yet.
+pub(in crate::tool) struct Page {
+    listener: TcpListener,
+    access: Access,
+}
+
+/// A message from the page, and where to say whether the client has accepted it.
+pub(super) struct Draft {
+    pub(super) text: String,
+    pub(super) answer: oneshot::Sender<Result<(), &'static str>>,
+}
+
+#[derive(Clone)]
+struct Access {
+    port: u16,
+    /// New at each start, so that a server which later takes over the port learns nothing from an old bookmark.
+    token: String,
+}
+
+#[derive(Clone)]
+struct Served {
+    board: SharedBoard,
+    drafts: mpsc::Sender<Draft>,
+}
+
+impl Page {
+    /// Port 0 stands for any free port.
+    pub(in crate::tool) async fn bind(port: u16) -> Result<Self, CliError> {
+        let failed = format!("failed to serve the page on port {port}");
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.context(&failed)?;
+        let port = listener.local_addr().context(&failed)?.port();
+        Ok(Self { listener, access: Access { port, token: hex::encode(&random()[..16]) } })
+    }
+
+    /// The address to open, with the token.
+    pub(in crate::tool) fn address(&self) -> String {
+        format!("http://127.0.0.1:{}/#{}", self.access.port, self.access.token)
+    }
+
+    /// Never returns.
+    pub(super) async fn serve(self, board: SharedBoard, drafts: mpsc::Sender<Draft>) {
+        let file = |kind: &'static str, text: &'static str| {
+            get(async move || ([(header::CONTENT_TYPE, kind)], text))
+        };
+        let routes = Router::new()
+            .route("/", file("text/html; charset=utf-8", include_str!("page/index.html")))
+            .route("/page.css", file("text/css; charset=utf-8", include_str!("page/page.css")))
+            .route("/page.js", file("text/javascript; charset=utf-8", include_str!("page/page.js")))
+            .route("/api/state/{from}", get(state))
+            .route("/api/own", post(send).delete(clear))
+            .layer(from_fn_with_state(self.access, guard))
+            .with_state(Served { board, drafts });
+        observation::serve(self.listener, routes).await;
+    }
+}
+
+async fn guard(State(access): State<Access>, request: Request, next: Next) -> Response {
+    let is_public = ["/", "/page.css", "/page.js"].contains(&request.uri().path());
+    let mut response = match access.check(request.headers(), is_public) {
+        Ok(()) => next.run(request).await,
+        Err(refusal) => refusal.into_response(),
+    };
+    let headers =
+        HEADERS.map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value)));
+    response.headers_mut().extend(headers);
+    response
+}
+
+impl Access {
+    fn check(&self, headers: &HeaderMap, is_public: bool) -> Result<(), (StatusCode, &'static str)> {
+        let value = |name| headers.get(name).map(|value: &HeaderValue| value.to_str().unwrap_or_default());
+        // Another site can make its own name resolve to loopback, but cannot change the name that the browser sends.
+        let is_own = |host: &&str| {
+            ["127.0.0.1", "localhost"].iter().any(|name| *host == format!("{name}:{}", self.port))
+        };
+        let Some(host) = value(header::HOST).filter(is_own) else {
+            return Err((StatusCode::FORBIDDEN, "Open the address that zipnet has printed."));
+        };
+        if value(header::ORIGIN).is_some_and(|origin| origin != format!("http://{host}")) {
+            return Err((StatusCode::FORBIDDEN, "Other sites cannot use this page."));
+        }
+        let token =
+            value(header::AUTHORIZATION).and_then(|value| value.strip_prefix("Bearer ")).unwrap_or_default();
+        // These hashes are compared in constant time.
+        if !is_public && blake3::hash(token.as_bytes()) != blake3::hash(self.token.as_bytes()) {
+            return Err((StatusCode::UNAUTHORIZED, "The address lacks the current token."));
+        }
+        Ok(())
+    }
+}
+
+async fn state(State(served): State<Served>, Path(from): Path<u64>) -> Response {
+    let snapshot = served.board.lock().snapshot(wall_clock(), from);
+    ([(header::CONTENT_TYPE, "application/json")], snapshot.to_string()).into_response()
+}
+
+async fn send(State(served): State<Served>, body: Body) -> Result<StatusCode, (StatusCode, &'static str)> {
+    let bytes_max = served.board.lock().message_bytes_max();
+    let bytes = to_bytes(body, bytes_max)
+        .await
+        .map_err(|_| (StatusCode::PAYLOAD_TOO_LARGE, "The message is too long."))?;
+    let text =
+        String::from_utf8(bytes.into()).ok().filter(|text| !text.trim_matches(['\0', ' ', '\n']).is_empty());
+    let text = text.ok_or((StatusCode::BAD_REQUEST, "The message is empty, or is not text."))?;
+    let unavailable = |reason| (StatusCode::SERVICE_UNAVAILABLE, reason);
+    if served.board.lock().phase() == Phase::Connecting {
+        return Err(unavailable("The program has not connected yet."));
+    }
+    let (answer, answered) = oneshot::channel();
+    // If the client has stopped, the draft is dropped with its sender.
+    drop(served.drafts.send(Draft { text, answer }).await);
+    answered.await.unwrap_or(Err("The program is stopping.")).map_err(unavailable)?;
+    Ok(StatusCode::ACCEPTED)
+}
+
+async fn clear(State(served): State<Served>) -> StatusCode {
+    served.board.lock().clear_own();
+    StatusCode::NO_CONTENT
+}
