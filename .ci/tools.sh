@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Installs the tools that several checks share. Source it in the repository's root.
+# The tools and helpers that several checks share. Source it in the repository's root.
 
 python_tools=target/tools/python-lint
 
@@ -11,6 +11,20 @@ need_packages() {
   "${as_root[@]}" apt-get -qq update
   "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -qq install --yes --no-install-recommends --no-upgrade "$@"
 }
+
+# check_page PROGRAM: `zipnet local --page` serves its page and a confirmed message. Call it outside the checkout.
+check_page() (
+  local address='' deadline=$((SECONDS + 300))
+  "$1" local --page --period 500ms >page.txt 2>&1 &
+  trap 'kill "$!" && wait' EXIT
+  until [[ $address && $(curl --silent --noproxy '*' --header "Authorization: Bearer ${address#*#}" \
+    "${address%#*}api/state/0") == *'hello number 1'* ]]; do
+    if ! kill -0 "$!" || ((SECONDS > deadline)); then cat page.txt && return 1; fi
+    sleep 0.2
+    address=$(sed -n 's|^  http://|http://|p' page.txt)
+  done
+  for file in '' page.css page.js; do curl --silent --show-error --fail --noproxy '*' "${address%#*}$file"; done >/dev/null
+)
 
 # lint_python FOLDER...: runs ruff and mypy. The lock is for stages that run in parallel.
 lint_python() {

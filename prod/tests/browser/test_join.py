@@ -1,0 +1,352 @@
+"""The page of `zipnet join` in a real browser, against real nodes. `.ci/pages` runs this."""
+
+import http.client
+import http.server
+import os
+import re
+import shutil
+import signal
+import socket
+import subprocess
+import threading
+import time
+import unittest
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from playwright.sync_api import expect, sync_playwright
+
+OUT = Path(os.environ["OUT"]).resolve() / "join"
+BIN = Path(os.environ["BIN"]).resolve()
+# Other tests use 127.0.0.1, so the ports of this address are free.
+HOST = f"127.77.{os.getpid() >> 8 & 255}.{os.getpid() % 254 + 1}"
+# Deadlines only end a hang.
+PATIENCE_S = 240
+MARKUP = "<img src=x onerror=alert(1)> <a href=//example.invalid>a</a> https://example.invalid/ &amp; \u202eb"
+DESCRIPTOR = OUT / "group/descriptor.json"
+
+
+def until(what, look):
+    deadline = time.monotonic() + PATIENCE_S
+    while not (found := look()):
+        assert time.monotonic() < deadline, f"timed out waiting for {what}"
+        time.sleep(0.1)
+    return found
+
+
+def zipnet(*arguments, home="operator", code=0, path=os.defpath):
+    """Runs the command in a folder outside the checkout's sources, and returns all of its output."""
+    environment = {"HOME": str(OUT / home), "PATH": path}
+    done = subprocess.run([BIN / "zipnet", *arguments], cwd=OUT, env=environment, capture_output=True, text=True)
+    assert done.returncode == code, f"{arguments} exited with {done.returncode}: {done.stdout}{done.stderr}"
+    return done.stdout + done.stderr
+
+
+def init(folder, *more):
+    servers = ",".join(f"{HOST}:{port}" for port in (4101, 4102, 4103))
+    places = ["--servers", servers, "--aggregators", f"{HOST}:4104"]
+    zipnet("init", folder, "--instance", "readers.club", "--clients", "2", "--max-absent", "2", *places, *more)
+
+
+class Program:
+    """A process whose output goes to a file."""
+
+    def __init__(self, test, name, command, folder=OUT, **variables):
+        self.log = OUT / f"{name}.txt"
+        with self.log.open("w") as log:
+            environment = {"HOME": str(OUT / name), **variables}
+            self.process = subprocess.Popen(command, cwd=folder, env=environment, stdout=log, stderr=log)
+        test.addCleanup(self.stop)
+
+    def printed(self, pattern):
+        def look():
+            assert self.process.poll() is None, self.log.read_text()
+            return re.search(pattern, self.log.read_text(), re.MULTILINE)
+
+        return until(f"{pattern} in {self.log}", look)[1]
+
+    def address(self):
+        return self.printed(r"^  (http://\S+)\n")
+
+    def stop(self):
+        self.process.send_signal(signal.SIGCONT)
+        self.process.terminate()
+        return self.process.wait(PATIENCE_S)
+
+
+class Join(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        OUT.mkdir(parents=True)
+        init("group", "--round-period", "1s")
+        playwright = sync_playwright().start()
+        cls.addClassCleanup(playwright.stop)
+        cls.browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), timeout=300_000)
+        expect.set_options(timeout=PATIENCE_S * 1000)
+
+    def node(self, name):
+        command = [BIN / f"zipnet-{name.split('-')[0]}", "--config", "node.env"]
+        # Short rounds soon exceed the 64 records that the aggregator keeps.
+        faster = {"server": {"ZIPNET_ROUND_PERIOD": "300ms"}, "aggregator": {"ZIPNET_FOLD_DEADLINE": "300ms"}}
+        variables = {"ZIPNET_LISTEN": f"{HOST}:0"} if "client" in name else faster[name.split("-")[0]]
+        if "client" not in name:
+            port = 4104 if "aggregator" in name else 4100 + int(name[-1])
+            variables |= {"ZIPNET_LISTEN": f"{HOST}:{port}", "ZIPNET_METRICS": f"{HOST}:{port}"}
+        return Program(self, name, command, OUT / "group" / name, **variables)
+
+    def member(self, name, *more):
+        return Program(self, name, [BIN / "zipnet", "join", DESCRIPTOR, *more])
+
+    def open(self, address):
+        """A window that fails the test on a script error, a dialog, or a request to another origin."""
+        page = self.browser.new_page(viewport={"width": 1280, "height": 900})
+        self.addCleanup(page.close)
+        errors, origin = [], address.split("#")[0]
+        page.set_default_timeout(PATIENCE_S * 1000)
+        page.on("pageerror", lambda error: errors.append(error))
+        page.on("dialog", lambda dialog: errors.append(dialog.message))
+        page.on("request", lambda request: request.url.startswith(origin) or errors.append(request.url))
+        self.addCleanup(lambda: self.assertEqual(errors, []))
+        page.goto(address)
+        return page
+
+    def look(self, page, name):
+        for width, scheme in ((390, "light"), (390, "dark"), (1280, "dark"), (1280, "light")):
+            page.set_viewport_size({"width": width, "height": 900})
+            page.emulate_media(color_scheme=scheme)
+            page.screenshot(path=OUT / f"{name}-{width}-{scheme}.png", full_page=True)
+            self.assertLessEqual(page.evaluate("document.documentElement.scrollWidth"), width)
+        self.assertNotRegex(page.inner_text("body"), r"(?i)\bsafe")
+
+    def write(self, page, text):
+        page.get_by_role("textbox", name="Write a message").fill(text)
+        page.get_by_role("button", name="Send").click()
+        expect(page.get_by_role("textbox", name="Write a message")).to_have_value("")
+
+    def publish(self, page, text):
+        """On a busy machine a round can be abandoned, and then the page must say that the message did not land."""
+        for _ in range(5):
+            count = page.locator("#own li").count()
+            self.write(page, text)
+            expect(page.locator("#own li")).to_have_count(count + 1)
+            state = page.locator("#own li").first.locator(".quiet")
+            expect(state).not_to_contain_text("Waiting")
+            if state.inner_text().startswith("Published in round"):
+                return
+        self.fail(state.inner_text())
+
+    def test_two_members_join_and_exchange_messages(self):
+        names = ["server-1", "server-2", "server-3", "aggregator-1", "client-1", "client-2"]
+        nodes = {name: self.node(name) for name in names}
+        alice, bob = self.member("alice"), self.member("bob")
+        hers, his = self.open(alice.address()), self.open(bob.address())
+
+        # Before their admission, they can compare the fingerprint and read.
+        fingerprint = re.search(r"fingerprint +(\S+)", zipnet("descriptor", "show", DESCRIPTOR))[1]
+        self.assertEqual(alice.printed(r"^fingerprint: (\S+)"), fingerprint)
+        expect(hers.locator("#fingerprint")).to_have_text(fingerprint)
+        expect(hers.get_by_role("status")).to_have_text("Waiting to be admitted")
+        expect(hers.locator("#knowledge")).to_contain_text("at least 2 participants. The last confirmed round had 2,")
+        expect(hers.locator("#just-joined")).to_be_visible()
+        self.look(hers, "waiting")
+
+        # One sends the file, and the other copies the request from the page.
+        shutil.copy(alice.printed(r"^  (\S+\.request)$"), OUT / "alice.request")
+        (OUT / "bob.request").write_text(his.locator("#request").inner_text())
+        for name in ("alice", "bob"):
+            zipnet("deployment", "add", "group", "client", "--request", f"{name}.request")
+        for page in (hers, his):
+            expect(page.get_by_role("status")).to_have_text("Taking part in rounds")
+            expect(page.locator("#admission")).to_be_hidden()
+            expect(page.locator("#just-joined")).to_be_hidden()
+
+        self.publish(hers, "Shall we meet on Thursday?")
+        expect(his.locator("#entries .text").first).to_have_text("Shall we meet on Thursday?")
+        self.publish(his, MARKUP)
+        expect(hers.locator("#entries .text").first).to_have_text(MARKUP.replace("\u202e", "\ufffd"))
+        for page in (hers, his):
+            expect(page.locator("a, img")).to_have_count(0)
+        expect(hers.locator("#entries time").first).to_contain_text(time.strftime("%Y"))
+        self.look(hers, "messages")
+
+        self.check_typing(hers)
+        self.check_other_origins(alice.address())
+        self.assertIn(alice.address(), zipnet("join", DESCRIPTOR, home="alice"))
+
+        # Bob's computer sleeps for longer than the nodes keep records.
+        def finalized():
+            status = zipnet("status", "--state-dir", "group/aggregator-1/state", "--format", "json")
+            return int(re.search(r'"finalized_count":(\d+)', status)[1])
+
+        bob.process.send_signal(signal.SIGSTOP)
+        before = finalized()
+        until("rounds without Bob", lambda: finalized() > before + 100 or time.sleep(1))
+        bob.process.send_signal(signal.SIGCONT)
+        expect(his.locator("#entries .gap").first).to_contain_text(re.compile(r"Rounds? \d+.* missing here"))
+        expect(his.get_by_role("status")).to_have_text("Taking part in rounds")
+        self.look(his, "gap")
+
+        nodes["server-3"].stop()
+        expect(hers.get_by_role("status")).to_contain_text("Rounds have stalled")
+        self.write(hers, "written during the stall")
+        expect(hers.locator("#own li").first).to_contain_text("Waiting for a round")
+        expect(hers.locator("#knowledge")).to_contain_text(re.compile(r"arrived (\d\d+ seconds|\d+ minutes) ago"))
+        self.look(hers, "stalled")
+        self.node("server-3")
+        expect(hers.get_by_role("status")).to_have_text("Taking part in rounds")
+        expect(hers.locator("#own li").first).not_to_contain_text("Waiting")
+
+        self.assertEqual(hers.evaluate("localStorage.length + sessionStorage.length + document.cookie.length"), 0)
+        self.assertEqual(alice.stop(), 0)
+        expect(hers.get_by_role("status")).to_have_text("No connection to the program")
+        for file in [alice.log, *filter(Path.is_file, (OUT / "alice").rglob("*"))]:
+            self.assertNotRegex(file.read_bytes(), b"(?i)thursday|during the stall|landed|published", file)
+
+    def check_typing(self, page):
+        """Typing sends nothing, and a message that is too long stays in the box."""
+        requests = []
+        page.on("request", lambda request: requests.append((request.method, urlsplit(request.url).path)))
+        box = page.get_by_role("textbox", name="Write a message")
+        for name, value in {"autocomplete": "off", "spellcheck": "false"}.items():
+            expect(box).to_have_attribute(name, value)
+        box.press_sequentially("a draft")
+        with page.expect_response("**/api/state/*"):
+            box.fill("ä" * 121)
+        expect(page.locator("#length")).to_have_text("Too long: 242 of 240 bytes")
+        self.assertEqual([it for it in requests if not re.fullmatch(r"GET /api/state/\d+", " ".join(it))], [])
+        page.get_by_role("button", name="Send").click()
+        expect(page.locator("#refusal")).to_have_text("The message is too long. Nothing was sent.")
+        expect(box).to_have_value("ä" * 121)
+
+    def check_other_origins(self, address):
+        parts = urlsplit(address)
+        token = {"Authorization": f"Bearer {parts.fragment}"}
+
+        def ask(method, path, headers):
+            connection = http.client.HTTPConnection(parts.netloc, timeout=PATIENCE_S)
+            connection.request(method, path, "intruder" if method == "POST" else None, headers)
+            with connection.getresponse() as response:
+                self.assertEqual(response.headers["Cache-Control"], "no-store")
+                self.assertIn("default-src 'none'", response.headers["Content-Security-Policy"])
+                return response.status, response.read().decode()
+
+        for method, path in (("GET", "/api/state/0"), ("POST", "/api/own"), ("DELETE", "/api/own")):
+            for headers, status in (
+                ({}, 401),
+                ({"Authorization": "Bearer " + "0" * 32}, 401),
+                ({**token, "Host": f"example.invalid:{parts.port}"}, 403),
+                ({**token, "Origin": "http://127.0.0.1:1"}, 403),
+                ({**token, "Origin": "null"}, 403),
+            ):
+                self.assertEqual(ask(method, path, headers)[0], status, (method, headers))
+        with self.assertRaises(ConnectionRefusedError):
+            socket.create_connection((HOST, parts.port))
+
+        # Another site tries in a real browser, although it knows the token.
+        site = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Site)
+        threading.Thread(target=site.serve_forever, daemon=True).start()
+        self.addCleanup(site.server_close)
+        self.addCleanup(site.shutdown)
+        page = self.browser.new_page()
+        page.goto(f"http://127.0.0.1:{site.server_port}/")
+        script = """async ([address, headers]) => {
+            const frame = Object.assign(document.createElement("iframe"), { src: address });
+            await new Promise((loaded) => { frame.onload = loaded; document.body.append(frame); });
+            const tries = [
+                fetch(new URL("/api/state/0", address), { headers }),
+                fetch(new URL("/api/own", address), { method: "POST", body: "intruder", headers }),
+                fetch(new URL("/api/own", address), { method: "POST", body: "intruder", mode: "no-cors" }),
+            ];
+            return (await Promise.allSettled(tries)).map((it) => it.status);
+        }"""
+        self.assertEqual(page.evaluate(script, [address, token]), ["rejected"] * 3)
+        self.assertEqual(page.frames[1].locator("#phase").count(), 0)
+        page.close()
+        status, state = ask("GET", "/api/state/0", token)
+        self.assertEqual(status, 200)
+        self.assertIn("Thursday", state)
+        self.assertNotIn("intruder", state)
+
+    def test_a_local_instance_has_the_page(self):
+        local = Program(self, "local", [BIN / "zipnet", "local", "--page", "--period", "500ms"])
+        page = self.open(local.address())
+        expect(page.locator("#entries")).to_contain_text("hello number 1")
+        expect(page.get_by_role("status")).to_have_text("Taking part in rounds")
+        self.publish(page, "hello from the page")
+        expect(page.locator("#entries .text").first).to_have_text("hello from the page")
+        local.printed("(hello from the page)")
+        page.get_by_role("button", name="Clear finished ones").click()
+        expect(page.locator("#own-section")).to_be_hidden()
+        self.assertEqual(local.stop(), 0)
+
+    def test_a_member_keeps_its_identity_and_refuses_another_descriptor(self):
+        folder = OUT / "carol/.local/state/zipnet/readers.club/member"
+        visits = []
+        for _ in range(2):
+            carol = self.member("carol")
+            visits.append((urlsplit(carol.address()).fragment, (folder / "member.request").read_text()))
+            self.assertEqual([path.stat().st_mode & 0o077 for path in (folder, *folder.glob("[sp]*"))], [0] * 3)
+            carol.process.kill()
+            carol.process.wait()
+        self.assertNotEqual(visits[0][0], visits[1][0])
+        self.assertEqual(visits[0][1], visits[1][1])
+
+        # A secret that was restored with an editor gives the id that it has in `zipnet-client`.
+        (folder / "secret").write_text("07" * 32 + "\r\n", encoding="utf-8-sig")
+        environment = {"ZIPNET_INSTANCE": "readers.club", "ZIPNET_SECRET": "07" * 32}
+        peer = subprocess.check_output([BIN / "zipnet-client", "keys", "id"], env=environment, text=True)
+        carol = self.member("carol")
+        carol.address()
+        self.assertEqual((folder / "member.request").read_text(), f"zipnet-request-1 readers.club client\n{peer}")
+        self.assertEqual(carol.stop(), 0)
+
+        init("impostor")
+        self.assertIn("another fingerprint", zipnet("join", "impostor/descriptor.json", home="carol", code=1))
+        self.assertIn("do not use it", zipnet("join", DESCRIPTOR, "--fingerprint", "0" * 64, home="carol", code=1))
+        (folder / "secret").write_text("damaged")
+        self.assertIn("restore it", zipnet("join", DESCRIPTOR, home="carol", code=1))
+        self.assertEqual((folder / "secret").read_text(), "damaged")
+        (folder / "secret").unlink()
+        self.assertIn("restore it", zipnet("join", DESCRIPTOR, home="carol", code=1))
+
+    def test_the_service_runs_the_same_member(self):
+        """A stand-in for systemctl runs the unit's command. systemd checks the unit, if it is installed."""
+        home, tools = "dave 100%", OUT / "tools"
+        tools.mkdir()
+        (tools / "systemctl").write_text(SYSTEMCTL)
+        (tools / "systemctl").chmod(0o755)
+        arguments = ["join", DESCRIPTOR, "--install-service", "--send-delay", "7"]
+        self.assertIn("leave out --install-service", zipnet(*arguments, home=home, code=1, path="/nonexistent"))
+        printed = zipnet(*arguments, home=home, path=f"{tools}:{os.defpath}")
+        self.addCleanup(os.kill, int((OUT / home / "pid").read_text()), signal.SIGTERM)
+        page = self.open(re.search(r"http://\S+", printed)[0])
+        expect(page.get_by_role("heading", level=1)).to_have_text("readers.club")
+        [unit] = (OUT / home / ".config/systemd/user").iterdir()
+        self.assertIn(f"disable --now {unit.stem}", printed)
+        self.assertIn('"--send-delay" "7"', unit.read_text())
+        if shutil.which("systemd-analyze"):
+            done = subprocess.run(["systemd-analyze", "verify", shutil.copy(unit, tools)], capture_output=True)
+            self.assertEqual((done.returncode, done.stderr), (0, b""))
+
+
+SYSTEMCTL = """#!/bin/sh
+[ "$1 $2 $3" = "--user enable --now" ] || exit 0
+eval "set -- $(sed -n 's/^ExecStart=://; T; s/%%/%/g; p' "$HOME/.config/systemd/user/$4.service")"
+"$@" >/dev/null 2>&1 &
+echo $! >"$HOME/pid"
+"""
+
+
+class Site(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(200)
+        self.send_header("Content-Type", "text/html")
+        self.end_headers()
+        self.wfile.write(b"<body>another site</body>")
+
+    def log_message(self, *_):
+        pass
+
+
+if __name__ == "__main__":
+    unittest.main()
