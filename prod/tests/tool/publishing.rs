@@ -1,8 +1,10 @@
 //! Publishing and reading as `docs/publishing.md` describes them.
 
 use std::collections::BTreeSet;
+use std::time::{Duration, SystemTime};
 
 use serde_json::Value;
+use zipnet::Position;
 
 use crate::support::{
     Ended, Instance, NAME, Node, Process, long_fold, patient, run, until, variables, zipnet,
@@ -66,6 +68,27 @@ fn beside_three_cover_clients_nothing_changes_but_the_message() {
         (&record["round"], &record["slots"][0]["text"]),
         (&published["round"], &"thanks \u{2764}\u{fe0f}".into())
     );
+
+    // Only the message's round is printed and counted, and the position also advances over the rounds after it.
+    let [position, receipts] = ["position", "receipts"].map(|name| instance.folder().join(name));
+    let (file, folder) = (position.display().to_string(), receipts.display().to_string());
+    let quiet = ["--skip-empty", "--time", "--resume", &file, "--receipts", &folder];
+    let saved = || std::fs::read_to_string(&position).unwrap().parse::<Position>().unwrap().parts().1.0;
+    let start = SystemTime::now() - Duration::from_secs(1);
+    let mut shown = records(
+        tail(&instance, &[&quiet[..], &["--from", &first.to_string(), "--count", "1"]].concat())
+            .assert_code(0),
+    );
+    let received = shown[0].as_object_mut().unwrap().remove("received").unwrap();
+    let received = humantime::parse_rfc3339(received.as_str().unwrap()).unwrap();
+    assert!((start..SystemTime::now()).contains(&received), "{received:?}");
+    assert_eq!(shown, std::slice::from_ref(record));
+    assert_eq!((&record["round"], std::fs::read_dir(&receipts).unwrap().count()), (&saved().into(), 1));
+    let last = saved();
+    let mut waiting =
+        with_tail_arguments(&instance, &quiet, |arguments| Process::of("zipnet", arguments, &variables([])));
+    until("the position passes two empty rounds", || (saved() >= last + 2).then_some(()));
+    waiting.kill();
 
     // The aggregator's most detailed log names no client, and has the same count in every round.
     for line in &aggregator.process().lines()[lines_before..] {

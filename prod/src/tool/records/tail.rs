@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::pin::pin;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use clap::{ArgMatches, Command};
 use zipnet::{Broadcast, Decoding, Digest, Doubt, Reader, Refused, Round};
 use zipnet_facts::variable::DESCRIPTOR;
 
 use self::bookmark::Bookmark;
+use self::filter::Filter;
 use self::style::{Style, gap};
 use super::{evidence, message, reader, receipt};
 use crate::error::{CliError, Context as _, Outcome, bail};
@@ -17,6 +18,7 @@ use crate::tool::signals;
 use crate::{flags, terminal};
 
 mod bookmark;
+mod filter;
 pub(crate) mod style;
 
 /// The longest wait for the first link. A shorter `--within` lowers it.
@@ -38,7 +40,7 @@ pub(crate) fn command() -> Command {
         .arg(
             flags::option("count", "N")
                 .value_parser(clap::value_parser!(u64).range(1..))
-                .help("Stop after this many rounds"),
+                .help("Stop after printing this many rounds"),
         )
         .arg(flags::duration_option("within").help(
             "Stop after this time, such as 500ms, 60s or 2m; with --count, fail if fewer rounds arrived",
@@ -58,6 +60,12 @@ pub(crate) fn command() -> Command {
         .arg(flags::option("save", "FOLDER").help(
             "Write each message of a confirmed round to a file in this folder, byte for byte; with slots, \
              without trailing zeros",
+        ))
+        .arg(flags::switch("skip-empty").help(
+            "Leave out confirmed rounds that have no message and no collision; --count does not count them",
+        ))
+        .arg(flags::switch("time").conflicts_with("offline").help(
+            "Show when this command read each round, in UTC; a round that is fetched later was broadcast earlier",
         ))
         .arg(flags::format_argument())
 }
@@ -98,10 +106,12 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let is_opted_in = matches.contains_id("archive") || reader::is_set(matches, environment, DESCRIPTOR);
     let mut tally = Tally { has_start, lists_gaps: has_start && is_opted_in, ..Tally::default() };
     let limits = Limits { count, stops_at_gap: matches.get_flag("stop-at-gap"), is_offline };
+    let filter = Filter::new(matches.get_flag("skip-empty"));
+    let output = Output { style, filter, shows_time: matches.get_flag("time") };
     let is_interrupted = tokio::select! {
-        outcome = follow(&mut reader, style, folders, &mut bookmark, limits, &mut tally) => outcome.map(|()| false),
+        outcome = follow(&mut reader, output, folders, &mut bookmark, limits, &mut tally) => outcome.map(|()| false),
         () = over => match count {
-            Some(count) => Err(format!("timed out waiting for rounds: received {} of {count}", tally.rounds).into()),
+            Some(count) => Err(format!("timed out waiting for rounds: received {} of {count}{}", tally.printed(), tally.skipped_remark()).into()),
             None => Ok(true),
         },
         () = asked => Ok(true),
@@ -115,6 +125,13 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         return Err(reader::BEHIND.into());
     }
     saved.and(closed).and_then(|()| tally.code())
+}
+
+/// Which rounds are printed, and how.
+struct Output {
+    style: Style,
+    filter: Filter,
+    shows_time: bool,
 }
 
 /// What ends the output, besides time and signals.
@@ -136,14 +153,14 @@ struct Folders<'a> {
 /// Prints rounds until a limit is reached. A slow consumer may block this for any time.
 async fn follow(
     reader: &mut Reader,
-    style: Style,
+    Output { style, mut filter, shows_time }: Output,
     folders: Folders<'_>,
     bookmark: &mut Bookmark,
     Limits { count, stops_at_gap, is_offline }: Limits,
     tally: &mut Tally,
 ) -> Result<(), CliError> {
     let mut series = OpenSeries::default();
-    while count.is_none_or(|count| tally.rounds < count) {
+    while count.is_none_or(|count| tally.printed() < count) {
         let item = tokio::select! {
             item = reader.next_with_decoding() => item,
             reason = bookmark.keep_saving() => return Err(reason),
@@ -155,13 +172,20 @@ async fn follow(
                 bail!("no record could be read from any archive; check --archive");
             }
             (None, Some(count)) => {
-                bail!("the archives end after {} of {count} rounds", tally.rounds);
+                bail!(
+                    "the archives end after {} of {count} rounds{}",
+                    tally.printed(),
+                    tally.skipped_remark()
+                );
             }
             (None, None) => break,
         };
+        let received = shows_time.then(SystemTime::now);
         let decoding = item.as_ref().ok().and_then(|(_, decoding)| *decoding);
         let item = item.map(|(broadcast, _)| broadcast);
-        tally.take(&item);
+        let is_skipped = item.as_ref().is_ok_and(|broadcast| filter.skips(broadcast, decoding));
+        let is_new = tally.take(&item);
+        tally.skipped += u64::from(is_new && is_skipped);
         match item {
             Ok(broadcast) => {
                 if let Some(last) = decoding.and_then(|decoding| series.ended_early(&broadcast, decoding)) {
@@ -177,7 +201,9 @@ async fn follow(
                         .path_context("failed to write messages to", folder)?;
                 }
                 let position = broadcast.confirmed.then(|| broadcast.position());
-                bookmark.print(style.render(&broadcast, decoding), position).await?;
+                let text =
+                    if is_skipped { String::new() } else { style.render_at(&broadcast, decoding, received) };
+                bookmark.print(text, position).await?;
             }
             Err(doubt) => {
                 let sentence = format!("{}: {doubt}", tally.weight(&doubt));
@@ -232,11 +258,13 @@ fn keep_evidence(doubt: &Doubt, folder: Option<&Path>) {
     }
 }
 
-/// What was printed so far.
+/// What was read so far.
 #[derive(Debug, Default)]
 struct Tally {
     /// The number of rounds. One that is printed as provisional and as confirmed counts once.
     rounds: u64,
+    /// How many of `rounds` were left out as empty.
+    skipped: u64,
     last: Option<(zipnet::LogId, Round)>,
     failed: bool,
     /// A record was refused because a pinned server is not in its roster.
@@ -253,7 +281,9 @@ struct Tally {
 const SAID_MAX: usize = 1_000;
 
 impl Tally {
-    fn take(&mut self, item: &Result<Broadcast, Doubt>) {
+    /// Returns whether the item is a round that was not counted before.
+    fn take(&mut self, item: &Result<Broadcast, Doubt>) -> bool {
+        let before = self.rounds;
         match item {
             Ok(broadcast) => {
                 let place = (broadcast.log, broadcast.round);
@@ -267,6 +297,16 @@ impl Tally {
                 self.lacked_pin |= lacks_pin(doubt);
             }
         }
+        self.rounds > before
+    }
+
+    const fn printed(&self) -> u64 {
+        self.rounds - self.skipped
+    }
+
+    /// Tells a quiet instance from a stalled one, in an error about `--count`.
+    fn skipped_remark(&self) -> String {
+        if self.skipped == 0 { String::new() } else { format!(", and {} empty", self.skipped) }
     }
 
     /// Before the first round, a gap only says where reading begins. So does a missing pin, because nodes still offer
@@ -425,6 +465,58 @@ mod tests {
         );
         let full = Decoding { verdict: Verdict::Full, is_repeat: false, continues: true };
         assert_eq!(remarks(full), "  full  continues");
+    }
+
+    #[test]
+    fn only_a_confirmed_round_with_nothing_to_report_is_skipped() {
+        let empty = |round| Broadcast { garbled: 0, ..broadcast(round, &[]) };
+        let coded = |verdict, is_repeat, continues| Some(Decoding { verdict, is_repeat, continues });
+        assert!(!Filter::new(false).skips(&empty(1), None));
+        let mut filter = Filter::new(true);
+        for (broadcast, decoding, is_skipped) in [
+            (empty(1), None, true),
+            (empty(2), coded(Verdict::Delivered, false, false), true),
+            (Broadcast { garbled: 0, ..broadcast(3, &[b""]) }, None, false),
+            (Broadcast { garbled: 1, ..empty(4) }, None, false),
+            (empty(5), coded(Verdict::Full, false, true), false),
+            (empty(6), coded(Verdict::Delivered, true, false), false),
+            (empty(7), coded(Verdict::Garbled, false, false), false),
+            (empty(8), coded(Verdict::Unreadable, false, false), false),
+            // The confirmed records replace provisional ones that were printed, and may have been forged.
+            (Broadcast { confirmed: false, ..empty(9) }, None, false),
+            (Broadcast { confirmed: false, ..broadcast(10, &[b"forged"]) }, None, false),
+            (Broadcast { confirmed: false, ..empty(9) }, None, false),
+            (empty(9), None, false),
+            (empty(10), None, false),
+            (empty(11), None, true),
+            (Broadcast { log: LogId([9; 32]), ..empty(1) }, None, true),
+        ] {
+            assert_eq!(filter.skips(&broadcast, decoding), is_skipped, "{broadcast:?} {decoding:?}");
+        }
+    }
+
+    #[test]
+    fn the_time_is_added_to_a_round_within_80_columns() {
+        let at = Some(SystemTime::UNIX_EPOCH + Duration::from_millis(1_800_000_000_900));
+        let hello = Broadcast { garbled: 0, ..broadcast(7, &[b"hello"]) };
+        assert_eq!(
+            Style::Human.render_at(&hello, None, at),
+            "2027-01-15T08:00:00Z  r7  3 participants  confirmed\n    hello\n"
+        );
+        let mut expected = record(&hello, None);
+        expected["received"] = "2027-01-15T08:00:00Z".into();
+        assert_eq!(Style::Json.render_at(&hello, None, at), format!("{expected}\n"));
+
+        let wide =
+            Broadcast { confirmed: false, participants: 250_000, garbled: 0, ..broadcast(99_000_000, &[]) };
+        let decoding = Some(Decoding { verdict: Verdict::Unreadable, is_repeat: true, continues: true });
+        assert_eq!(
+            Style::Human.render_at(&wide, decoding, at),
+            "2027-01-15T08:00:00Z  r99000000  250000 participants  provisional\n  repeat  unreadable  continues\n"
+        );
+        let wrong_clock = Some(SystemTime::UNIX_EPOCH - Duration::from_secs(1));
+        assert!(Style::Human.render_at(&hello, None, wrong_clock).starts_with("1970-01-01T00:00:00Z"));
+        assert!(command().try_get_matches_from(["tail", "--time", "--offline"]).is_err());
     }
 
     #[test]

@@ -46,12 +46,17 @@ impl Bookmark {
         Ok(Self { path: Some(path.to_owned()), _lock: lock, positions, ..Self::default() })
     }
 
-    /// Prints text, after which reading has reached this position.
+    /// Prints text, after which reading has reached this position. The text of a skipped round is empty.
     pub(super) async fn print(&mut self, text: String, position: Option<Position>) -> Result<(), CliError> {
         let length = text.len() as u64;
-        terminal::to_stdout_async(text).await;
+        terminal::raw_to_stdout_async(text).await;
         if !terminal::is_cut_off() {
             self.printed += length;
+            // Skipped rounds never fill the pipe, so their positions would pile up while the consumer reads nothing.
+            self.pending.pop_back_if(|(printed, last)| {
+                *printed == self.printed
+                    && position.is_some_and(|next| next.parts().0 == last.parts().0 && next.follows(last))
+            });
             self.pending.extend(position.map(|position| (self.printed, position)));
         }
         self.save()

@@ -1,11 +1,17 @@
 //! Renders a broadcast or a gap as text or as JSON.
 
 use std::fmt::Write as _;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 use zipnet::{Broadcast, Decoding, Doubt, Message, Verdict};
 
 use crate::tool::records::message;
+
+/// The width that a round's first line must fit.
+const COLUMNS: usize = 80;
+/// The end of the year 9999, after which RFC 3339 has no dates.
+const LATEST: Duration = Duration::from_secs(253_402_300_799);
 
 /// How broadcasts are printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,18 +23,42 @@ pub(crate) enum Style {
 impl Style {
     /// Renders a round, including the final newline.
     pub(crate) fn render(self, broadcast: &Broadcast, decoding: Option<Decoding>) -> String {
+        self.render_at(broadcast, decoding, None)
+    }
+
+    /// Like [`Self::render`], with the time at which the round was read.
+    pub(super) fn render_at(
+        self,
+        broadcast: &Broadcast,
+        decoding: Option<Decoding>,
+        received: Option<SystemTime>,
+    ) -> String {
+        let received = received.map(timestamp);
         match self {
-            Self::Human => human(broadcast, decoding),
-            Self::Json => record(broadcast, decoding).to_string() + "\n",
+            Self::Human => human(broadcast, decoding, received),
+            Self::Json => {
+                let mut record = record(broadcast, decoding);
+                if let Some(received) = received {
+                    record["received"] = received.into();
+                }
+                record.to_string() + "\n"
+            }
         }
     }
 }
 
-fn human(broadcast: &Broadcast, decoding: Option<Decoding>) -> String {
+fn timestamp(time: SystemTime) -> String {
+    humantime::format_rfc3339_seconds(time.clamp(UNIX_EPOCH, UNIX_EPOCH + LATEST)).to_string()
+}
+
+fn human(broadcast: &Broadcast, decoding: Option<Decoding>, received: Option<String>) -> String {
     let standing = if broadcast.confirmed { "confirmed" } else { "provisional" };
     let remarks = decoding.map(remarks).unwrap_or_default();
-    let mut text =
-        format!("{}  {} participants  {standing}{remarks}\n", broadcast.round, broadcast.participants);
+    let time = received.map(|time| time + "  ").unwrap_or_default();
+    let first = format!("{time}{}  {} participants  {standing}", broadcast.round, broadcast.participants);
+    // On a line of their own, remarks are indented less than a message, so an author cannot forge them.
+    let is_wrapped = !time.is_empty() && !remarks.is_empty() && first.len() + remarks.len() > COLUMNS;
+    let mut text = format!("{first}{}{remarks}\n", if is_wrapped { "\n" } else { "" });
     for message in &broadcast.messages {
         text += &message::indented(if decoding.is_some() { &message.bytes } else { message.trimmed() });
     }
