@@ -3,6 +3,7 @@
 //! A fault of the network delays messages or ends the link, but drops none in between. A message that another one has
 //! overtaken is therefore lost, whatever the faults are, unless a fault had let the sender's queue fill.
 
+use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
 
 use zipnet_core::machine::{Effect, Input};
@@ -14,6 +15,13 @@ use super::WITHIN;
 use super::nodes::{Nodes, Process};
 use crate::model::common_input;
 use crate::{Seen, Subject, hash};
+
+/// The backlog from which a send queue may be full: half of the smallest queue, because other channels share it. It is
+/// not derived from the nodes' limit, so that it does not shrink with a wrong one.
+const BACKLOG_BYTES: usize = 256 << 10;
+
+/// How long after a fault a node may still answer the requests that the fault has delayed.
+const LATE_ANSWERS: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 pub(super) struct Delivery {
@@ -53,10 +61,7 @@ impl Delivery {
         let own = subject.peer;
         if let Seen::Overflowed(to) = seen
             && let Some(end) = self.ends.get_mut(&(own, to))
-            && [own, to]
-                .iter()
-                .filter_map(|peer| nodes.of(peer))
-                .any(|it| nodes.faults.affected_within(it.node, WITHIN, now))
+            && [own, to].iter().filter_map(|peer| nodes.of(peer)).any(|it| end.is_filled_by(it, nodes, now))
         {
             end.pending
                 .iter_mut()
@@ -110,8 +115,8 @@ impl Delivery {
     pub(super) fn check(&self, now: Time, nodes: &Nodes) -> Result<(), String> {
         for (pair, End { linked_at, pending, .. }) in &self.ends {
             // The newest overdue message is the least likely to be excused.
-            let overdue = pending.iter().take_while(|sent| now.since(sent.at) >= WITHIN).last();
-            if let Some(sent) = overdue
+            let overdue = pending.iter().take_while(|sent| now.since(sent.at) >= WITHIN);
+            if let Some(sent) = overdue.filter(|sent| !sent.may_overflow).last()
                 && let Some([sender, receiver]) = responsible(nodes, *pair, *linked_at, *sent)
                 && sender.healthy_since.max(receiver.healthy_since) <= sent.at
             {
@@ -125,6 +130,18 @@ impl Delivery {
             }
         }
         Ok(())
+    }
+}
+
+impl End {
+    /// Whether there is a backlog that began during a fault of this process, and has not drained since.
+    fn is_filled_by(&self, process: &Process, nodes: &Nodes, now: Time) -> bool {
+        nodes.faults.affected_within(process.node, WITHIN, now)
+            && self
+                .pending
+                .front()
+                .is_some_and(|oldest| oldest.at.since(process.healthy_since) < LATE_ANSWERS)
+            && self.pending.iter().map(|sent| sent.len).sum::<usize>() >= BACKLOG_BYTES
     }
 }
 

@@ -178,19 +178,73 @@ fn a_reader_may_discard_messages_only_until_it_has_the_newest_statements() {
     assert!(holds(false) && !holds(true));
 }
 
+static BACKLOG: [u8; 512 << 10] = [0; 512 << 10];
+
+/// `server-1` is linked with `client-1`, which has a fault or not.
+fn linked_with_a_client(has_fault: bool) -> Judge<Links> {
+    let mut judge = running(&["server-1", "client-1"]);
+    if has_fault {
+        judge.see("client-1", Seen::Hindered { over: false }).unwrap();
+    }
+    judge.pass(CHECKED_EVERY);
+    step(&mut judge, "server-1", Input::Linked { peer: peer("client-1"), role: Role::Client }, &[]).unwrap();
+    judge
+}
+
+fn send_to_client(judge: &mut Judge<Links>, bytes: &[u8]) {
+    step(judge, "server-1", Input::Tick, &[("client-1", bytes)]).unwrap();
+}
+
+/// Whether a message may be lost behind this backlog, which arrives afterwards.
+fn may_lose(judge: &mut Judge<Links>, backlog: &'static [u8], is_refused: bool) -> bool {
+    judge.pass(CHECKED_EVERY);
+    send_to_client(judge, b"lost");
+    if is_refused {
+        judge.see("server-1", Seen::Overflowed(peer("client-1"))).unwrap();
+    }
+    judge.pass(CHECKED_EVERY);
+    send_to_client(judge, b"last");
+    receive(judge, "client-1", backlog).unwrap();
+    receive(judge, "client-1", b"last").is_ok()
+}
+
 #[test]
 fn only_a_queue_that_a_fault_has_filled_excuses_a_loss() {
-    for (is_full, has_fault) in [(true, true), (true, false), (false, true)] {
-        let (mut judge, to) = (running(&["server-1", "client-1"]), "client-1");
-        if has_fault {
-            judge.see(to, Seen::Hindered { over: false }).unwrap();
-        }
-        judge.pass(CHECKED_EVERY);
-        let linked = Input::Linked { peer: peer(to), role: Role::Client };
-        step(&mut judge, "server-1", linked, &[(to, b"lost"), (to, b"last")]).unwrap();
-        if is_full {
-            judge.see("server-1", Seen::Overflowed(peer(to))).unwrap();
-        }
-        assert_eq!(receive(&mut judge, to, b"last").is_ok(), is_full && has_fault);
+    for (backlog, is_refused, has_fault, holds) in [
+        (&BACKLOG[..], true, true, true),
+        (&BACKLOG[..1_000], true, true, false),
+        (&BACKLOG, false, true, false),
+        (&BACKLOG, true, false, false),
+    ] {
+        let mut judge = linked_with_a_client(has_fault);
+        send_to_client(&mut judge, backlog);
+        let case = (backlog.len(), is_refused, has_fault);
+        assert_eq!(may_lose(&mut judge, backlog, is_refused), holds, "{case:?}");
     }
+}
+
+#[test]
+fn a_past_fault_excuses_a_loss_only_until_its_backlog_has_drained() {
+    for has_drained in [false, true] {
+        let mut judge = linked_with_a_client(true);
+        send_to_client(&mut judge, &BACKLOG);
+        judge.see("client-1", Seen::Hindered { over: true }).unwrap();
+        judge.pass(WITHIN / 3);
+        if has_drained {
+            receive(&mut judge, "client-1", &BACKLOG).unwrap();
+            send_to_client(&mut judge, &BACKLOG);
+        }
+        assert_eq!(may_lose(&mut judge, &BACKLOG, true), !has_drained);
+    }
+}
+
+#[test]
+fn an_excused_message_does_not_hide_an_overdue_one() {
+    let mut judge = linked_with_a_client(true);
+    judge.see("client-1", Seen::Hindered { over: true }).unwrap();
+    send_to_client(&mut judge, &BACKLOG);
+    judge.pass(CHECKED_EVERY);
+    send_to_client(&mut judge, b"lost");
+    judge.see("server-1", Seen::Overflowed(peer("client-1"))).unwrap();
+    assert!(!holds_after(&mut judge, WITHIN));
 }
