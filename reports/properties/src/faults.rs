@@ -84,8 +84,13 @@ impl Faults {
         self.active.values().any(|(affected, _)| affected == peer)
     }
 
-    /// Until when a clock of this peer has run at another speed, if ever. It is `Time::NEVER` while that lasts.
-    pub(super) fn drifted_until(&self, peer: &PeerId) -> Option<Time> {
+    /// Until when a node's clock has run at another speed, if ever. It is `Time::NEVER` while that lasts.
+    pub(super) fn drifted_until(&self, node: usize) -> Option<Time> {
+        self.drifted.get(&node).map(|(_, until)| *until)
+    }
+
+    /// The same for any node with this identity, which is all that another node's report names.
+    pub(super) fn peer_drifted_until(&self, peer: &PeerId) -> Option<Time> {
         self.drifted.values().filter(|(drifted, _)| drifted == peer).map(|(_, until)| *until).max()
     }
 

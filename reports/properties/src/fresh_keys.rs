@@ -67,7 +67,7 @@ impl Property for FreshKeys {
                 if let Some((newest, Some(most))) = self.ages.get(&subject.node)
                     && let drawn = used.map_or(newest, |(_, drawn)| drawn)
                     // The node measures the age of its key with its own clock.
-                    && self.faults.drifted_until(&subject.peer) <= Some(*drawn)
+                    && self.faults.drifted_until(subject.node) <= Some(*drawn)
                     && now.since(*drawn) > *most + WORK
                 {
                     let (name, age) = (&subject.name, now.since(*drawn).as_secs());

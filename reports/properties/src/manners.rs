@@ -72,7 +72,7 @@ pub struct Manners {
 impl Manners {
     /// A node with a drifting clock and its peers disagree about rates.
     fn drifts(&self, peer: &PeerId, now: Time) -> bool {
-        self.faults.drifted_until(peer).is_some_and(|until| until > now || now.since(until) < RECOVERY)
+        self.faults.peer_drifted_until(peer).is_some_and(|until| until > now || now.since(until) < RECOVERY)
     }
 
     /// Checks that a completed handshake has joined nodes of the same instance and committee.

@@ -157,7 +157,7 @@ impl Property for Pace {
                     self.troubled_at = now;
                 }
                 let early = self.servers.get_mut(&subject.peer).and_then(|server| {
-                    server.opened_at.take_if(|at| self.faults.drifted_until(&subject.peer) >= Some(*at));
+                    server.opened_at.take_if(|at| self.faults.drifted_until(subject.node) >= Some(*at));
                     server.tell(now, fact)
                 });
                 if let Some(what) = early.or_else(|| self.waited_in_vain(now, fact)) {

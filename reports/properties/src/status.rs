@@ -132,7 +132,9 @@ impl Statuses {
         let Some(own) = self.processes.get_mut(&subject.node) else { return Ok(()) };
         own.see(now, seen);
         own.noise.see(seen, self.faults.byzantine);
-        own.progress.drifted_until = self.faults.drifted_until(&subject.peer);
+        if matches!(seen, Seen::Configured(_) | Seen::Drifts { .. }) {
+            own.progress.drifted_until = self.faults.drifted_until(subject.node);
+        }
         own.progress.see(now, seen).map_err(|text| ("progress", text))?;
         match seen {
             Seen::Fact(Fact::Stalled { causes }) if subject.role != Role::Server => {

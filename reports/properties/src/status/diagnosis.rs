@@ -42,11 +42,7 @@ pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
     let mut due = Due::default();
     match own.part {
         Part::Server(_) => of_server(view, own, &mut due),
-        Part::Aggregator(_) if own.is_relay() => {
-            let is_unlisted = view.relaying.as_ref().is_some_and(|it| !it.unaccepted_by.is_empty());
-            let is_unused = view.aggregator.is_none() || is_unlisted && is_overdue(view);
-            due.first(&[("relay-unused", is_unused), ("no-broadcast", is_overdue(view))]);
-        }
+        Part::Aggregator(_) if own.is_relay() => of_relay(reading, &shown, &mut due),
         Part::Aggregator(_) => of_aggregator(view, &mut due),
         Part::Client(_) => of_client(view, own, &mut due),
         Part::Reader(_) => {
@@ -175,6 +171,37 @@ fn of_aggregator(view: &View, due: &mut Due) {
         ("too-few-envelopes", is_overdue && view.turnout.is_some()),
         ("no-header", is_overdue),
     ]);
+}
+
+/// A relay must report the cause that is true. It cannot know whether an aggregator that has not accepted it has taken
+/// over, so it may then add the other one.
+fn of_relay(reading: &Reading<'_>, shown: &Matters<'_>, due: &mut Due) {
+    let view = reading.view;
+    let unaccepted_by = view.relaying.as_ref().map_or(&[][..], |it| &it.unaccepted_by);
+    if view.aggregator.is_none() || !is_overdue(view) || unaccepted_by.is_empty() {
+        due.first(&[("relay-unused", view.aggregator.is_none()), ("no-broadcast", is_overdue(view))]);
+        return;
+    }
+    let is_unused = is_left_out(reading, unaccepted_by).unwrap_or_else(|| shown.contains_key("relay-unused"));
+    due.each(&[
+        ("relay-unused", is_unused || shown.contains_key("relay-unused")),
+        ("no-broadcast", !is_unused || shown.contains_key("no-broadcast")),
+    ]);
+}
+
+/// Whether the aggregator of the newest round is among those that have not accepted a relay. `None` if it is unclear
+/// which aggregator is in use, or if an acceptance may be on its way.
+fn is_left_out(Reading { own, all, .. }: &Reading<'_>, unaccepted_by: &[PeerId]) -> Option<bool> {
+    let in_use = all.openings.values().next()?.aggregator;
+    let is_changing = all.processes.values().any(|it| it.applied.aggregator.is_some_and(|it| it != in_use));
+    if is_changing || all.logs.len() > 1 || all.faults.byzantine {
+        return None;
+    }
+    if unaccepted_by.contains(&in_use) {
+        return Some(true);
+    }
+    let omits = |it: &Process| matches!(&it.part, Part::Aggregator(part) if !part.relays.contains(&own.peer));
+    unaccepted_by.iter().any(|peer| all.process_of(peer).is_some_and(omits)).then_some(false)
 }
 
 fn of_client(view: &View, own: &Process, due: &mut Due) {

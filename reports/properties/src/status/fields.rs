@@ -177,7 +177,9 @@ fn check_header(Reading { view, own, all, .. }: &Reading<'_>) -> Result<(), Stri
     // there and back.
     let is_in_log = |it: &&Opening| {
         let has_stayed = |(log, at)| log == it.log && view.log == Some(log) && own.relinked_at <= at;
-        own.log.is_some() || all.logs.len() == 1 || own.forwarded.is_some_and(has_stayed)
+        own.log.is_some() && !own.may_have_left_log
+            || all.logs.len() == 1
+            || own.forwarded.is_some_and(has_stayed)
     };
     let opening = all.openings.values().filter(is_own).find(is_in_log);
     let Some(opening) = opening.filter(|_| !all.faults.byzantine) else { return Ok(()) };

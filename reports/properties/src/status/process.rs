@@ -55,6 +55,8 @@ pub(super) struct Process {
     pub(super) noise: Noise,
     /// The log of the last envelope, or of the last record that it has seen.
     pub(super) log: Option<LogId>,
+    /// Whether a client has followed a header since it last sealed. If there are several logs, it may be in another one.
+    pub(super) may_have_left_log: bool,
     /// The records that it has seen last, oldest first, and whether each was confirmed.
     pub(super) records: Vec<(Digest, bool)>,
     /// Why a client has declined a header since it last sealed.
@@ -164,6 +166,7 @@ impl Process {
             forwarded: None,
             noise: Noise::new(config.build.params),
             log: None,
+            may_have_left_log: false,
             records: Vec::new(),
             declined: None,
             is_barred: false,
@@ -211,7 +214,7 @@ impl Process {
             }
             Fact::Sealed { log, round, .. } => {
                 (self.log, self.contributed) = (Some(*log), Some(*round));
-                (self.declined, self.is_barred) = (None, false);
+                (self.declined, self.is_barred, self.may_have_left_log) = (None, false, false);
             }
             Fact::AggregateForwarded { round, .. } => self.contributed = Some(*round),
             Fact::RecordSeen { log, .. } if matches!(self.part, Part::Reader(_)) => self.log = Some(*log),
@@ -223,15 +226,13 @@ impl Process {
             Fact::HeaderUntrusted { reason, .. } => {
                 self.declined = Some(*reason);
                 // With these reasons the header is valid, so the client follows its log, although it cannot seal.
-                self.log.take_if(|_| {
-                    matches!(
-                        reason,
-                        Refused::RefusedClient
-                            | Refused::AlreadyPromised
-                            | Refused::TooMany
-                            | Refused::NotAggregator
-                    )
-                });
+                self.may_have_left_log |= matches!(
+                    reason,
+                    Refused::RefusedClient
+                        | Refused::AlreadyPromised
+                        | Refused::TooMany
+                        | Refused::NotAggregator
+                );
             }
             Fact::ClientBarred { .. } => self.is_barred = true,
             _ => self.applied.see(fact),

@@ -1,19 +1,23 @@
 use zipnet_core::types::id::{Epoch, StoreId};
+use zipnet_core::types::refused::Refused;
 use zipnet_facts::Stall;
-use zipnet_facts::variable::{COMMITTEE_SECRET, INSTANCE, SECRET};
+use zipnet_facts::variable::{COMMITTEE_SECRET, INSTANCE, RELAY_OF, SECRET};
 use zipnet_link::committee::members::ServerState;
 use zipnet_link::config::{Build, Config};
+use zipnet_link::status::Relaying;
 
 use super::*;
-use crate::sample::{Judge, peer, subject};
+use crate::sample::{Judge, opened, peer, sealed, subject};
 
 const SECOND: Duration = Duration::from_secs(1);
+const RELAY: &str = "aggregator-relay";
 
 fn start(judge: &mut Judge<Statuses>, name: &str) {
     let (Subject { peer: me, role, .. }, secret) = (subject(name), "00112233".repeat(8));
     let mut env =
         BTreeMap::from([(INSTANCE.to_owned(), "acme".to_owned()), (SECRET.to_owned(), secret.clone())]);
     env.extend((role == Role::Server).then_some((COMMITTEE_SECRET.to_owned(), secret)));
+    env.extend((name == RELAY).then(|| (RELAY_OF.to_owned(), format!("{}@host:1", peer("aggregator")))));
     let (config, _) = Config::from_env(role, &env, Build::CURRENT).unwrap();
     judge.see(name, Seen::Configured(&config)).unwrap();
     let (network, instance) = (String::new(), String::new());
@@ -121,5 +125,61 @@ fn a_drifting_clock_excuses_an_early_stall_of_the_next_process_until_it_ends() {
         judge.see("server-1", Seen::Drifts { over }).unwrap();
         start(&mut judge, "server-1");
         assert_eq!(judge.fact("server-1", stalled("no-rounds")).is_err(), over);
+    }
+}
+
+#[test]
+fn a_drifting_clock_does_not_excuse_another_machine_with_the_same_identity() {
+    let mut judge = Judge::new(Statuses::default());
+    let twin = Subject { peer: peer("server-1"), ..subject("server-2") };
+    judge.property.see(Time::default(), &twin, Seen::Drifts { over: false }).unwrap();
+    start(&mut judge, "server-1");
+    assert_violates(judge.fact("server-1", stalled("no-rounds")), "logs a stall");
+}
+
+/// A simulation in which `aggregator` has the newest round.
+fn open_round(judge: &mut Judge<Statuses>) {
+    judge.see("server-1", Seen::Paces { period: SECOND, deadline: SECOND }).unwrap();
+    judge.fact("server-1", opened(1, 1)).unwrap();
+}
+
+#[test]
+fn a_declined_header_excuses_another_roster_only_if_there_is_another_log() {
+    for has_other_log in [false, true] {
+        let (mut judge, view) = started("client-1", &["aggregator"]);
+        open_round(&mut judge);
+        judge.fact("client-1", sealed(1)).unwrap();
+        let declined = Fact::HeaderUntrusted { round: Round(2), reason: Refused::RefusedClient };
+        judge.fact("client-1", declined).unwrap();
+        if has_other_log {
+            judge.fact("server-2", Fact::LogStarted { log: LogId([2; 32]) }).unwrap();
+        }
+        judge.pass(SECOND);
+        let view = View { aggregator: Some(peer("aggregator")), unpinned: true, ..view };
+        let violation = judge.see("client-1", Seen::Status(&view)).err().unwrap_or_default();
+        assert_eq!(violation.contains("shows the roster"), !has_other_log, "{violation}");
+    }
+}
+
+#[test]
+fn a_stalled_relay_reports_the_cause_that_the_newest_round_shows() {
+    for (accepting, refusing, cause, holds) in [
+        ("aggregator-2", "aggregator", "relay-unused", true),
+        ("aggregator-2", "aggregator", "no-broadcast", false),
+        ("aggregator", "aggregator-2", "relay-unused", false),
+        ("aggregator", "aggregator-2", "no-broadcast", true),
+    ] {
+        let (mut judge, view) = started(RELAY, &[accepting, refusing]);
+        start(&mut judge, refusing);
+        open_round(&mut judge);
+        let relaying = Some(Relaying { clients: 0, unaccepted_by: vec![peer(refusing)] });
+        let view = View { aggregator: Some(peer(accepting)), relaying, uptime: 60 * SECOND, ..view };
+        let mut status = Status::of(&view);
+        status.causes.truncate(1);
+        status.causes[0].name = cause.into();
+        let (all, now) = (&judge.property, Time::default());
+        let reading =
+            Reading { now, view: &view, status: &status, own: &all.processes[&subject(RELAY).node], all };
+        assert_eq!(diagnosis::check(&reading).is_ok(), holds, "{cause} while {refusing} refuses");
     }
 }
