@@ -151,24 +151,6 @@ fn every_verb_is_used() {
 }
 
 #[test]
-fn every_verb_stands_in_the_guide() {
-    let guide = contents(&root().join("../docs/reference/scenario-format.md"));
-    for table in verbs::tables() {
-        for verb in table.verbs {
-            assert!(guide.contains(&format!("`{}`", verb.name)), "`{}` is not explained", verb.name);
-            for row in verb.arguments {
-                assert!(
-                    guide.contains(&format!("`{}`", row.name)),
-                    "`{}` of `{}` is not explained",
-                    row.name,
-                    verb.name
-                );
-            }
-        }
-    }
-}
-
-#[test]
 fn the_operators_sentences_stand_in_the_steps() {
     let says: Vec<String> = folder("runbooks")
         .iter()
@@ -236,7 +218,7 @@ fn the_schema_is_current() {
     let stored = std::fs::read_to_string(&path).unwrap_or_default();
     assert!(
         stored == now,
-        "schema/scenario.v1.json is old: UPDATE=1 cargo test -p zipnet-scenarios rewrites it"
+        "schema/scenario.v1.json is old: UPDATE=1 cargo test --workspace the_schema rewrites it"
     );
 }
 

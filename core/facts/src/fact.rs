@@ -1,7 +1,8 @@
 //! The table of facts: every event that a node may log, with its fields.
 //!
-//! The doc comments in the table become the descriptions in `docs/lines.schema.json`. A description that starts with
-//! "Applied:" marks a fact that results from applying an entry of the replicated log.
+//! The doc comments in the table become the descriptions in `docs/lines.schema.json` and
+//! `docs/reference/log-events.md`. A description that starts with "Applied:" marks a fact that results from applying an
+//! entry of the replicated log.
 
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
@@ -97,7 +98,7 @@ facts! {
         role: Role,
         peer: PeerId,
     },
-    /// The node has started its network endpoint.
+    /// The node has opened its network socket. The line gives its peer id and its address.
     Up = "up" {
         /// The universe (network namespace), as the operator configured it.
         network: String,
@@ -108,11 +109,11 @@ facts! {
         address: Option<String>,
         role: Role,
     },
-    /// The node is waiting for its peers.
+    /// The node has started, and waits for the other nodes of its instance.
     Booting = "booting" {
         role: Role,
     },
-    /// This server has opened its store, and read its Raft log and vote.
+    /// This server has opened its database, and has read its Raft log and its vote from it.
     Opened = "opened" {
         /// The id of the store.
         store: StoreId,
@@ -121,7 +122,8 @@ facts! {
         /// The highest term in which it has voted or followed a leader.
         term: u64,
     },
-    /// The state of an earlier process was restored. The events that led to it are not logged again.
+    /// This server has restored the committee's state that an earlier process saved. The events that led to that state
+    /// are not logged again.
     Restored = "restored" {
         /// The index of the last applied entry.
         index: u64,
@@ -130,37 +132,40 @@ facts! {
         /// The number of clients in the registry.
         clients: u32,
     },
-    /// A past event, replayed from log entries that predate this process's participation.
+    /// This node has read an event that happened before it took part, for example while it catches up after a restart.
+    /// The field `again` holds that event.
     ReadAgain = "read-again" {
         /// The replayed event.
         again: Box<Fact>,
     },
-    /// This server is the leader, and its header for the next round is in the log.
+    /// This server is the leader, and has put the header of the next round into the log.
     OpeningRound = "opening-round" {
         index: u64,
     },
-    /// This server's partial is in the log.
+    /// This server's partial, which removes its pads from the round's aggregate, is in the log.
     PartialSubmitted = "partial-submitted" {
         index: u64,
     },
-    /// A connection is up and both hellos were accepted.
+    /// This node has a connection with a peer, and each has accepted the other's hello. The level is debug if the peer
+    /// is a client.
     Linked = "linked" {
         peer: PeerId,
         role: Role,
     },
-    /// The last connection with a peer has ended.
+    /// This node's last connection with a peer has ended. The level is debug if the peer is a client.
     Unlinked = "unlinked" {
         peer: PeerId,
         role: Role,
         /// The reason that the peer gave for closing the connection, if any.
         reason: Option<Farewell>,
     },
-    /// This node has refused a peer's connection.
+    /// This node has refused a peer's connection. The level is debug if the node has dialed itself.
     PeerRefused = "peer-refused" {
         peer: PeerId,
         reason: Refusal,
     },
-    /// From here on, this node verifies attestation evidence against this manifest and collateral.
+    /// From now on, this node verifies attestation evidence against this manifest and collateral. It is a warning if
+    /// the manifest admits no node.
     JudgingBy = "judging-by" {
         /// The number of the release manifest.
         manifest: u64,
@@ -169,7 +174,7 @@ facts! {
         /// The FMSPC of each platform type for which the node has collateral.
         platforms: Vec<String>,
     },
-    /// A peer's attestation evidence was accepted.
+    /// This node has accepted a peer's attestation evidence. The level is debug if the peer is a client.
     EvidenceAdmitted = "evidence-admitted" {
         /// The attested peer.
         peer: PeerId,
@@ -180,7 +185,7 @@ facts! {
         /// When the admission expires if nothing changes, in seconds since 1970.
         until: u64,
     },
-    /// A peer's attestation evidence was rejected, or is missing.
+    /// This node has rejected a peer's attestation evidence, or the peer has presented none.
     EvidenceRejected = "evidence-rejected" {
         /// The rejected peer.
         peer: PeerId,
@@ -193,7 +198,7 @@ facts! {
         /// How an operator can fix the problem.
         remedy: String,
     },
-    /// A peer's message was rejected before it reached the role's state machine. No state has changed.
+    /// This node has dropped a peer's message before the protocol's rules for its role saw it. No state has changed.
     Rejected = "rejected" {
         /// The kind of message.
         kind: Name,
@@ -201,17 +206,18 @@ facts! {
         /// The sender.
         from: PeerId,
     },
-    /// A peer has refused this node's connection.
+    /// A peer has refused this node's connection. The level is debug if the node has dialed itself.
     RefusedByPeer = "refused-by-peer" {
         peer: PeerId,
         reason: Refusal,
     },
-    /// A second node with a linked peer's identity has appeared. The older connection must answer to be kept.
+    /// A second process claims the identity of a linked peer, so this node pings the first. If the first answers within
+    /// two seconds, the second is refused. Otherwise the second replaces it.
     Challenged = "challenged" {
         /// The contested identity.
         peer: PeerId,
     },
-    /// A peer has sent this server a checkpoint of its audit log.
+    /// A peer has sent this server a checkpoint, which is a signed hash of the peer's audit log so far.
     Witnessed = "witnessed" {
         peer: PeerId,
         /// The checkpoint, as a note signed by the peer.
@@ -224,15 +230,15 @@ facts! {
         /// The host and port. Only servers and aggregators are ever dialed.
         address: String,
     },
-    /// Gossip reports that a peer is alive.
+    /// The gossip protocol, with which nodes probe each other, reports that a peer is alive.
     GossipAlive = "gossip-alive" {
         peer: PeerId,
     },
-    /// Gossip reports that a peer is dead or has left.
+    /// The gossip protocol, with which nodes probe each other, reports that a peer has stopped answering or has left.
     GossipDead = "gossip-dead" {
         peer: PeerId,
     },
-    /// A newer statement of an operator is stored and in force.
+    /// This node has stored an operator's newer signed list of servers, and uses it from now on.
     StatementAccepted = "statement-accepted" {
         /// The operator's public key.
         operator: PeerId,
@@ -241,7 +247,7 @@ facts! {
         /// The servers that it names; none if the operator has resigned.
         servers: Vec<PeerId>,
     },
-    /// This server, as the leader, proposes a change of the Raft membership.
+    /// This server is the leader, and proposes to change which servers receive the log or have a vote.
     MembershipChange = "membership-change" {
         /// The proposed change.
         change: Change,
@@ -251,14 +257,15 @@ facts! {
         /// The causes, as far as this node knows them.
         causes: Vec<Stall>,
     },
-    /// Rounds have resumed after a stall.
+    /// Rounds are being finalized again, after this node had reported `stalled`.
     GoesOn = "goes-on",
-    /// This server founds a log with the voters of the log that was set aside.
+    /// This server has set its log aside, and starts a new one together with the servers that had a vote in the old
+    /// one.
     Founding = "founding" {
         /// The founding voters.
         voters: Vec<PeerId>,
     },
-    /// This server has found another log of its committee, and gives up its own, which has no records.
+    /// This server has found another log of its committee, and joins it. It gives up its own log, which has no records.
     LogYielded = "log-yielded" {
         /// The log that it gives up.
         own: LogId,
@@ -267,16 +274,16 @@ facts! {
         /// The id of the store with which it joins.
         store: StoreId,
     },
-    /// A graceful shutdown was requested.
+    /// This node was asked to stop, and has begun to shut down gracefully.
     Departing = "departing",
-    /// The node's process is exiting.
+    /// The node's process is exiting. It is an error unless the exit code is 0.
     Exiting = "exiting" {
         /// The exit code of the process.
         code: ExitCode,
         /// The reason, as a sentence.
         reason: String,
     },
-    /// A condition that does not stop the node, but that an operator should know about.
+    /// Something needs an operator's attention, but the node keeps running.
     Warning = "warning" {
         /// The warning, as a sentence.
         text: String,
@@ -286,13 +293,13 @@ facts! {
         /// The error, as a sentence.
         text: String,
     },
-    /// Log lines were dropped because their consumer is too slow.
+    /// This node has dropped log lines, because the program that reads them is too slow.
     LinesLost = "lines-lost" {
         /// The number of dropped lines.
         count: u64,
     },
 
-    /// This node's view of the Raft leader has changed.
+    /// This server has learned of a new leader, or has lost the one that it knew.
     Leader = "leader" {
         /// The leader, if one is known.
         leader: Option<PeerId>,
@@ -302,7 +309,7 @@ facts! {
         /// Whether this node is the leader.
         local: bool,
     },
-    /// Applied: the Raft membership has changed.
+    /// Applied: the set of servers that receive the log or have a vote has changed.
     MembersChanged = "members-changed" {
         index: u64,
         /// The servers that have a vote.
@@ -314,7 +321,7 @@ facts! {
         /// Whether this is a joint configuration, in which both the old and the new majority must agree.
         joint: bool,
     },
-    /// This server's Raft vote is on disk, and may be sent.
+    /// This server has written its vote in a leader election to disk, and may now send it.
     VoteSynced = "vote-synced" {
         term: u64,
         /// The server that it voted for.
@@ -322,45 +329,45 @@ facts! {
         /// The id of that server's store.
         store: StoreId,
     },
-    /// Log entries are on disk, and about to be acknowledged.
+    /// This server has written log entries to disk, and is about to acknowledge them.
     Appended = "appended" {
         /// The index of the last of these entries.
         index: u64,
         term: u64,
     },
-    /// An entry of the log was applied.
+    /// This server has applied a committed log entry to its copy of the committee's state.
     EntryApplied = "entry-applied" {
         index: u64,
         term: u64,
         /// The digest of the entry's content.
         digest: Digest,
     },
-    /// The end of the log was removed, because it conflicts with the leader's log.
+    /// This server has removed the last entries of its log, because they conflict with the leader's log.
     Truncated = "truncated" {
         /// The index of the last remaining entry, or null if none remains.
         after: Option<u64>,
     },
-    /// A snapshot of the state is on disk.
+    /// This server has written a snapshot of the committee's state to disk.
     SnapshotTaken = "snapshot-taken" {
         /// The index of the last entry that the snapshot covers.
         index: u64,
     },
-    /// The state was replaced by a snapshot from the leader.
+    /// This server has replaced its copy of the committee's state with a snapshot from the leader.
     SnapshotInstalled = "snapshot-installed" {
         /// The index of the last entry that the snapshot covers.
         index: u64,
     },
-    /// Raft has stopped with an error.
+    /// Raft has stopped on this server because of an error.
     ConsensusFailed = "consensus-failed" {
         /// The reason, as a sentence.
         reason: String,
     },
 
-    /// Applied: the log has started and received its id.
+    /// Applied: a new log has started, and has received its id.
     LogStarted = "log-started" {
         log: LogId,
     },
-    /// Applied: a round was opened.
+    /// Applied: the leader has opened a round, whose header the servers of the roster must now sign.
     RoundOpened = "round-opened" {
         log: LogId,
         round: Round,
@@ -373,14 +380,14 @@ facts! {
         min_participants: u32,
         aggregator: PeerId,
     },
-    /// Applied: every server of the roster has signed the header.
+    /// Applied: every server of the roster has signed the round's header, so clients may send their envelopes.
     RoundLive = "round-live" {
         round: Round,
         header: Digest,
         /// The number of clients that at least one server refuses.
         refused: u32,
     },
-    /// Applied: the aggregate of a round was accepted.
+    /// Applied: the committee has accepted the aggregate of a round, which is the XOR of its envelopes.
     AggregateApplied = "aggregate-applied" {
         round: Round,
         index: u64,
@@ -388,7 +395,7 @@ facts! {
         aggregate: Digest,
         participants: u32,
     },
-    /// Applied: a server's partial was accepted.
+    /// Applied: the committee has accepted one server's partial for a round.
     PartialApplied = "partial-applied" {
         round: Round,
         index: u64,
@@ -397,19 +404,20 @@ facts! {
         aggregate: Digest,
         server: PeerId,
     },
-    /// Applied: a round was finalized, and this process took part in it.
+    /// Applied: all partials of a round are in the log, so the round has a record. This process took part in the round.
     RoundFinalized = "round-finalized" {
         /// The details of the round.
         #[serde(flatten)]
         end: RoundEnd,
     },
-    /// Applied: a round was finalized without this process.
+    /// Applied: a round was finalized in which this process did not take part, for example because it was catching up.
     RoundApplied = "round-applied" {
         /// The details of the round.
         #[serde(flatten)]
         end: RoundEnd,
     },
-    /// Applied: the vector of a coded round was decoded.
+    /// Applied: this server has decoded the broadcast of a round in the coded layout. It is a warning if the series
+    /// ends early, and otherwise at level debug if the verdict is `delivered`.
     RoundDecoded = "round-decoded" {
         round: Round,
         /// One of `delivered`, `full`, `unreadable` and `garbled`.
@@ -427,7 +435,7 @@ facts! {
         /// How many messages failed their check.
         dropped: u32,
     },
-    /// Applied: a round was abandoned.
+    /// Applied: a round has ended without a record, so it has published no message.
     RoundAbandoned = "round-abandoned" {
         round: Round,
         index: u64,
@@ -437,43 +445,44 @@ facts! {
         /// The nodes whose contributions were missing.
         missing: Vec<PeerId>,
     },
-    /// Applied: every server of the roster has signed the record.
+    /// Applied: every server of the roster has signed the round's record.
     RecordConfirmed = "record-confirmed" {
         round: Round,
         record: Digest,
     },
-    /// Applied: a server has registered, or has renewed its keys.
+    /// Applied: a server has announced a round key, either to join rounds or to replace its previous key.
     ServerRegistered = "server-registered" {
         server: PeerId,
         /// The epoch of the server's bundle.
         epoch: Epoch,
     },
-    /// Applied: a server has left temporarily.
+    /// Applied: a server has stopped gracefully. It keeps its vote, but rounds run without it until it returns.
     ServerDeparted = "server-departed" {
         server: PeerId,
     },
-    /// Applied: a server has announced its retirement.
+    /// Applied: a server has announced that it will leave the committee permanently.
     ServerLeaving = "server-leaving" {
         server: PeerId,
     },
-    /// Applied: a server has voted that another server is permanently dead.
+    /// Applied: a server has voted that another server has failed permanently. That server is retired once more than
+    /// half of the other voters have done so.
     ServerTestified = "server-testified" {
         /// The server that is reported as dead.
         server: PeerId,
         /// The server that cast the vote.
         witness: PeerId,
     },
-    /// Applied: a server was retired, and its identity cannot return.
+    /// Applied: a server was removed from the committee permanently, and its identity cannot return.
     ServerRetired = "server-retired" {
         server: PeerId,
         /// Whether other servers' votes retired it, without an announcement of its own.
         forced: bool,
     },
-    /// Applied: an aggregator was registered.
+    /// Applied: the committee has accepted an aggregator, which collects the envelopes of the following rounds.
     AggregatorRegistered = "aggregator-registered" {
         aggregator: PeerId,
     },
-    /// Applied: the client registry has changed.
+    /// Applied: the list of registered clients has changed.
     ClientsChanged = "clients-changed" {
         /// The version of the client registry.
         version: RegistryVersion,
@@ -494,12 +503,13 @@ facts! {
         /// The server that had refused it.
         server: PeerId,
     },
-    /// This client was told that it is refused by a server's operator, or is not on the allow-list.
+    /// This client was told that it may not register, because a server's operator refuses it or it is not on the
+    /// allow-list.
     ClientBarred = "client-barred" {
         /// The peer that sent the notice.
         from: PeerId,
     },
-    /// A command, message or header was refused. No state has changed.
+    /// This node has refused a command, a message or a header under a rule of the protocol. No state has changed.
     Refused = "refused" {
         /// The kind of command or message.
         kind: Name,
@@ -507,12 +517,12 @@ facts! {
         /// The sender, or null if it came from the log.
         from: Option<PeerId>,
     },
-    /// This server has signed a header, and thereby promises a partial.
+    /// This server has signed a round's header, and thereby promises to give its partial in that round.
     HeaderSigned = "header-signed" {
         round: Round,
         header: Digest,
     },
-    /// This server declines to sign a header.
+    /// This server declines to sign a round's header, so the round cannot run with this server in its roster.
     HeaderDeclined = "header-declined" {
         round: Round,
         header: Digest,
@@ -529,17 +539,19 @@ facts! {
         /// This server's own participant floor.
         floor: u32,
     },
-    /// This server has signed a statement that it gave no partial under an abandoned header, and never will.
+    /// This server has signed that it gave no partial in an abandoned round, and never will. The messages of that round
+    /// can therefore not be read.
     Disclaimed = "disclaimed" {
         round: Round,
         header: Digest,
     },
-    /// This aggregator has sent an aggregate to the servers for the first time.
+    /// This aggregator has sent a round's aggregate to the servers. If it sends the aggregate again, that is not
+    /// logged.
     AggregateForwarded = "aggregate-forwarded" {
         round: Round,
         participants: u32,
     },
-    /// This aggregator has signed a delegation for a relay.
+    /// This aggregator has signed a permission for a relay to collect envelopes in a range of rounds.
     RelayDelegated = "relay-delegated" {
         /// The relay.
         relay: PeerId,
@@ -548,24 +560,27 @@ facts! {
         /// The last round covered.
         last: Round,
     },
-    /// This relay has sent its aggregator the sum of the envelopes that it has so far.
+    /// This relay has sent its aggregator the XOR of the envelopes that it has collected so far in a round.
     SumForwarded = "sum-forwarded" {
         round: Round,
         participants: u32,
     },
-    /// This aggregator has folded a relay's sum, in place of that relay's earlier sums of the round.
+    /// This aggregator has added a relay's envelopes to the aggregate, in place of those that the relay sent earlier in
+    /// the round.
     SumFolded = "sum-folded" {
         /// The relay.
         relay: PeerId,
         round: Round,
         participants: u32,
     },
-    /// A client has not answered a repeat, so this aggregator leaves it out of the next first rounds.
+    /// A client has sent no envelope in a repeat of a coded round, so this aggregator will leave it out of the next 16
+    /// series.
     RepeatMissed = "repeat-missed" {
         client: PeerId,
         round: Round,
     },
-    /// This aggregator shows a first round to some clients only if the participant floor needs them.
+    /// This aggregator leaves clients that missed a repeat out of the round that begins a series. It shows them the
+    /// round only if the participant floor cannot be reached without them.
     ClientsLeftOut = "clients-left-out" {
         round: Round,
         /// How many clients it leaves out.
@@ -573,7 +588,7 @@ facts! {
         /// How many clients no server refuses, including those.
         eligible: u32,
     },
-    /// Too few envelopes have arrived for a live round.
+    /// At the fold deadline, the aggregator has fewer envelopes than the round's participant floor requires.
     TurnoutLow = "turnout-low" {
         round: Round,
         header: Digest,
@@ -586,33 +601,34 @@ facts! {
         /// The number of clients that declined to take part, by the reason that they gave.
         declined: BTreeMap<Refused, u32>,
     },
-    /// This aggregator has met a client that is not in the registry.
+    /// This aggregator has heard from a client that is not registered yet.
     ClientSeen = "client-seen" {
         client: PeerId,
     },
-    /// This aggregator trusts these servers, in addition to those that its operator has configured.
+    /// This aggregator has updated the servers that it trusts, from the roster of a header that it accepted. It also
+    /// trusts those that its operator has configured.
     ServersBelieved = "servers-believed" {
         /// The trusted servers, in ascending order.
         servers: Vec<PeerId>,
     },
-    /// This client is in the registry with its current bundle.
+    /// This client has seen a header that lists it with its current round key, so it can take part in rounds.
     Enrolled = "enrolled" {
         /// The version of the client registry.
         version: RegistryVersion,
     },
-    /// This client has sealed an envelope. The event does not reveal whether it holds a message.
+    /// This client has made its envelope for a round. The event does not reveal whether the envelope holds a message.
     Sealed = "sealed" {
         log: LogId,
         round: Round,
         header: Digest,
         servers: Vec<PeerId>,
     },
-    /// This client declines to take part in a round.
+    /// This client declines to take part in a round, because the round's header fails one of its checks.
     HeaderUntrusted = "header-untrusted" {
         round: Round,
         reason: Refused,
     },
-    /// This client reports the outcome of a message.
+    /// This client has learned what became of one of its messages. The event reveals when the client wrote.
     Published = "published" {
         /// The id of the publisher's request.
         request: RequestId,
@@ -621,7 +637,7 @@ facts! {
         /// The round to which the outcome refers.
         round: Round,
     },
-    /// This client or reader has seen a record.
+    /// This client or reader has received and verified the record of a round.
     RecordSeen = "record-seen" {
         log: LogId,
         round: Round,
@@ -638,7 +654,7 @@ facts! {
         /// The round of the oldest later record that is available.
         oldest: Round,
     },
-    /// Servers have signed two different records of one round.
+    /// This reader has seen two different signed records of one round.
     RecordContradicted = "record-contradicted" {
         log: LogId,
         round: Round,

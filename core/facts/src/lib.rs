@@ -17,6 +17,8 @@ pub mod fact;
 pub mod formats;
 pub mod guest;
 pub mod line;
+#[cfg(test)]
+mod manual;
 pub mod refusal;
 #[cfg(test)]
 mod schema;

@@ -1,18 +1,21 @@
-//! Generates `docs/lines.schema.json` from the table of facts, and tests that the checked-in file is up to date.
+//! Generates `docs/lines.schema.json` and the tables of `docs/reference/log-events.md` from the table of facts, and
+//! tests that the checked-in files are up to date.
 
 use std::collections::BTreeSet;
 use std::string::{String, ToString as _};
 use std::vec::Vec;
-use std::{env, fs, vec};
+use std::{env, format, fs, vec};
 
 use serde_json::{Map, Value, json};
 use zipnet_core::machine::{Abandonment, Outcome};
 use zipnet_core::types::id::Role;
 use zipnet_core::types::refused::Refused;
+use zipnet_core::wire::broadcast::Verdict;
 
 use crate::exit::ExitCode;
-use crate::fact::{ROUND_END, TABLE};
+use crate::fact::{Fact, ROUND_END, Row, TABLE};
 use crate::line::Level;
+use crate::manual;
 use crate::refusal::{Farewell, Refusal};
 
 const PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/lines.schema.json");
@@ -56,7 +59,7 @@ const USUAL: [(&str, &str); 15] = [
 /// The schema of a type, by its name in the table.
 fn of(name: &str) -> Value {
     if NAMED.contains(&name) {
-        return json!({ "$ref": std::format!("#/$defs/{name}") });
+        return json!({ "$ref": format!("#/$defs/{name}") });
     }
     definition(name)
 }
@@ -117,13 +120,17 @@ fn described(mut schema: Value, text: &str) -> Value {
     schema
 }
 
+/// The name, type and description of each field of a fact's JSON object.
+fn fields(row: &Row) -> impl Iterator<Item = &'static (&'static str, &'static str, &'static str)> {
+    let own = row.fields.iter().filter(|(_, name, _)| *name != "RoundEnd");
+    let end = row.fields.iter().any(|(_, name, _)| *name == "RoundEnd");
+    own.chain(ROUND_END.iter().filter(move |_| end))
+}
+
 fn schema() -> Value {
     let facts = TABLE.iter().map(|row| {
-        let own = row.fields.iter().filter(|(_, name, _)| *name != "RoundEnd");
-        let end = row.fields.iter().any(|(_, name, _)| *name == "RoundEnd");
-        let fields = own.chain(ROUND_END.iter().filter(|_| end));
         let usual = |field| USUAL.iter().find(|(name, _)| *name == field).map(|(_, meaning)| *meaning);
-        let fields = fields.map(|(field, name, meaning)| {
+        let fields = fields(row).map(|(field, name, meaning)| {
             let meaning =
                 if meaning.is_empty() { usual(*field).expect("a field says what it is") } else { meaning };
             (*field, described(of(name), meaning))
@@ -176,12 +183,65 @@ fn the_schema_of_lines_is_that_of_the_facts() {
 }
 
 #[test]
-fn each_fact_has_a_name_of_its_own_and_says_what_it_is() {
+fn the_reference_of_events_is_current() {
+    let mut rows: Vec<_> = TABLE.iter().collect();
+    rows.sort_by_key(|row| row.event);
+    let heading = "| event | level | meaning | fields |\n|---|---|---|---|\n";
+    let (mut own, mut applied) = (heading.to_string(), heading.to_string());
+    for row in rows {
+        let (table, meaning) = match row.doc.strip_prefix(" Applied: ") {
+            Some(rest) => (&mut applied, rest[..1].to_uppercase() + &rest[1..]),
+            None => (&mut own, row.doc.to_string()),
+        };
+        let levels: Vec<_> = levels(row).iter().map(|level| level.name().to_lowercase()).collect();
+        let fields: Vec<_> = fields(row).map(|(field, ..)| format!("`{field}`")).collect();
+        let meaning = manual::meaning(row.event, &meaning);
+        *table +=
+            &format!("| `{}` | {} | {meaning} | {} |\n", row.event, levels.join(", "), fields.join(", "));
+    }
+    manual::assert_current("log-events.md", "node events", &own);
+    manual::assert_current("log-events.md", "committee events", &applied);
+}
+
+/// The levels that a fact has with any combination of the examples of its fields.
+fn levels(row: &Row) -> BTreeSet<Level> {
+    let mut facts = vec![json!({ "event": row.event })];
+    for (field, name, _) in fields(row) {
+        let with = |fact: &Value, value: &Value| {
+            let mut fact = fact.clone();
+            fact[*field] = value.clone();
+            fact
+        };
+        let values = examples(name);
+        facts = facts.iter().flat_map(|fact| values.iter().map(move |value| with(fact, value))).collect();
+    }
+    facts.into_iter().map(|fact| serde_json::from_value::<Fact>(fact).expect(row.event).level()).collect()
+}
+
+/// Values of a type, which include all that `Fact::level` tells apart.
+fn examples(name: &str) -> Vec<Value> {
+    let name: String = name.split_whitespace().collect();
+    let id = "0".repeat(64);
+    match name.as_str() {
+        "bool" => vec![json!(false), json!(true)],
+        "String" | "Name" => vec![json!(""), json!(Verdict::Delivered.name())],
+        "Vec<String>" => vec![json!([]), json!([""])],
+        "ExitCode" => ExitCode::ALL.iter().map(|code| json!(code)).collect(),
+        "PeerId" | "LogId" | "Digest" => vec![json!(id)],
+        "StoreId" => vec![json!("1")],
+        "Change" => vec![json!({ "promote": { "peer": id, "store": "1" } })],
+        "Box<Fact>" => vec![json!(Fact::Departing)],
+        _ if name.starts_with("Option<") => vec![Value::Null],
+        _ if name.starts_with("Vec<") => vec![json!([])],
+        _ if name.starts_with("BTreeMap<") => vec![json!({})],
+        _ => definition(&name)["enum"].as_array().cloned().unwrap_or_else(|| vec![json!(1)]),
+    }
+}
+
+#[test]
+fn each_fact_has_a_name_of_its_own() {
     let names: BTreeSet<_> = TABLE.iter().map(|row| row.event).collect();
     assert_eq!(names.len(), TABLE.len());
-    for row in TABLE {
-        assert!(row.doc.trim().ends_with('.'), "{}", row.event);
-    }
 }
 
 #[test]

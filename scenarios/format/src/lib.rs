@@ -37,6 +37,8 @@ mod body;
 mod floors;
 mod read;
 mod reader;
+#[cfg(test)]
+mod reference;
 mod runbook;
 mod write;
 

@@ -1,7 +1,7 @@
 //! The table of verbs, which generates their enums, their parser and their part of the JSON Schema.
 //!
-//! The doc comments inside `verbs!` become the schema descriptions that editors show. The full semantics of each verb
-//! are in `docs/reference/scenario-format.md`.
+//! The doc comments inside `verbs!` become the schema descriptions that editors show, and the lists of verbs in
+//! `docs/reference/scenario-format.md`.
 
 use toml::de::DeValue;
 
@@ -160,17 +160,19 @@ fn written(arguments: Vec<(&str, Option<String>)>) -> Vec<(String, String)> {
 verbs! {
     /// What a step does. Several actions form a list and run in order.
     Do {
-        /// Starts nodes that are down, as a new process each.
+        /// Starts a new process for each of these nodes that is down, and returns at once.
         Start = "start" {
             /// The nodes.
             node: Nodes,
-            /// Which ZIPNET_SECRET they use.
+            /// Which ZIPNET_SECRET they use. With "same", a node keeps its identity, even after `wipe`. With "fresh",
+            /// it gets a new identity and keeps that from then on. With a node's name, it uses that node's identity.
             identity: Identity = "'same'",
-            /// The contents of their state folder.
+            /// What their state folders contain at the start.
             state: State = "'keep'",
             /// Extra environment variables. The nodes keep them for later starts.
             env: Env,
-            /// The peers that they dial first.
+            /// The peers that they dial first. With "default", a node dials its ZIPNET_BOOTSTRAP, or else the first
+            /// server of its instance.
             bootstrap: Bootstrap = "'default'",
         }
         /// Stops nodes with a signal and waits until they exit.
@@ -179,10 +181,13 @@ verbs! {
             node: Nodes,
             /// TERM allows a graceful shutdown, KILL does not. Neither loses a write, but KILL cuts the power of a TDX guest.
             signal: Signal = "'TERM'",
-            /// The timeout.
+            /// How long the stop may take. Exceeding it is a violation. Time in which a fault freezes the node or slows
+            /// its clock does not count, nor does the first second of a guest's process, in which it waits for its
+            /// quote.
             within: Span = "'5s'",
         }
-        /// Cuts the power of nodes: the process dies, and unsynced writes may be lost.
+        /// Cuts the power of nodes: the process dies, and writes that were not synced may be lost. For an archive or a
+        /// resuming reader, the action waits up to 12s for one of its next four writes, and cuts the power there.
         Crash = "crash" {
             /// The nodes.
             node: Nodes,
@@ -200,7 +205,8 @@ verbs! {
             /// How long the stop may take.
             within: Span = "'5s'",
         }
-        /// Starts nodes with different variables for this start only, then stops them. They may refuse to run.
+        /// Starts nodes with different variables for this start only, and then stops them. They may refuse to run, and
+        /// exit with 65, 77 or 78.
         TryStart = "try-start" {
             /// The nodes.
             node: Nodes,
@@ -213,7 +219,7 @@ verbs! {
             /// How long the stop may take.
             within: Span = "'5s'",
         }
-        /// Lets time pass.
+        /// Lets time pass, and does nothing else.
         Wait = "wait" {
             /// How long to wait.
             r#for: Draw<Span>,
@@ -222,7 +228,7 @@ verbs! {
         Pause = "pause" {
             /// The nodes.
             node: Nodes,
-            /// For how long.
+            /// How long they are suspended.
             r#for: Draw<Span>,
         }
         /// Changes the environment variables of nodes. A process reads them at its next start.
@@ -237,21 +243,24 @@ verbs! {
             /// The nodes.
             node: Nodes,
         }
-        /// Moves servers or aggregators that are down to new addresses. Nothing answers at the old ones.
+        /// Moves servers or aggregators that are down to new addresses. Nothing answers at the old ones. Nodes that
+        /// start later get the new addresses in their variables, but the descriptor keeps the first ones.
         ChangeAddress = "change-address" {
             /// The nodes.
             node: Nodes,
         }
-        /// Requests the retirement of a server, after the admin tool's safety checks.
+        /// Removes a server from the committee permanently, as `zipnet retire` does. It returns when the command is in
+        /// the log or is refused. The server keeps its vote until it stops.
         Retire = "retire" {
             /// The server that leaves the committee permanently.
             node: NodeRef,
-            /// Whether to declare it dead instead of waiting for its own announcement.
+            /// Whether the other servers declare it dead, instead of the server announcing its own retirement.
             dead: bool = "false",
-            /// The reason for which the tool must refuse. If omitted, the tool must accept.
+            /// The reason for which the command must be refused. If omitted, it must be accepted.
             refused: Option<Reason>,
         }
-        /// Approves an aggregator on these servers, to replace the one in the log.
+        /// Makes servers vote for another aggregator, as `zipnet approve` does. It replaces the current one once a
+        /// majority has approved it.
         Approve = "approve" {
             /// The servers.
             node: Nodes,
@@ -260,7 +269,7 @@ verbs! {
             /// Whether the servers must refuse, because their TDX image measures ZIPNET_AGGREGATOR.
             refused: Option<bool>,
         }
-        /// Refuses clients on these servers, or withdraws the refusal.
+        /// Makes servers exclude clients from rounds, or withdraws that refusal, as `zipnet refuse` does.
         Refuse = "refuse" {
             /// The servers.
             node: Nodes,
@@ -269,77 +278,84 @@ verbs! {
             /// Whether to withdraw the refusal.
             withdraw: bool = "false",
         }
-        /// Signs and publishes an operator's next statement. Needs the hardened configuration.
+        /// Signs and publishes an operator's next statement, which lists its servers. It gives the addresses of those
+        /// servers and of the initial aggregators. The action needs the hardened configuration.
         PublishStatement = "publish-statement" {
-            /// The operator, by the server that the descriptor names for it.
+            /// The operator, named by its first server in the descriptor.
             operator: NodeRef,
-            /// Its servers from now on; without any, it resigns.
+            /// The operator's servers from now on. If omitted, the operator resigns.
             servers: Option<Nodes>,
-            /// Nodes that instead get a second statement with the same number, which keeps its servers.
+            /// Nodes that instead get a second statement with the same number, which keeps the operator's servers. The
+            /// action then hands the statements to all running nodes, and returns at once.
             except: Option<Nodes>,
-            /// The aggregators whose addresses it gives. If omitted, those of the operator's last statement.
+            /// The aggregators whose addresses this and the operator's later statements give. If omitted, those of its
+            /// last statement.
             aggregators: Option<Nodes>,
         }
-        /// Gives nodes a descriptor with the statements so far, for their next start. Needs the hardened configuration.
+        /// Gives nodes a new descriptor, which they read at their next start. It has the statements that were published
+        /// before this action; `upgrade` changes its round parameters. The action needs the hardened configuration.
         SetDescriptor = "set-descriptor" {
             /// The nodes, up or down.
             node: Nodes,
             /// How many operators must not have resigned. An omitted floor is that of the original descriptor.
             min_operators: Option<MinOperators>,
-            /// The smallest roster, or 0 for no such floor.
+            /// The fewest servers that a round may have, or 0 for no such floor.
             min_servers: Option<MinServers>,
             /// How many participants a round must guarantee before clients publish in it.
             min_participants: Option<MinParticipants>,
         }
-        /// Has every operator publish the last record of each ended log. Needs the hardened configuration.
+        /// Makes every operator publish a statement that names the last record of each earlier log, so that readers
+        /// know where those logs end. The action needs the hardened configuration.
         EndLogs = "end-logs" {
-            /// The archive or resuming reader whose positions they sign.
+            /// The archive or resuming reader from which the operators take these records.
             from: NodeRef,
         }
-        /// Changes how the web servers of archives answer. They also run while the archive's process is down.
+        /// Changes how the web servers of archives answer. A web server also runs while its archive's process is down.
         Serve = "serve" {
             /// The archives.
             node: Nodes,
             /// How they answer from now on.
             state: Hosting,
         }
-        /// Damages what archives or resuming readers have stored.
+        /// Damages the files that archives or resuming readers have stored.
         Corrupt = "corrupt" {
             /// The archives or resuming readers, which must be down.
             node: Nodes,
             /// What happens to their files.
             what: Corruption,
         }
-        /// Withholds a server's signatures of its next records from the leader, and does not wait for the end of that.
+        /// Makes a server hold back its signatures of its next records, and returns at once. Readers deliver such a
+        /// record as provisional after five seconds.
         DelaySignatures = "delay-signatures" {
             /// The server. The signatures of a leader are not delayed.
             node: NodeRef,
-            /// When the signatures are sent after all, counted from now.
+            /// How long after this action the server sends the signatures.
             r#for: Draw<Span>,
             /// How many records are affected.
             records: Draw<Int<1, 1000>> = "1",
         }
-        /// Replaces the client allow-list of nodes. Needs the hardened configuration.
+        /// Replaces the list of clients that nodes admit. The action needs the hardened configuration.
         AllowClients = "allow-clients" {
             /// The servers and aggregators, up or down.
             node: Nodes,
-            /// The whole new list.
+            /// The whole new list. If omitted, the list is empty.
             clients: Option<Nodes>,
         }
-        /// Replaces the server allow-list of servers, without a restart. Needs the hardened configuration.
+        /// Replaces the list of servers that servers admit, without a restart. The action needs the hardened
+        /// configuration.
         AllowServers = "allow-servers" {
             /// The servers whose lists are replaced, up or down.
             node: Nodes,
             /// The whole new list. Each server is also listed with its next fresh identity, except with `exact_lists`.
             servers: Nodes,
         }
-        /// Gives clients a payload to publish.
+        /// Gives each of these clients a message to publish.
         Publish = "publish" {
             /// The clients.
             node: Nodes,
-            /// The text.
+            /// The text of the message.
             payload: String,
-            /// The deadline of the message. If omitted, it has none.
+            /// The time after which the message expires. If omitted, it never does.
             deadline: Option<Draw<Span>>,
         }
         /// Asks the leader to hand over to another voter, and does not wait for the election.
@@ -347,7 +363,7 @@ verbs! {
             /// The next leader. If omitted, the leader chooses.
             to: Option<NodeRef>,
         }
-        /// Partitions the network until `heal`.
+        /// Drops all traffic between two sets of nodes, until a `heal`.
         Partition = "partition" {
             /// The nodes on one side.
             node: Nodes,
@@ -356,15 +372,16 @@ verbs! {
             /// Whether only messages from `node` to `from` are lost.
             one_way: bool = "false",
         }
-        /// Heals every partition that a step created.
+        /// Ends every partition that a step has created.
         Heal = "heal" {}
-        /// Installs another binary on nodes; it takes effect at their next start.
+        /// Installs another binary on nodes, which they run from their next start. Without arguments, it is a patch
+        /// release. Omitted versions and parameters are those of the instance's original build.
         Upgrade = "upgrade" {
             /// The nodes, up or down.
             node: Nodes,
-            /// Its wire format version. This and the following arguments leave the value unchanged if omitted.
+            /// The binary's version of the wire format.
             wire_version: Option<Int<1, 255>>,
-            /// Its version of the committee state machine, which is part of the signature.
+            /// The binary's version of the committee's state machine. Nodes compare it when they connect.
             machine_version: Option<Int<1, 255>>,
             /// How messages share a round.
             layout: Option<Layout>,
@@ -378,26 +395,28 @@ verbs! {
             row_bytes: Option<RowBytes>,
             /// The length of the longest coded message.
             max_message_bytes: Option<MessageBytes>,
-            /// Whether it applies commands as its signature declares.
+            /// Whether the binary applies log entries like other binaries of its version.
             apply: Apply = "'same'",
-            /// The TDX image that contains it. If omitted, a guest gets an image that no manifest admits.
+            /// The TDX image that contains the binary. If omitted, a guest gets an image that no manifest admits.
             image: Option<Image>,
         }
-        /// Changes the condition of the disks of nodes.
+        /// Makes the disks of nodes fail in some way, or repairs them.
         Disk = "disk" {
             /// The nodes, up or down.
             node: Nodes,
             /// The new condition of the disk.
             state: Disk,
         }
-        /// Declares a server dead on one other server only, and does not wait for the result.
+        /// Tells only one server that another server is dead, as `zipnet retire --dead` on that one server does. Unlike
+        /// `retire`, it asks no other server, and does not wait for the retirement.
         Suspect = "suspect" {
             /// The server that is declared dead.
             node: NodeRef,
             /// The server that receives the declaration.
             by: NodeRef,
         }
-        /// Corrupts the databases of nodes. A node that later exits with code 65 is restarted with an empty disk.
+        /// Corrupts pages in the databases of nodes. A node that later exits with code 65 is restarted with an empty
+        /// disk.
         Damage = "damage" {
             /// The nodes, up or down.
             node: Nodes,
@@ -406,25 +425,27 @@ verbs! {
             /// How many pages are corrupted.
             pages: Draw<Int<1, 1000>> = "1",
         }
-        /// Signs a release manifest that admits these images and no others, and gives it to nodes.
+        /// Signs a release manifest that admits these TDX images and no others, and gives it to nodes.
         Admit = "admit" {
             /// The images.
             images: Vec<Image>,
             /// The nodes that verify their peers against it from then on, up or down.
             node: Nodes = "'server:all'",
-            /// Its number. If omitted, one more than that of the last manifest.
+            /// The manifest's number. If omitted, one more than that of the last manifest.
             number: Option<Int<1, 1000>>,
         }
-        /// Changes the TDX platform of nodes. Guests notice at their next start, but quote failures take effect at once.
+        /// Breaks or repairs the TDX platform of nodes. A guest notices at its next start, except that the quote
+        /// service fails and recovers at once.
         Platform = "platform" {
             /// The nodes, up or down.
             node: Nodes,
             /// The new condition of the platform.
             state: Platform,
         }
-        /// Simulates Intel marking the current state of platforms as out of date.
+        /// Simulates Intel announcing a vulnerability and raising the patch level that it requires, so that platforms
+        /// with the earlier level count as out of date. A node learns of it from the next `fetch-collateral`.
         RaiseBar = "raise-bar" {
-            /// The collateral that changes.
+            /// Whether Intel only announces the new level, or puts it into effect.
             update: Update = "'standard'",
         }
         /// Simulates Intel revoking the keys of the machines that host these nodes.
@@ -432,17 +453,18 @@ verbs! {
             /// The nodes.
             node: Nodes,
         }
-        /// Fetches Intel's current collateral and gives it to nodes.
+        /// Gives nodes Intel's current collateral, which says which platforms are up to date and which keys are
+        /// revoked.
         FetchCollateral = "fetch-collateral" {
             /// The nodes that verify their peers against it from then on, up or down.
             node: Nodes = "'server:all'",
         }
-        /// Skips idle days by moving all wall clocks forward together.
+        /// Moves all wall clocks forward by whole days, without simulating those days.
         SkipDays = "skip-days" {
             /// The number of days.
             count: Draw<Int<1, 1000>>,
         }
-        /// Makes nodes Byzantine: they deviate from the protocol from now on.
+        /// Makes nodes Byzantine: from now on, they depart from the protocol in one named way.
         Lie = "lie" {
             /// The nodes.
             node: Nodes,
@@ -455,27 +477,29 @@ verbs! {
 verbs! {
     /// What a step waits for, or what must eventually become true.
     Condition {
-        /// More rounds are finalized, as seen in the logs of nodes.
+        /// Each of these servers has finalized this many new rounds. If the step has stopped or started a server, only
+        /// rounds since its last start count. For a client or reader, await the `log-event` "record-seen" instead.
         RoundsFinalized = "rounds-finalized" {
-            /// How many, counted from the beginning of the step.
+            /// The number of rounds.
             count: Draw<Int<1, 1000>>,
-            /// The servers that must have seen them.
+            /// The servers.
             node: Nodes = "'server:all'",
         }
-        /// A log line has been printed.
+        /// Each of these nodes has logged an event at least a number of times.
         LogEvent = "log-event" {
-            /// By each of these nodes.
+            /// The nodes.
             node: Nodes,
             /// The log event.
             event: LogEvent,
-            /// How many times.
+            /// The minimum number of times.
             count: Int<1, 1000> = "1",
             /// When the count starts.
             since: Since = "'step'",
         }
         /// Exactly one server leads, and every server that is up follows it.
         Leader = "leader" {}
-        /// The committee has this many voters, and the change is committed.
+        /// This many servers have a vote in the committee. No change of voters is pending, and each vote belongs to its
+        /// server's current disk.
         Voters = "voters" {
             /// The number of voters.
             count: Int<1, 64>,
@@ -484,71 +508,71 @@ verbs! {
             /// Servers that must not be among them.
             excludes: Option<Nodes>,
         }
-        /// The registries hold this many nodes, on every server that is up.
+        /// Every running server counts exactly this many registered servers and clients.
         Registered = "registered" {
-            /// How many servers.
+            /// The number of servers.
             servers: Option<Int<0, 64>>,
-            /// How many clients.
+            /// The number of clients.
             clients: Option<Int<0, 10000>>,
         }
-        /// Processes have exited on their own.
+        /// Each of these nodes has exited on its own, with this exit code. Another code is a violation.
         Exited = "exited" {
-            /// Each of these nodes.
+            /// The nodes.
             node: Nodes,
-            /// With this code.
+            /// The exit code.
             code: Int<0, 255>,
         }
-        /// No round has been finalized anywhere for a while.
+        /// No server has finalized a round for this long.
         Stalled = "stalled" {
-            /// For how long.
+            /// The length of the stall.
             r#for: Span,
         }
-        /// The status reports a stall cause.
+        /// The status of each of these nodes reports a stall cause or a note.
         Status = "status" {
-            /// On each of these nodes.
+            /// The nodes.
             node: Nodes,
             /// The cause.
             cause: Cause,
-            /// The node that the cause must name.
+            /// One node that the cause must name.
             names: Option<NodeRef>,
         }
-        /// Nodes have been refused by a peer.
+        /// A peer has refused each of these nodes for this reason.
         Refused = "refused" {
-            /// Each of these nodes.
+            /// The nodes.
             node: Nodes,
             /// The reason, as named in the log of either side.
             reason: Reason,
         }
-        /// The payloads that steps gave to clients have an outcome.
+        /// Each of these clients has reported this outcome for the latest message that a step gave it.
         Outcome = "outcome" {
-            /// Each of these clients.
+            /// The clients.
             node: Nodes,
             /// The expected outcome.
             equals: Outcome,
         }
-        /// A metric has a value.
+        /// A metric, summed over all its labels, has a value on each of these nodes.
         Metric = "metric" {
-            /// On each of these nodes.
+            /// The nodes.
             node: Nodes,
             /// The metric.
             name: Metric,
-            /// Exactly this value.
+            /// The exact value.
             equals: Option<Int<0, 1000000000>>,
-            /// At least this value.
+            /// The lowest accepted value.
             at_least: Option<Int<0, 1000000000>>,
         }
-        /// Readers have delivered one of the two newest records as confirmed.
+        /// Each of these readers has delivered one of the two newest records as confirmed.
         CaughtUp = "caught-up" {
-            /// Each of these readers or archives.
+            /// The readers or archives.
             node: Nodes,
             /// How many gaps each has reported in the whole run. If omitted, any number.
             gaps: Option<Int<0, 1000>>,
         }
-        /// `/readyz` reports the given readiness.
+        /// Each of these nodes is ready, or is not, according to its `/readyz`.
         Readiness = "readiness" {
-            /// Each of these nodes.
+            /// The nodes.
             node: Nodes,
-            /// Whether the node is ready.
+            /// Whether they must be ready.
             ready: bool,
         }
     }
@@ -557,24 +581,25 @@ verbs! {
 verbs! {
     /// What must be true at the end of a step.
     Check {
-        /// Processes exited with this code.
+        /// The process of each of these nodes has exited with this code.
         ExitCode = "exit-code" {
             /// The nodes. If omitted, the nodes of the step's `do`.
             node: Option<Nodes>,
             /// The exit code.
             equals: Int<0, 255>,
         }
-        /// Nodes announced their departure before they left.
+        /// Each of these nodes has logged `departing`, and a peer has received its goodbye.
         AnnouncedDeparture = "announced-departure" {
             /// The nodes. If omitted, the nodes of the step's `do`.
             node: Option<Nodes>,
         }
-        /// This many servers report that they are the leader.
+        /// Exactly this many running servers report that they are the leader.
         Leaders = "leaders" {
             /// The number of leaders.
             exactly: Int<0, 64>,
         }
-        /// The committee has this many voters.
+        /// This many servers have a vote in the committee. No change of voters is pending, and each vote belongs to its
+        /// server's current disk.
         Voters = "voters" {
             /// The number of voters.
             exactly: Int<1, 64>,
@@ -585,9 +610,9 @@ verbs! {
         }
         /// No round has been finalized since the beginning of the step.
         NoRoundFinalized = "no-round-finalized" {}
-        /// A log line has been printed.
+        /// Each of these nodes has logged an event at least a number of times.
         LogEvent = "log-event" {
-            /// By each of these nodes.
+            /// The nodes.
             node: Nodes,
             /// The log event.
             event: LogEvent,
@@ -596,132 +621,136 @@ verbs! {
             /// When the count starts.
             since: Since = "'step'",
         }
-        /// A log line has not been printed.
+        /// None of these nodes has logged this event.
         NoLogEvent = "no-log-event" {
-            /// By any of these nodes.
+            /// The nodes.
             node: Nodes,
             /// The log event.
             event: LogEvent,
             /// When the count starts.
             since: Since = "'step'",
         }
-        /// These log events first occur in this order since the node's start.
+        /// Since its latest start, each of these nodes has logged all these events, and their first occurrences are in
+        /// this order.
         LogOrder = "log-order" {
-            /// On each of these nodes.
+            /// The nodes.
             node: Nodes,
-            /// The log events. Each one must occur.
+            /// The log events.
             events: Vec<LogEvent>,
         }
-        /// The status reports a stall cause.
+        /// The status of each of these nodes reports a stall cause or a note.
         Status = "status" {
-            /// On each of these nodes.
+            /// The nodes.
             node: Nodes,
             /// The cause.
             cause: Cause,
-            /// The node that the cause must name.
+            /// One node that the cause must name.
             names: Option<NodeRef>,
         }
-        /// Nodes have the given readiness.
+        /// Each of these nodes is ready, or is not, according to its `/readyz`.
         Readiness = "readiness" {
-            /// On each of these nodes.
+            /// The nodes.
             node: Nodes,
-            /// Whether the node is ready.
+            /// Whether they must be ready.
             ready: bool,
             /// A cause that the readiness report must include, whether or not the node is ready.
             cause: Option<Cause>,
         }
-        /// A server predicts how a change would affect rounds. Later steps test the prediction.
+        /// `zipnet plan` on each of these servers predicts that a change would have this effect on rounds. Check it
+        /// before the action that it predicts, so that later steps test the prediction.
         Plan = "plan" {
-            /// Each of these servers.
+            /// The servers that are asked.
             node: Nodes,
             /// The planned change.
             step: Plan,
-            /// The node that it affects (any node for an addition). The aggregator can be stopped as well.
+            /// The node that the change affects, or any node for an addition. For "stop", it may be the aggregator.
             server: NodeRef,
             /// The expected prediction.
             rounds: Foretold,
         }
-        /// Compares the group id with its value at the end of another step.
+        /// The group id of each of these servers has changed, or has not, since the end of an earlier step.
         GroupId = "group-id" {
-            /// On each of these servers.
+            /// The servers.
             node: Nodes = "'server:all'",
             /// The step to compare with.
             since: StepId,
             /// Whether it must differ.
             changed: bool,
         }
-        /// Compares the log id with its value at the end of another step.
+        /// The log id of each of these servers has changed, or has not, since the end of an earlier step. A new id
+        /// means that the committee has started a new log.
         LogId = "log-id" {
-            /// On each of these servers.
+            /// The servers.
             node: Nodes = "'server:all'",
             /// The step to compare with.
             since: StepId,
             /// Whether it must differ.
             changed: bool,
         }
-        /// `zipnet archive --verify` finds neither damage nor a gap.
+        /// `zipnet archive --verify` finds neither damage nor a gap in any of these archives.
         ArchiveIntact = "archive-intact" {
-            /// In each of these archives.
+            /// The archives.
             node: Nodes,
-            /// The servers that it pins.
+            /// The servers whose signatures the verification requires.
             pins: Nodes,
-            /// How many logs each archive holds.
+            /// How many logs each archive must hold.
             logs: Int<1, 1000>,
         }
-        /// The servers are all in one group and share one log.
+        /// These servers all report the same group id and the same log id.
         SameLog = "same-log" {
             /// The servers.
             node: Nodes = "'server:all'",
         }
-        /// Nodes have been refused by a peer since the beginning of the step.
+        /// Since the beginning of the step, a peer has refused each of these nodes for this reason.
         Refused = "refused" {
-            /// Each of these nodes.
+            /// The nodes.
             node: Nodes,
-            /// For this reason.
+            /// The reason, as named in the log of either side.
             reason: Reason,
         }
-        /// The registries hold this many nodes.
+        /// Every running server counts exactly this many registered servers and clients.
         Registry = "registry" {
-            /// How many servers.
+            /// The number of servers.
             servers: Option<Int<0, 64>>,
-            /// How many clients.
+            /// The number of clients.
             clients: Option<Int<0, 10000>>,
         }
-        /// The roster of the last header that became live.
+        /// The latest round whose header all its servers have signed has these servers.
         Roster = "roster" {
-            /// How many servers it has.
+            /// The number of servers in the round.
             count: Option<Int<1, 64>>,
-            /// Servers in it.
+            /// Servers that must be in the round.
             includes: Option<Nodes>,
-            /// Servers not in it.
+            /// Servers that must not be in the round.
             excludes: Option<Nodes>,
         }
-        /// A metric has a value.
+        /// A metric, summed over all its labels, has a value on each of these nodes.
         Metric = "metric" {
-            /// On each of these nodes.
+            /// The nodes.
             node: Nodes,
             /// The metric.
             name: Metric,
-            /// Exactly this value.
+            /// The exact value.
             equals: Option<Int<0, 1000000000>>,
-            /// At least this value.
+            /// The lowest accepted value.
             at_least: Option<Int<0, 1000000000>>,
         }
-        /// Nothing is left of the state and the secrets of nodes.
+        /// Nothing is left of the state folders and the secrets of these nodes.
         Wiped = "wiped" {
             /// The nodes.
             node: Nodes,
         }
-        /// No pad of a past round can be computed from anything that is or was on the disks of these nodes.
+        /// Nothing that is or was on the disks of these nodes lets anyone compute a pad of a past round, and so unmask
+        /// its envelopes.
         OpensNoPastRound = "opens-no-past-round" {
             /// The nodes.
             node: Nodes,
         }
-        /// The first round opened in this step continues the numbering of the previous round.
+        /// The number of the first round opened in this step is one more than that of the previous round.
         RoundNumbersContinue = "round-numbers-continue" {}
-        /// Rounds have been finalized continuously since another step.
+        /// Since the beginning of a step, the time without a finalized round has never exceeded `gap`.
         RoundsWentOn = "rounds-went-on" {
-            /// From the beginning of this step on.
+            /// The step at whose beginning the period starts.
             since: StepId,
             /// The longest allowed gap between finalized rounds.
             gap: Span,
@@ -732,30 +761,30 @@ verbs! {
 verbs! {
     /// What must hold at every event of every run.
     Always {
-        /// No two nodes disagree.
+        /// No two nodes ever have different results for the same round of a log.
         Agreement = "agreement" {
             /// What they must agree on.
             on: Subject = "'round-output'",
         }
-        /// A finalized round has every rostered signature and partial.
+        /// Every server of a finalized round has signed its header and given its partial.
         CompleteRoster = "complete-roster" {}
         /// A broadcast contains only what participants submitted, and loses messages only to collisions.
         Validity = "validity" {}
-        /// No keystream masks two vectors or enters two partials.
+        /// No pad is used twice, either in two envelopes or in two partials.
         KeystreamOnce = "keystream-once" {}
-        /// No honest server's partial enters a round below its floor.
+        /// No honest server gives its partial in a round with fewer participants than its floor.
         ParticipantFloor = "participant-floor" {}
-        /// What was finalized stays finalized.
+        /// A round that was finalized stays finalized.
         Durability = "durability" {}
         /// Round numbers never repeat or go back.
         RoundNumbers = "round-numbers" {}
-        /// One leader per term, one command per index.
+        /// Each Raft term has at most one leader, and each index of the log has one command.
         OneLeader = "one-leader" {}
         /// One honest server is enough to hide which honest participant of a round wrote which message.
         Anonymity = "anonymity" {}
         /// A client reports the outcome of each message correctly, once and promptly.
         Receipts = "receipts" {}
-        /// A server that disclaims a round (signs an abort) gives no partial in it.
+        /// A server that has signed that it will give no partial in a round never gives one.
         Disclaimers = "disclaimers" {}
         /// No two processes generate the same round key.
         FreshKeys = "fresh-keys" {}
@@ -773,7 +802,8 @@ verbs! {
         Participation = "participation" {}
         /// Without faults, rounds are finalized and the leader does not change.
         Calm = "calm" {}
-        /// A client seals only for a roster that has signed the header and that it has reason to trust.
+        /// A client sends an envelope only in a round whose servers have all signed the header, and only if it has
+        /// reason to trust them.
         Consent = "consent" {}
         /// A node's metrics match its state and its log.
         Gauges = "gauges" {}
@@ -793,7 +823,7 @@ verbs! {
         Chain = "chain" {}
         /// No record combines contributions from nodes with different group ids or logs.
         NoMixedGroups = "no-mixed-groups" {}
-        /// No vector of fewer participants than this is ever unblinded, by anyone.
+        /// No node ever removes the pads from a vector that has fewer participants than `below`.
         NeverUnblinded = "never-unblinded" {
             /// The minimum number of participants.
             below: Int<1, 10000>,
@@ -806,18 +836,18 @@ verbs! {
     Sometimes {
         /// A round is abandoned.
         RoundAbandoned = "round-abandoned" {}
-        /// No round is finalized for a while.
+        /// No round is finalized for this long.
         RoundStalled = "round-stalled" {
-            /// For how long.
+            /// The length of the stall.
             r#for: Span = "'10s'",
         }
         /// Another server becomes the leader.
         LeaderChanged = "leader-changed" {}
         /// A crash loses or tears writes that were not synced.
         WritesLost = "writes-lost" {}
-        /// A node notices that its disk is damaged.
+        /// A node notices that its disk is damaged, and exits with code 65.
         DamageNoticed = "damage-noticed" {}
-        /// A fault fires.
+        /// This fault is injected.
         FaultFired = "fault-fired" {
             /// The id of the fault.
             fault: FaultId,
@@ -828,9 +858,9 @@ verbs! {
 verbs! {
     /// What a fault does each time it fires.
     FaultDo {
-        /// Cuts the power of a node and starts it again.
+        /// Cuts the power of a node, and starts it again after a while.
         Crash = "crash" {
-            /// The target, chosen again for each injection.
+            /// The node, chosen again for each injection.
             target: NodeRef,
             /// The mean time from the end of one injection to the start of the next.
             mean_gap: Span,
@@ -838,132 +868,134 @@ verbs! {
             down: Spread<Span>,
             /// What happens to unsynced writes.
             disk: DiskFate = "'torn'",
-            /// The power fails at exactly this write or sync of the node's disk, counted from the start of the run.
+            /// The write or sync of the node's disk at which the power fails, counted from the start of the run.
             at_operation: Option<Int<1, 1_000_000_000>>,
         }
-        /// Cuts a node off from all others.
+        /// Drops all traffic between a node and all others.
         Partition = "partition" {
-            /// The target, chosen again for each injection.
+            /// The node, chosen again for each injection.
             target: NodeRef,
             /// The mean time from the end of one injection to the start of the next.
             mean_gap: Span,
-            /// How long it lasts.
+            /// How long each injection lasts.
             lasts: Spread<Span>,
             /// Whether only what the node sends is lost.
             one_way: bool = "false",
         }
         /// Delays everything that a node sends and receives.
         Slow = "slow" {
-            /// The target, chosen again for each injection.
+            /// The node, chosen again for each injection.
             target: NodeRef,
             /// The mean time from the end of one injection to the start of the next.
             mean_gap: Span,
-            /// How long it lasts.
+            /// How long each injection lasts.
             lasts: Spread<Span>,
             /// The delay of each message.
             latency: Latency,
         }
-        /// Loses a share of what a node sends and receives.
+        /// Drops a share of what a node sends and receives.
         Lossy = "lossy" {
-            /// The target, chosen again for each injection.
+            /// The node, chosen again for each injection.
             target: NodeRef,
             /// The mean time from the end of one injection to the start of the next.
             mean_gap: Span,
-            /// How long it lasts.
+            /// How long each injection lasts.
             lasts: Spread<Span>,
             /// The loss rate.
             loss: Share,
         }
         /// Freezes a node: no timer fires and no message is handled until it wakes.
         Pause = "pause" {
-            /// The target, chosen again for each injection.
+            /// The node, chosen again for each injection.
             target: NodeRef,
             /// The mean time from the end of one injection to the start of the next.
             mean_gap: Span,
-            /// How long it lasts.
+            /// How long each injection lasts.
             lasts: Spread<Span>,
         }
         /// Slows down the disk of a node.
         SlowDisk = "slow-disk" {
-            /// The target, chosen again for each injection.
+            /// The node, chosen again for each injection.
             target: NodeRef,
             /// The mean time from the end of one injection to the start of the next.
             mean_gap: Span,
-            /// How long it lasts.
+            /// How long each injection lasts.
             lasts: Spread<Span>,
             /// The maximum duration of a disk operation.
             takes: Span,
         }
-        /// Makes a node also replay old messages: ones that it sent or received, and log entries.
+        /// Makes a node also send old messages again: ones that it sent or received, and log entries. All properties
+        /// still apply.
         Repeat = "repeat" {
-            /// The target, chosen again for each injection.
+            /// The node, chosen again for each injection.
             target: NodeRef,
             /// The mean time from the end of one injection to the start of the next.
             mean_gap: Span,
-            /// How long it lasts.
+            /// How long each injection lasts.
             lasts: Spread<Span>,
         }
-        /// Makes a node also send slightly altered copies of signed messages.
+        /// Makes a node also send slightly altered copies of signed messages. All properties still apply.
         Forge = "forge" {
-            /// The target, chosen again for each injection.
+            /// The node, chosen again for each injection.
             target: NodeRef,
             /// The mean time from the end of one injection to the start of the next.
             mean_gap: Span,
-            /// How long it lasts.
+            /// How long each injection lasts.
             lasts: Spread<Span>,
         }
-        /// Makes a node withhold some kinds of messages from some peers. Its connections break when the fault ends.
+        /// Makes a node withhold some kinds of messages from some peers. Its connections break when the fault ends. All
+        /// properties still apply.
         Omit = "omit" {
-            /// The target, chosen again for each injection.
+            /// The node, chosen again for each injection.
             target: NodeRef,
             /// The mean time from the end of one injection to the start of the next.
             mean_gap: Span,
-            /// How long it lasts.
+            /// How long each injection lasts.
             lasts: Spread<Span>,
         }
         /// Slows down the processor of a node.
         SlowCpu = "slow-cpu" {
-            /// The target, chosen again for each injection.
+            /// The node, chosen again for each injection.
             target: NodeRef,
             /// The mean time from the end of one injection to the start of the next.
             mean_gap: Span,
-            /// How long it lasts.
+            /// How long each injection lasts.
             lasts: Spread<Span>,
             /// The delay each time a task of the node wakes up.
             takes: Span,
         }
         /// Limits the bandwidth of a node, which all its connections share.
         Narrow = "narrow" {
-            /// The target, chosen again for each injection.
+            /// The node, chosen again for each injection.
             target: NodeRef,
             /// The mean time from the end of one injection to the start of the next.
             mean_gap: Span,
-            /// How long it lasts.
+            /// How long each injection lasts.
             lasts: Spread<Span>,
             /// The bandwidth in KiB per second, in each direction.
             kib: Int<1, 1_000_000>,
         }
         /// Breaks all connections of a node. Data in flight is lost.
         Reset = "reset" {
-            /// The target, chosen again for each injection.
+            /// The node, chosen again for each injection.
             target: NodeRef,
             /// The mean time from the end of one injection to the start of the next.
             mean_gap: Span,
         }
-        /// Changes the speed of a node's monotonic clock.
+        /// Makes a node's monotonic clock, which drives its timers, run faster or slower.
         Drift = "drift" {
-            /// The target, chosen again for each injection.
+            /// The node, chosen again for each injection.
             target: NodeRef,
             /// The mean time from the end of one injection to the start of the next.
             mean_gap: Span,
-            /// How long it lasts.
+            /// How long each injection lasts.
             lasts: Spread<Span>,
             /// How many milliseconds the clock advances per second; 0 stops it.
             permille: Int<0, 10_000>,
         }
-        /// Sets a node's wall clock.
+        /// Makes a node's wall clock jump forward or backward.
         Clock = "clock" {
-            /// The target, chosen again for each injection.
+            /// The node, chosen again for each injection.
             target: NodeRef,
             /// The mean time between injections.
             mean_gap: Span,
@@ -1001,15 +1033,16 @@ impl FaultDo {
 verbs! {
     /// What clients do all the time.
     WorkloadDo {
-        /// Clients publish in a share of the rounds; in the others they send cover traffic.
+        /// In each round, each of these running clients publishes a random message with some probability, and otherwise
+        /// sends cover traffic. In a simulation, repeats do not count as such rounds.
         Publish = "publish" {
-            /// Which clients.
+            /// The clients.
             node: Nodes = "'client:all'",
-            /// In how many rounds per thousand each client publishes.
+            /// The probability, in permille.
             permille: Draw<Permille>,
             /// The payload length, chosen again for each message.
             payload_bytes: Spread<Int<1, 65536>> = "{ min = 1, max = 200 }",
-            /// The deadline, chosen again for each message. If omitted, messages have none.
+            /// The time after which a message expires, chosen again for each message. If omitted, messages never do.
             deadline: Option<Spread<Span>>,
         }
     }
@@ -1021,7 +1054,7 @@ pub const UNTIL_WITHIN: &str = "'60s'";
 /// The verbs that are valid in `do`, `until`, `check`, `always`, `eventually` and `sometimes`.
 #[must_use]
 pub fn tables() -> Vec<PlaceTable> {
-    let within = row::<Span>("within", "The timeout.", Some(UNTIL_WITHIN));
+    let within = row::<Span>("within", "How long to wait for the condition.", Some(UNTIL_WITHIN));
     let after = row::<Option<StepId>>(
         "after",
         "The step at whose end the timeout starts. If omitted, the last step.",

@@ -1,6 +1,6 @@
 //! The enumerations of the scenario format: signals, deviations, reasons, causes, properties, metrics and so on.
 //!
-//! `words!` keeps the doc comment of each value, which the JSON Schema uses as its description.
+//! `words!` keeps the doc comment of each value, which `docs/reference/scenario-format.md` gives as its meaning.
 
 use zipnet_facts::Fact;
 
@@ -169,7 +169,7 @@ words! {
         Stale = "stale",
         /// It serves only the first half of each record file.
         Truncated = "truncated",
-        /// One of the six states after `empty`, which the seed draws once for the run.
+        /// It behaves like one of the six states after `empty`, which the seed draws once for the run.
         Forged = "forged",
         /// It answers that no file exists.
         Empty = "empty",
@@ -234,11 +234,11 @@ words! {
 words! {
     /// The contents of a node's state folder when it starts.
     State {
-        /// The state that the node left there.
+        /// The folder has the state that the node left there.
         Keep = "keep",
-        /// An empty folder.
+        /// The folder is empty, as on a new disk.
         Empty = "empty",
-        /// The state that the node left there, after all nodes were migrated from state format 1.
+        /// The folder has the state that the node left there, after all nodes were migrated from state format 1.
         Format1 = "format-1",
     }
 }
@@ -246,9 +246,10 @@ words! {
 words! {
     /// Whether a binary applies commands as its signature says.
     Apply {
-        /// It behaves like every other binary with this signature.
+        /// The binary applies log entries like every other binary of its version.
         Same = "same",
-        /// It behaves differently: a developer changed what commands do and forgot to change the signature.
+        /// The binary applies them differently, as if a developer had changed the rules and forgotten to raise the
+        /// version.
         Drifted = "drifted",
     }
 }
@@ -272,9 +273,10 @@ words! {
 words! {
     /// Which of its two sets of collateral Intel changes.
     Update {
-        /// The early set, which is published months before it takes effect.
+        /// Only the early collateral requires the new level. Intel publishes that collateral months before it takes
+        /// effect.
         Early = "early",
-        /// The set that is in effect, and the early set too.
+        /// The collateral in effect requires the new level too. If an early update is pending, that one takes effect.
         Standard = "standard",
     }
 }
@@ -460,21 +462,21 @@ words! {
     Cause {
         /// Fewer clients are registered than the participant floor.
         TooFewClients = "too-few-clients",
-        /// No leader is known.
+        /// No leader is known. This matches `no-quorum` and `election`.
         NoLeader = "no-leader",
-        /// A bundle has not reached the registries.
+        /// A node's round key has not reached the registries. This also matches `not-registered`.
         BundlesMissing = "bundles-missing",
-        /// The open round waits for a server.
+        /// The open round waits for a server. This matches `unsigned` and `missing-partial`.
         AwaitingServer = "awaiting-server",
-        /// A server left unannounced, and its vote still counts.
+        /// A server left unannounced, and its vote still counts. This is a note.
         VoteStillCounts = "vote-still-counts",
-        /// Clients tell the aggregator that they decline its rounds.
+        /// Clients tell the aggregator that they decline its rounds. This is a note.
         ClientsDecline = "clients-decline",
-        /// A server's approved aggregator is not the one in its settings.
+        /// A server's approved aggregator is not the one in its settings. This is a note.
         AnotherAggregator = "another-aggregator",
-        /// Other servers have an allow-list that this one lacks.
+        /// Other servers have an allow-list that this one lacks. This is a note.
         ListMissing = "list-missing",
-        /// A relay that the aggregator names is not linked with it.
+        /// A relay that the aggregator names is not linked with it. This is a note.
         RelayNotLinked = "relay-not-linked",
         /// A server has a new disk, but its vote still belongs to the old one.
         VoteOfOldDisk = "vote-of-old-disk",
@@ -516,7 +518,7 @@ words! {
         NoAggregate = "no-aggregate",
         /// A round waits for partials.
         MissingPartial = "missing-partial",
-        /// No round ends, and the node knows of no reason.
+        /// No round ends, and the node knows of no reason. This also matches `deadline-too-short`.
         NoRounds = "no-rounds",
         /// An aggregator is linked with no server.
         NoServer = "no-server",
@@ -566,9 +568,9 @@ words! {
         Diverged = "diverged",
         /// Linked nodes have missed a round deadline below 1 s.
         DeadlineTooShort = "deadline-too-short",
-        /// The note that noise has spoiled most of a server's latest rounds.
+        /// Noise has spoiled most of a server's latest rounds. This is a note.
         RoundsSpoiled = "rounds-spoiled",
-        /// The note in which an aggregator names the absent clients.
+        /// An aggregator names the clients that are absent. This is a note.
         ClientsAbsent = "clients-absent",
     }
 }
@@ -662,11 +664,11 @@ words! {
 words! {
     /// When a count starts.
     Since {
-        /// From the beginning of this step.
+        /// The count starts with this step.
         Step = "step",
-        /// From the latest start of the node.
+        /// The count starts at the node's latest start.
         Start = "start",
-        /// From the beginning of the run.
+        /// The count starts at the beginning of the run.
         Run = "run",
     }
 }
@@ -674,7 +676,7 @@ words! {
 words! {
     /// What nodes must agree on.
     Subject {
-        /// The output of each finalized round.
+        /// Nodes must agree on the output of each finalized round.
         RoundOutput = "round-output",
     }
 }
@@ -746,17 +748,20 @@ words! {
 words! {
     /// Something that a procedure can leave unfinished or inconsistent.
     Leftover {
-        /// A step has stopped a node that is still needed, and none has started it again.
+        /// A step has stopped a client, the last aggregator or a server that was not retired, and none has started it
+        /// again.
         StoppedNode = "stopped-node",
         /// A retired server is still running.
         RetiredServer = "retired-server",
         /// A node has not been restarted since its settings, binary or platform changed.
         NotRestarted = "not-restarted",
-        /// Nodes of one role have different values of a variable.
+        /// Nodes of one role have different values of a variable, other than their secret, bootstrap peers, message,
+        /// cadence or `RUST_LOG`.
         DifferingSettings = "differing-settings",
         /// Steps have upgraded only some servers or aggregators, or have given them different binaries.
         DifferingBinaries = "differing-binaries",
-        /// A step has set a duration that is far from its default, or a deadline that rounds keep missing.
+        /// A step has set a duration that is 50 times above or below its default, or a deadline that rounds keep
+        /// missing.
         UnusualDuration = "unusual-duration",
         /// Two nodes have the same identity.
         SharedIdentity = "shared-identity",
@@ -772,17 +777,17 @@ words! {
         ManifestMismatch = "manifest-mismatch",
         /// A host sets a variable that its guest's image measures, so the value is ignored.
         IgnoredSetting = "ignored-setting",
-        /// A disk has not been repaired.
+        /// A step has broken a disk, and none has repaired it.
         FaultyDisk = "faulty-disk",
-        /// A TDX platform has not been repaired.
+        /// A step has broken a TDX platform, and none has repaired it.
         FaultyPlatform = "faulty-platform",
-        /// An archive's web server has not been repaired.
+        /// A step has broken an archive's web server, and none has repaired it.
         FaultyWebServer = "faulty-web-server",
         /// For some time, no archive was running.
         ArchiveOutage = "archive-outage",
-        /// A step's partition has not been healed.
+        /// A step's partition between running nodes has not been healed.
         Partition = "partition",
-        /// Many messages were lost during the procedure, and none landed.
+        /// At least 20 messages were lost before the final checks, and none landed.
         LostMessages = "lost-messages",
     }
 }
@@ -983,89 +988,90 @@ words! {
 }
 
 words! {
-    /// The metrics that scenarios can refer to. Nodes export all but the last three.
+    /// The metrics that scenarios can refer to. Nodes export those whose names start with `mosaik_` or `zipnet_`.
     Metric {
-        /// 1 on the leader, 0 elsewhere.
+        /// It is 1 on the leader, and 0 elsewhere.
         LeaderIsLocal = "mosaik_groups_leader_is_local",
-        /// 1 for each peer with a live link.
+        /// It is 1 for each peer with a live link.
         Bonds = "mosaik_groups_bonds",
-        /// The last index known to be committed.
+        /// It is the last log index that is known to be committed.
         CommittedIndex = "mosaik_groups_committed_index",
-        /// Rounds finalized by this process.
+        /// It counts the rounds that this process has finalized.
         RoundsFinalized = "zipnet_rounds_finalized_total",
-        /// Rounds opened.
+        /// It counts the rounds that were opened.
         RoundsOpened = "zipnet_rounds_opened_total",
-        /// Rounds abandoned.
+        /// It counts the rounds that were abandoned.
         RoundsAbandoned = "zipnet_rounds_abandoned_total",
-        /// Partials given.
+        /// It counts the partials that this server has given.
         PartialsSubmitted = "zipnet_partials_submitted_total",
-        /// Registered clients.
+        /// It is the number of registered clients.
         ClientRegistrySize = "zipnet_client_registry_size",
-        /// Refusals of clients that were applied.
+        /// It counts the refusals of clients that were applied.
         ClientsRefused = "zipnet_clients_refused_total",
-        /// Registered servers.
+        /// It is the number of registered servers.
         ServerRegistrySize = "zipnet_server_registry_size",
-        /// Participants of the last finalized round.
+        /// It is the number of participants in the last finalized round.
         RoundParticipants = "zipnet_round_participants",
-        /// The participant floor in force.
+        /// It is the participant floor in force.
         MinParticipants = "zipnet_min_participants",
-        /// Servers in the roster.
+        /// It is the number of servers in the roster.
         RosterServers = "zipnet_roster_servers",
-        /// Servers in the roster that can be reached.
+        /// It is the number of servers in the roster that can be reached.
         RosterServersLive = "zipnet_roster_servers_live",
-        /// The time from opening a round to finalizing it.
+        /// It is the time from opening a round to finalizing it.
         RoundDuration = "zipnet_round_duration_seconds",
-        /// How long no round has been finalized.
+        /// It is the time for which no round has been finalized.
         RoundStalled = "zipnet_round_stalled_seconds",
-        /// By cause: 1 while rounds stall because of it.
+        /// It is 1 for each cause because of which rounds stall.
         RoundStallCause = "zipnet_round_stall_cause",
-        /// By reason: the clients that are missing from a round with too few participants.
+        /// It is the number of clients that are missing from a round with too few participants, by reason.
         RoundEnvelopesMissing = "zipnet_round_envelopes_missing",
-        /// Nodes whose attestation evidence will be refused unless an operator acts.
+        /// It is the number of nodes whose attestation evidence will be refused unless an operator acts.
         EvidenceEnding = "zipnet_evidence_ending",
-        /// Rounds with noise that load does not explain.
+        /// It counts the rounds with noise that load does not explain.
         RoundsSpoiled = "zipnet_rounds_spoiled_total",
-        /// Other rounds that were too full to deliver much.
+        /// It counts the rounds that were not spoiled, but too full to deliver much.
         RoundsSaturated = "zipnet_rounds_saturated_total",
-        /// Messages and commands refused.
+        /// It counts the messages and commands that were refused.
         Rejected = "zipnet_rejected_total",
-        /// Rounds that the aggregator has folded.
+        /// It counts the rounds that the aggregator has folded.
         AggregatesForwarded = "zipnet_aggregates_forwarded_total",
-        /// Envelopes in those rounds.
+        /// It counts the envelopes in the rounds that the aggregator has folded.
         EnvelopesFolded = "zipnet_envelopes_folded_total",
-        /// By relay: envelopes that the aggregator has received in sums.
+        /// It counts the envelopes that the aggregator has received in sums, by relay.
         RelayedEnvelopes = "zipnet_relayed_envelopes_total",
-        /// Clients that the aggregator has left out of rounds, once per round.
+        /// It counts the clients that the aggregator has left out of rounds, once per round.
         ClientsLeftOut = "zipnet_clients_left_out_total",
-        /// Envelopes that a client has made.
+        /// It counts the envelopes that a client has made.
         EnvelopesSealed = "zipnet_envelopes_sealed_total",
-        /// How many honest participants each finalized round hides. Only for thresholds of simulations.
+        /// It is the number of honest participants that a finalized round hides. Only thresholds of simulations can use
+        /// it.
         Anonymity = "anonymity",
-        /// How many messages count for `delivery_ppm`. Only for thresholds of simulations.
+        /// It is the number of messages that count for `delivery_ppm`. Only thresholds of simulations can use it.
         DeliveryMessages = "delivery_messages",
-        /// How many of a million messages land. Only for thresholds of simulations.
+        /// It says how many of a million messages land. Only thresholds of simulations can use it.
         DeliveryPpm = "delivery_ppm",
-        /// Records that a simulated reader has delivered as provisional. Like the following, it counts the whole run.
+        /// It counts the records that a simulated reader has delivered as provisional.
         ReaderProvisional = "reader_provisional",
-        /// Records that a simulated reader has confirmed after a later one.
+        /// It counts the records that a simulated reader has confirmed after a later one.
         ReaderLateConfirmations = "reader_late_confirmations",
-        /// Reports that did not fit the queue of a simulated reader.
+        /// It counts the reports that did not fit into the queue of a simulated reader.
         ReaderOverflows = "reader_overflows",
-        /// Warnings of a simulated reader that its saved position does not match the log.
+        /// It counts a simulated reader's warnings that its saved position does not match the log.
         ReaderWrongPositions = "reader_wrong_positions",
-        /// Failures of a simulated reader's disk or power while it saved a record or a position.
+        /// It counts the failures of a simulated reader's disk or power while it saved a record or a position.
         ReaderFailedWrites = "reader_failed_writes",
-        /// Starts of a simulated archive with an incomplete last entry.
+        /// It counts the starts of a simulated archive with an incomplete last entry.
         ArchiveTornStarts = "archive_torn_starts",
-        /// Starts of a simulated archive whose newest record was provisional.
+        /// It counts the starts of a simulated archive whose newest record was provisional.
         ArchiveProvisionalStarts = "archive_provisional_starts",
-        /// Files that a simulated archive has sealed.
+        /// It counts the files that a simulated archive has sealed.
         ArchiveFilesSealed = "archive_files_sealed",
-        /// Intact files that a simulated archive has deleted.
+        /// It counts the intact files that a simulated archive has deleted.
         ArchiveFilesDeleted = "archive_files_deleted",
-        /// Copies that a simulated archive has kept of damaged files.
+        /// It counts the copies that a simulated archive has kept of damaged files.
         ArchiveDamagedCopies = "archive_damaged_copies",
-        /// Requests for which the web server of a simulated archive has denied or altered a file.
+        /// It counts the requests for which the web server of a simulated archive has denied or altered a file.
         ArchiveBadAnswers = "archive_bad_answers",
     }
 }
