@@ -86,8 +86,8 @@ fn in_any_size(scenario: &Scenario, seed: u64) -> Scenario {
             nodes.extend((before + 1..=main.clients).map(client));
         }
     }
-    // After a stall, every client writes. With more clients than slots, all messages of a short run may collide.
-    let is_crowded = main.params.layout == Layout::Slots && u64::from(main.clients) > main.params.num_slots;
+    let is_crowded =
+        main.params.layout == Layout::Slots && all_may_collide(main.clients, main.params.num_slots);
     if let Some(strict) = scenario.strict.as_mut().filter(|_| is_crowded)
         && !strict.leaves.contains(&Leftover::LostMessages)
     {
@@ -101,6 +101,12 @@ fn in_any_size(scenario: &Scenario, seed: u64) -> Scenario {
         }
     }
     scenario
+}
+
+/// Whether all messages of a short run may collide after a stall, when every client writes. That is certain if several
+/// clients share a single slot, and likely with more than two clients for each slot.
+fn all_may_collide(clients: u32, slots: u64) -> bool {
+    u64::from(clients) > if slots == 1 { 1 } else { 2 * slots }
 }
 
 /// Sets the node counts, with two spare servers, and floors that they can reach.
@@ -310,4 +316,19 @@ fn int<const MIN: u64, const MAX: u64>(number: u64) -> Int<MIN, MAX> {
 
 fn one_of<T: Copy>(random: &mut Random, values: &[T]) -> T {
     values[random.index(values.len())]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_messages_may_collide_only_in_one_slot_or_with_over_two_clients_for_each() {
+        for (slots, clients_max) in [(1, 1), (3, 6), (16, 32)] {
+            assert!(
+                !all_may_collide(clients_max, slots) && all_may_collide(clients_max + 1, slots),
+                "{slots}"
+            );
+        }
+    }
 }
