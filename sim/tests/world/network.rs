@@ -421,3 +421,23 @@ fn a_backlog_leaves_in_order_at_the_new_rate() {
         });
     }
 }
+
+#[test]
+fn a_new_rate_does_not_let_a_message_overtake_the_handshake() {
+    run(1, async |simulation| {
+        let network = simulation.network();
+        // The dial succeeds after 0.8 s, and the end of the handshake arrives after 1.6 s.
+        let latency = Quantiles::constant(Duration::from_millis(800));
+        network.set_model(A, B, Model { latency, ..Model::local() });
+        let (connection, seen, _hosts) = connect(&simulation).await;
+        network.set_model(A, B, Model { bandwidth: Some(1_000), ..Model::local() });
+        connection.send(Channel::Protocol, message(1)).unwrap();
+        connection.close(7);
+        network.reset_models();
+        network.requeue();
+        sleep(500).await;
+        assert_eq!(network.counts().delivered, 0);
+        sleep(500).await;
+        assert_eq!(numbers(&seen, Channel::Protocol), [1]);
+    });
+}

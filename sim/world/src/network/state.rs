@@ -456,8 +456,7 @@ impl State {
         let id = self.number();
         let exporter = Random::new(self.chance.seed()).fork(&format!("exporter {id}")).bytes();
         let arrives = now().after(self.reliable_delay(from, to, "handshake"));
-        // What the dialler sends does not overtake the end of the handshake.
-        ends[Side::Dialler.index()].streams.iter_mut().for_each(|stream| stream.last = arrives);
+        ends[Side::Dialler.index()].await_handshake(arrives);
         ends[Side::Dialler.index()].trusts = true;
         let connection = Connection { ends, exporter, address, incarnation, blocked: false, epoch: 0 };
         self.connections.insert(id, connection);
@@ -972,6 +971,11 @@ impl State {
         let mut entries = core::mem::take(&mut self.queue).into_vec();
         entries.sort_unstable_by_key(|Reverse(entry)| entry.number);
         for Reverse(Entry { at, number, action }) in entries {
+            if let Action::Accept { connection } = action {
+                self.connections
+                    .entry(connection)
+                    .and_modify(|it| it.end_mut(Side::Dialler).await_handshake(at));
+            }
             let Some((mut transfer, delay)) = self.limited.remove(&number) else {
                 let at = self.in_order(at, &action);
                 self.schedule(at, action, effects);
@@ -1097,6 +1101,11 @@ impl End {
             streams: Default::default(),
             outstanding: 0,
         }
+    }
+
+    /// Keeps what the dialler sends from overtaking the end of the handshake, which arrives at this time.
+    fn await_handshake(&mut self, arrives: Time) {
+        self.streams.iter_mut().for_each(|stream| stream.last = stream.last.max(arrives));
     }
 }
 
