@@ -32,7 +32,7 @@ pub(crate) fn diagnose(view: &NodeView) -> Vec<Cause> {
     let mut causes = match view {
         NodeView::Server(view) => server::causes(view),
         NodeView::Aggregator(view) => Vec::from_iter(aggregator::cause(view)),
-        NodeView::Relay(view) => Vec::from_iter(relay::cause(view)),
+        NodeView::Relay(view) => relay::causes(view),
         NodeView::Client(view) => client::causes(view),
         NodeView::Reader(view) => reader::causes(view),
     };

@@ -743,7 +743,11 @@ fn the_flat_and_the_typed_form_agree_for_each_role() {
     ] {
         let typed = NodeView::from(&flat);
         assert!(format!("{typed:?}").starts_with(variant), "{typed:?}");
-        assert_eq!(diagnose(&typed)[0].name(), first_cause);
+        let causes = diagnose(&typed);
+        assert_eq!(causes[0].name(), first_cause);
+        if variant == "Relay" {
+            assert_eq!(causes[1..], [Cause::NoBroadcast], "the standby need not have taken over");
+        }
         assert_eq!(format!("{:#?}", View::from(typed)), format!("{flat:#?}"));
     }
 }

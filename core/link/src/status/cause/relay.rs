@@ -3,11 +3,13 @@
 use super::Cause;
 use crate::status::relay::RelayView;
 
-pub(super) fn cause(view: &RelayView) -> Option<Cause> {
-    let is_stalled = view.common.progress.is_stalled();
-    // A standby that has not accepted this relay does not tell it of a takeover.
-    if view.common.aggregator.is_none() || is_stalled && !view.unaccepted_by.is_empty() {
-        return Some(Cause::RelayUnused(view.unaccepted_by.clone()));
+pub(super) fn causes(view: &RelayView) -> Vec<Cause> {
+    let unused = || Cause::RelayUnused(view.unaccepted_by.clone());
+    match (view.common.aggregator, view.common.progress.is_stalled()) {
+        (None, _) => vec![unused()],
+        (Some(_), false) => Vec::new(),
+        (Some(_), true) if view.unaccepted_by.is_empty() => vec![Cause::NoBroadcast],
+        // A standby that has not accepted this relay does not tell it of a takeover, so either can be the cause.
+        (Some(_), true) => vec![unused(), Cause::NoBroadcast],
     }
-    is_stalled.then_some(Cause::NoBroadcast)
 }
