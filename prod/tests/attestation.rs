@@ -10,7 +10,6 @@ use std::fs;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::support::attacker::{Attacker, address, hear, try_say};
@@ -21,7 +20,7 @@ use crate::support::{
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
-use tokio::time::timeout;
+use tokio::sync::Semaphore;
 use zipnet_core::signatures::attestation::{BootKey, Prover, report_data};
 use zipnet_core::types::id::Role;
 use zipnet_node::frame::Frame;
@@ -425,15 +424,18 @@ impl Stranger {
     }
 }
 
-/// Repeatedly presents a genuine quote of an unreleased image until `stop` is set. Each costs the node a verification.
-async fn show_quotes(machine: Arc<Machine>, number: u8, to: Address, stop: Arc<AtomicBool>) {
+/// Repeatedly presents a genuine quote of an unreleased image. Each costs the node a verification.
+///
+/// Only the holders of a permit dial. On a slow machine, 200 handshakes at once would all time out, and no quote would arrive.
+async fn show_quotes(machine: Arc<Machine>, number: u8, to: Address, handshakes: Arc<Semaphore>) {
     let stranger = Stranger::new(&machine, number, OLD);
-    let moment = Duration::from_secs(2);
-    while !stop.load(Ordering::Relaxed) {
-        let Ok(Ok(connection)) = timeout(moment, stranger.attacker.link.dial(&to)).await else { continue };
+    loop {
+        let permit = handshakes.acquire().await.unwrap();
+        let Ok(connection) = stranger.attacker.link.dial(&to).await else { continue };
         stranger.greet(&connection);
-        let refused = async { while connection.receive().await.is_ok() {} };
-        timeout(moment, refused).await.unwrap_or_default();
+        // The node's hello shows that its end of the handshake is complete too.
+        drop((connection.receive().await, permit));
+        while connection.receive().await.is_ok() {}
     }
 }
 
@@ -483,11 +485,10 @@ fn strangers_with_quotes_cost_no_rounds() {
 
     let runtime = Runtime::new().unwrap();
     let _entered = runtime.enter();
-    let (stop, machine) =
-        (Arc::new(AtomicBool::new(false)), Machine::new(&desk.vendor, "another", Build::default()));
-    let (to, machine) = (address(server), Arc::new(machine));
+    let machine = Arc::new(Machine::new(&desk.vendor, "another", Build::default()));
+    let (to, handshakes) = (address(server), Arc::new(Semaphore::new(16)));
     let strangers = (1..=STRANGERS).map(|number| {
-        runtime.spawn(show_quotes(Arc::clone(&machine), number, to.clone(), Arc::clone(&stop)))
+        runtime.spawn(show_quotes(Arc::clone(&machine), number, to.clone(), Arc::clone(&handshakes)))
     });
     let strangers: Vec<_> = strangers.collect();
     let judged = || server.metric("zipnet_attestation_rejected_total", "measurement-unknown");
@@ -498,8 +499,7 @@ fn strangers_with_quotes_cost_no_rounds() {
         (verdicts > 100 && rounds >= 10).then_some((verdicts, rounds))
     });
     let (took, lost) = (began.elapsed(), abandoned() - abandoned_before);
-    stop.store(true, Ordering::Relaxed);
-    runtime.block_on(async { futures_util::future::join_all(strangers).await });
+    assert!(!strangers.iter().any(|stranger| stranger.is_finished()), "a stranger has failed");
     assert_eq!(lost, 0, "rounds were abandoned");
     // Slow rounds are the machine's doing if the verdicts were slow too. A round that had to queue behind the strangers
     // would take at least one verdict for each of them.
