@@ -18,7 +18,7 @@ use nix::sys::resource::{Resource, setrlimit};
 use zipnet::{Config, Digest};
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
-    COLLATERAL, DESCRIPTOR, KEY_LIFETIME, LISTEN, MANIFEST, RELAYS, SECRET, SEND_DELAY, STATE_DIR,
+    COLLATERAL, DESCRIPTOR, KEY_LIFETIME, MANIFEST, RELAYS, SECRET, SEND_DELAY, STATE_DIR,
 };
 use zipnet_node::descriptor::Descriptor;
 use zipnet_transport::addresses::instance_folder;
@@ -35,7 +35,7 @@ use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::{flags, terminal};
 
 /// The client's settings that have a flag. The environment is ignored, so that a service behaves like the command.
-const SETTINGS: [&str; 6] = [SEND_DELAY, KEY_LIFETIME, RELAYS, LISTEN, MANIFEST, COLLATERAL];
+const SETTINGS: [&str; 5] = [SEND_DELAY, KEY_LIFETIME, RELAYS, MANIFEST, COLLATERAL];
 
 pub(super) fn command() -> Command {
     let path = || clap::value_parser!(PathBuf);
@@ -91,12 +91,22 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let path = std::path::absolute(&path).path_context("failed to use", &path)?;
     check(&descriptor, source, &path, matches.get_one("fingerprint"))?;
 
+    let within: Duration = *matches.get_one("within").expect("it has a default");
+    if within.is_zero() {
+        return Err(CliError::config(["--within must be longer than 0s, or no message could be sent"]));
+    }
+
     let installs = matches.get_flag("install-service");
     let Some(folder) = MemberFolder::lock(&path)? else {
         if installs {
             bail!("zipnet join is running with {}: stop it or its service first", path.display());
         }
         let address = folder::await_page(&path).await?;
+        if folder::fingerprint(&path)? != Some(descriptor.fingerprint()) {
+            bail!(
+                "zipnet join is running with a descriptor that has another fingerprint: stop it or its service first"
+            );
+        }
         say(
             "zipnet join is running already, and keeps its descriptor and settings until it is started again.",
         );
@@ -108,6 +118,9 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let config = config(matches, &folder, secret)?;
     let membership = Membership::new(&descriptor, peer, config.payload_bytes());
     introduce(&descriptor, matches.contains_id("fingerprint"), &folder.write_request(&membership.request)?);
+
+    say("Keep this program running, also when you are not writing. Who takes part in a round is public, so \
+         leaving soon after you write can identify you.");
 
     if installs {
         let arguments = service_arguments(matches, &folder)?;
@@ -130,10 +143,8 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     setrlimit(Resource::RLIMIT_CORE, 0, 0).context("failed to turn off core dumps")?;
     let page = Page::bind(matches.get_one("port").copied().unwrap_or(0)).await?;
     folder.write_page(&page.address())?;
-    say("Keep this program running, also when you are not writing. Who takes part in a round is public, so \
-         leaving soon after you write can identify you.");
     show_page(&page.address());
-    let within: Duration = *matches.get_one("within").expect("it has a default");
+
     session::run(page, config, membership, within, asked).await.map(|()| 0)
 }
 
@@ -166,7 +177,14 @@ fn config(matches: &ArgMatches, folder: &MemberFolder, secret: String) -> Result
     let given =
         SETTINGS.into_iter().filter_map(|name| Some((name, matches.get_one::<String>(name)?.clone())));
     let variables = given.chain(own).map(|(name, value)| (name.to_owned(), value)).collect();
-    Config::from_variables(&variables).map_err(|mistakes| CliError::config(mistakes.to_string().lines()))
+    let name_flag = |text: String, variable: &Variable| {
+        let flag = format!("--{}", flags::argument(variable).get_long().unwrap_or_default());
+        text.replace(variable.name, &flag)
+    };
+    Config::from_variables(&variables).map_err(|mistakes| {
+        let settings = SETTINGS.into_iter().filter_map(Variable::named);
+        CliError::config(settings.fold(mistakes.to_string(), name_flag).lines())
+    })
 }
 
 /// The arguments of this command, with the folder's own copy of the descriptor and with absolute paths.

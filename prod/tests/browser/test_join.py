@@ -121,6 +121,8 @@ class Join(unittest.TestCase):
     def write(self, page, text):
         page.get_by_role("textbox", name="Write a message").fill(text)
         page.get_by_role("button", name="Send").click()
+        if "sent this text before" in page.locator("#refusal").inner_text():
+            page.get_by_role("button", name="Send").click()
         expect(page.get_by_role("textbox", name="Write a message")).to_have_value("")
 
     def publish(self, page, text):
@@ -192,6 +194,17 @@ class Join(unittest.TestCase):
         expect(hers.locator("#own li").first).to_contain_text("Waiting for a round")
         expect(hers.locator("#knowledge")).to_contain_text(re.compile(r"arrived (\d\d+ seconds|\d+ minutes) ago"))
         self.look(hers, "stalled")
+
+        # Bob's program stops while a message waits.
+        expect(his.get_by_role("status")).to_contain_text("Rounds have stalled")
+        self.write(his, "interrupted")
+        expect(his.locator("#own li").first).to_contain_text("Waiting for a round")
+        self.assertEqual(bob.stop(), 0)
+        expect(his.locator("#own li").first).to_contain_text("Outcome unknown")
+        his.get_by_role("textbox").fill("interrupted")
+        his.get_by_role("button", name="Send").click()
+        expect(his.locator("#refusal")).to_contain_text("You have sent this text before")
+
         self.node("server-3")
         expect(hers.get_by_role("status")).to_have_text("Taking part in rounds")
         expect(hers.locator("#own li").first).not_to_contain_text("Waiting")
@@ -298,9 +311,13 @@ class Join(unittest.TestCase):
         carol = self.member("carol")
         carol.address()
         self.assertEqual((folder / "member.request").read_text(), f"zipnet-request-1 readers.club client\n{peer}")
-        self.assertEqual(carol.stop(), 0)
 
         init("impostor")
+        other = re.search(r"fingerprint +(\S+)", zipnet("descriptor", "show", "impostor/descriptor.json"))[1]
+        arguments = ["join", "impostor/descriptor.json", "--fingerprint", f"{other[:32]} {other[32:]}"]
+        self.assertIn("stop it or its service first", zipnet(*arguments, home="carol", code=1))
+        self.assertEqual(carol.stop(), 0)
+        self.assertIn("--send-delay=x is", zipnet("join", DESCRIPTOR, "--send-delay", "x", home="carol", code=78))
         self.assertIn("another fingerprint", zipnet("join", "impostor/descriptor.json", home="carol", code=1))
         self.assertIn("do not use it", zipnet("join", DESCRIPTOR, "--fingerprint", "0" * 64, home="carol", code=1))
         (folder / "secret").write_text("damaged")

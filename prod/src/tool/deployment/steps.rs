@@ -110,8 +110,13 @@ impl Deployment {
                     } else {
                         ""
                     };
+                    let others = if *kind == Kind::Client {
+                        "A running `zipnet join` takes part by itself. For any other"
+                    } else {
+                        "For a"
+                    };
                     let text = format!(
-                        "Start {}. For a node from a request, its owner{secret} gets {DESCRIPTION}, and runs:",
+                        "Start {}. {others} node from a request, its owner{secret} gets {DESCRIPTION}, and runs:",
                         self.names(peers)
                     );
                     vec![(

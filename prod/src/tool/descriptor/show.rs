@@ -55,7 +55,7 @@ pub(in crate::tool) fn announcement(descriptor: &Descriptor) -> String {
 }
 
 /// The sequence number of each statement, in the order of the operators' keys.
-fn sequences(descriptor: &Descriptor) -> String {
+pub(in crate::tool) fn sequences(descriptor: &Descriptor) -> String {
     Vec::from_iter(descriptor.operators.sequences().values().map(u64::to_string)).join(".")
 }
 

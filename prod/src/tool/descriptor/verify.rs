@@ -41,7 +41,9 @@ pub(super) fn command() -> Command {
 
 pub(in crate::tool) fn fingerprint_flag() -> clap::Arg {
     let fingerprint = |text: &str| {
-        parse_peer(text.trim()).map(|bytes| Digest(bytes.0)).ok_or("expected all 64 hexadecimal digits")
+        parse_peer(&text.replace(char::is_whitespace, ""))
+            .map(|bytes| Digest(bytes.0))
+            .ok_or("expected all 64 hexadecimal digits")
     };
     flags::option("fingerprint", "DIGITS")
         .value_parser(fingerprint)

@@ -15,6 +15,7 @@ use zipnet_node::descriptor::Descriptor;
 
 pub(super) use self::wording::Phase;
 use crate::tool::deployment::request::member_request;
+use crate::tool::descriptor::show::sequences;
 
 /// The list drops its oldest entries beyond either of these.
 const ENTRIES_MAX: usize = 1_000;
@@ -28,6 +29,7 @@ const UNCONFIRMED_MAX: usize = 4_096;
 pub(in crate::tool) struct Membership {
     instance: String,
     fingerprint: String,
+    sequences: String,
     /// What the member sends to the operators.
     pub(super) request: String,
     /// The client writes only into rounds with at least this many participants.
@@ -41,6 +43,7 @@ impl Membership {
         Self {
             instance: instance.to_owned(),
             fingerprint: descriptor.fingerprint().to_string(),
+            sequences: sequences(descriptor),
             request: member_request(instance, member),
             floor: descriptor.min_participants,
             message_bytes_max,
@@ -157,10 +160,11 @@ impl Board {
             "title": self.phase.title(),
             "advice": self.phase.advice(),
             "knowledge": wording::knowledge(self.membership.floor, last),
-            "shows_request": self.phase == Phase::NotAdmitted || !self.has_taken_part,
+            "shows_request": self.phase == Phase::Excluded || !self.has_taken_part,
             "has_just_joined": self.has_just_joined || self.phase != Phase::TakingPart,
             "alerts": Vec::from_iter(self.contradiction.clone().into_iter().chain(unconfirmed)),
-            "details": Vec::from_iter(self.causes.iter().chain(&self.warnings).map(|text| displayed(text))),
+            "causes": Vec::from_iter(self.causes.iter().map(|text| displayed(text))),
+            "warnings": Vec::from_iter(self.warnings.iter().map(|text| displayed(text))),
             "first": first,
             "entries": Vec::from_iter(self.entries.iter().filter(|entry| entry.id >= from)),
             "own": self.own,
@@ -175,11 +179,22 @@ impl Board {
         self.membership.message_bytes_max
     }
 
-    /// Returns whether the phase has changed.
-    pub(super) fn set_status(&mut self, phase: Phase, causes: Vec<String>, has_just_joined: bool) -> bool {
+    /// Returns the new phase, if it has changed.
+    pub(super) fn set_status(
+        &mut self,
+        phase: Phase,
+        causes: Vec<String>,
+        has_just_joined: bool,
+    ) -> Option<Phase> {
         (self.causes, self.has_just_joined) = (causes, has_just_joined);
         self.has_taken_part |= phase == Phase::TakingPart;
-        std::mem::replace(&mut self.phase, phase) != phase
+        let phase = match phase {
+            Phase::NotAdmitted if self.has_taken_part => Phase::Excluded,
+            // A client that was just admitted has seen no round for a long time, although rounds go on.
+            Phase::Stalled if !self.has_taken_part => Phase::Registering,
+            phase => phase,
+        };
+        (std::mem::replace(&mut self.phase, phase) != phase).then_some(phase)
     }
 
     /// Returns whether the warning differs from the recent ones.

@@ -60,7 +60,10 @@ impl MemberFolder {
         let path = self.path().join(SECRET);
         let remedy = || {
             let request = self.path().join(REQUEST);
-            format!("restore it, or delete it and {} to ask for admission as a new member", request.display())
+            format!(
+                "restore it. To ask for admission as a new member instead, remove it if it exists, and also {}",
+                request.display()
+            )
         };
         if path.symlink_metadata().is_err() && !self.path().join(REQUEST).exists() {
             self.write(SECRET, &fresh_secret())?;

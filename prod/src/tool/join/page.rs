@@ -135,8 +135,9 @@ async fn send(State(served): State<Served>, body: Body) -> Result<StatusCode, (S
     let bytes = to_bytes(body, bytes_max)
         .await
         .map_err(|_| (StatusCode::PAYLOAD_TOO_LARGE, "The message is too long."))?;
-    let text =
-        String::from_utf8(bytes.into()).ok().filter(|text| !text.trim_matches(['\0', ' ', '\n']).is_empty());
+    let text = String::from_utf8(bytes.into())
+        .ok()
+        .filter(|text| text.contains(|c: char| !c.is_whitespace() && c != '\0'));
     let text = text.ok_or((StatusCode::BAD_REQUEST, "The message is empty, or is not text."))?;
     let unavailable = |reason| (StatusCode::SERVICE_UNAVAILABLE, reason);
     if served.board.lock().phase() == Phase::Connecting {

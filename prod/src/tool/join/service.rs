@@ -24,12 +24,14 @@ pub(super) async fn install(
     std::fs::create_dir_all(&folder)
         .and_then(|()| files::replace(&path, text.as_bytes()))
         .path_context("failed to write", &path)?;
-    for order in [&["daemon-reload"][..], &["enable", "--now", &name]] {
-        let started = systemctl(order).await.path_context("failed to start", &path);
-        started.advice(
-            "without a systemd user session, leave out --install-service and keep the command running",
-        )?;
+    if let Err(error) = systemctl(&["daemon-reload"]).await {
+        // The first error is the one to report.
+        drop(std::fs::remove_file(&path));
+        let advice =
+            "without a systemd user session, leave out --install-service and keep the command running";
+        return Err(error.context("failed to install the service").advice(advice));
     }
+    systemctl(&["enable", "--now", &name]).await.path_context("failed to start", &path)?;
     Ok(name)
 }
 

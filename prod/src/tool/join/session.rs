@@ -48,8 +48,9 @@ async fn take_part(
     stop: impl Future<Output = ()>,
 ) -> Result<(), CliError> {
     let mut stop = pin!(stop);
+    terminal::to_stderr(Phase::Connecting.title());
     let publisher = tokio::select! {
-        publisher = retried(config, board, Publisher::connect) => publisher?,
+        publisher = retried(config, Publisher::connect) => publisher?,
         () = &mut stop => return Ok(()),
     };
     let mut deliveries = FuturesUnordered::new();
@@ -63,7 +64,8 @@ async fn take_part(
                 let is_new = status.notes().iter().any(|note| note.name() == "just-joined");
                 let phase = Phase::of(status.is_ready(), &Vec::from_iter(causes.iter().map(Warning::name)));
                 let causes = causes.iter().map(ToString::to_string).collect();
-                if board.lock().set_status(phase, causes, is_new) {
+                let changed = board.lock().set_status(phase, causes, is_new);
+                if let Some(phase) = changed {
                     terminal::to_stderr(phase.title());
                 }
             }
@@ -100,7 +102,7 @@ const fn refusal(error: SendError) -> &'static str {
 }
 
 async fn read(config: &Config, board: &SharedBoard) -> Result<(), CliError> {
-    let mut reader = retried(config, board, Reader::connect).await?;
+    let mut reader = retried(config, Reader::connect).await?;
     while let Some(item) = reader.next_with_decoding().await {
         match item {
             Ok((broadcast, decoding)) => board.lock().receive(wall_clock(), &broadcast, decoding),
@@ -114,29 +116,21 @@ async fn read(config: &Config, board: &SharedBoard) -> Result<(), CliError> {
 /// Connects for as long as it takes, because the instance or this machine may be offline.
 async fn retried<T>(
     config: &Config,
-    board: &SharedBoard,
     connect: impl AsyncFn(Config) -> Result<T, ConnectError>,
 ) -> Result<T, ConnectError> {
     loop {
         match connect(config.clone()).await {
-            Err(error @ (ConnectError::ConnectTimeout { .. } | ConnectError::Refused { .. })) => {
-                warn(board, error.to_string());
-            }
+            // The library has warned of the reason.
+            Err(ConnectError::ConnectTimeout { .. } | ConnectError::Refused { .. }) => {}
             connected => return connected,
         }
     }
 }
 
 fn report(board: &SharedBoard, warning: &Warning) {
-    // The page says these in its own words.
-    if !["stalled", "resumed", "just-joined", "short-lived", "new-log"].contains(&warning.name()) {
-        warn(board, warning.to_string());
-    }
-}
-
-fn warn(board: &SharedBoard, text: String) {
-    let line = format!("warning: {text}");
-    if board.lock().warn(text) {
-        terminal::to_stderr(&line);
+    let is_on_page =
+        ["stalled", "resumed", "just-joined", "short-lived", "new-log"].contains(&warning.name());
+    if !is_on_page && board.lock().warn(warning.to_string()) {
+        terminal::to_stderr(&format!("warning: {warning}"));
     }
 }

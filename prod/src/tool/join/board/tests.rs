@@ -91,6 +91,16 @@ fn a_client_with_any_stall_cause_is_not_said_to_take_part() {
     assert_eq!(Phase::of(false, &["connect-timeout", "barred", "maybe-unlisted"]), Phase::NotAdmitted);
 }
 
+#[test]
+fn a_refusal_after_taking_part_is_an_exclusion() {
+    let mut board = board();
+    let phases = [Phase::NotAdmitted, Phase::Stalled, Phase::TakingPart, Phase::Stalled, Phase::NotAdmitted];
+    assert_eq!(
+        phases.map(|phase| board.set_status(phase, Vec::new(), false).unwrap()),
+        [Phase::NotAdmitted, Phase::Registering, Phase::TakingPart, Phase::Stalled, Phase::Excluded]
+    );
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(16))]
 
@@ -127,8 +137,8 @@ fn long_messages_are_bounded_by_their_bytes() {
 }
 
 fn board() -> Board {
-    let (instance, fingerprint, request) = Default::default();
-    Board::new(Membership { instance, fingerprint, request, floor: 3, message_bytes_max: 240 })
+    let (instance, fingerprint, sequences, request) = Default::default();
+    Board::new(Membership { instance, fingerprint, sequences, request, floor: 3, message_bytes_max: 240 })
 }
 
 fn broadcast(round: u64, payloads: &[&[u8]]) -> Broadcast {

@@ -11,6 +11,8 @@ pub(in crate::tool::join) enum Phase {
     Connecting,
     Disconnected,
     NotAdmitted,
+    /// The client has taken part, and is refused now.
+    Excluded,
     Registering,
     Stalled,
     /// The offered rounds do not meet the client's conditions, which is how the absence of a pinned server shows.
@@ -48,6 +50,7 @@ impl Phase {
             Self::Connecting => "Connecting",
             Self::Disconnected => "Not connected",
             Self::NotAdmitted => "Waiting to be admitted",
+            Self::Excluded => "No longer admitted",
             Self::Registering => "Waiting to take part",
             Self::Stalled => "Rounds have stalled",
             Self::Declining => "Rounds have stalled for you",
@@ -64,6 +67,9 @@ impl Phase {
             }
             Self::NotAdmitted => {
                 "You can read already. Once the operators admit you, the program takes part by itself."
+            }
+            Self::Excluded => {
+                "An operator has removed or refused you. You can still read. Ask the operators why."
             }
             Self::Registering => {
                 "No round has included you yet. This lasts while the operators have not admitted you, or while a \
@@ -83,7 +89,7 @@ impl Phase {
     }
 }
 
-pub(super) const WAITING: &str = "Waiting for a round. It goes out after a random delay.";
+pub(super) const WAITING: &str = "Waiting for a round. While you take part, it goes out after a random delay. It expires if no round takes it.";
 pub(super) const NEW_LOG: &str = "The instance has started a new log, so its rounds count from 1 again.";
 pub(super) const BEHIND: &str =
     "Some rounds are missing here, because they arrived faster than they were read.";

@@ -3,10 +3,12 @@
 /**
  * @typedef {{ id: number, arrived: number, kind: string, round?: number, text: string }} Entry
  * @typedef {{ id: number, text: string, outcome: string | null, state: string }} Own
- * @typedef {{ instance: string, fingerprint: string, request: string, message_bytes_max: number }} Membership
+ * @typedef {{ instance: string, fingerprint: string, sequences: string, request: string,
+ *   message_bytes_max: number }} Membership
  * @typedef {{
  *   membership: Membership, phase: string, title: string, advice: string, knowledge: string, shows_request: boolean,
- *   has_just_joined: boolean, alerts: string[], details: string[], first: number, entries: Entry[], own: Own[],
+ *   has_just_joined: boolean, alerts: string[], causes: string[], warnings: string[], first: number, entries: Entry[],
+ *   own: Own[],
  * }} State
  */
 
@@ -16,7 +18,13 @@ const STOPPED =
   "The zipnet program does not answer. If it has stopped, you are not taking part in rounds. Run zipnet join again, " +
   "and open the new address that it prints.";
 const OUTDATED = "This address is incomplete or out of date. Run zipnet join again, and open the address that it prints.";
-const UNANSWERED = "The program did not answer. Look under “Your messages” before you send this again.";
+const UNANSWERED = "The program did not answer. If it still runs, it may have taken the message, and will list it below.";
+const INTERRUPTED =
+  "Outcome unknown, because the program does not answer. The message may have been read. Sending it again can narrow " +
+  "down who wrote it.";
+const REPEATED =
+  "You have sent this text before, and others may have read it. Sending it again narrows down who wrote it. Press Send " +
+  "once more to send it anyway.";
 
 /** @type {(id: string) => HTMLElement} */
 const byId = (id) => document.getElementById(id);
@@ -26,10 +34,18 @@ const times = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyl
 let bytesMax = 0;
 let newest = 0;
 let isSending = false;
+/** @type {Own[]} */
+let own = [];
 
 byId("form").addEventListener("submit", send);
-byId("clear").addEventListener("click", () => ask("DELETE", "own").catch(() => showFailure(STOPPED)));
-box.addEventListener("input", showLength);
+byId("clear").addEventListener("click", () => {
+  ask("DELETE", "own").catch(() => showFailure(STOPPED));
+  box.focus();
+});
+box.addEventListener("input", () => {
+  setText(byId("refusal"), "");
+  showLength();
+});
 // A new address for the same port differs only in its fragment, which would not load the page again.
 addEventListener("hashchange", () => location.reload());
 poll();
@@ -56,6 +72,12 @@ function ask(method, path, body) {
 async function send(event) {
   event.preventDefault();
   if (isSending) return;
+  const revealed = own.filter(({ outcome }) => outcome === "collided" || outcome === "unknown");
+  const isRepeat = revealed.some(({ text }) => text.trim() === box.value.trim());
+  if (isRepeat && byId("refusal").textContent !== REPEATED) {
+    setText(byId("refusal"), REPEATED);
+    return;
+  }
   isSending = box.readOnly = true;
   setText(byId("refusal"), "");
   try {
@@ -72,21 +94,22 @@ async function send(event) {
 
 /** @type {(state: State) => void} */
 function show(state) {
-  const { instance, fingerprint, request } = state.membership;
+  const { instance, fingerprint, sequences, request } = state.membership;
+  own = state.own;
   bytesMax = state.membership.message_bytes_max;
-  for (const [id, text] of Object.entries({ instance, fingerprint, request, knowledge: state.knowledge })) {
+  for (const [id, text] of Object.entries({ instance, fingerprint, sequences, request, knowledge: state.knowledge })) {
     setText(byId(id), text);
   }
   showPhase(state.phase, state.title);
   showTexts("alerts", "p", "notice", [...state.alerts, state.advice].filter(Boolean));
-  showTexts("details", "li", "", [`Fingerprint: ${fingerprint}`, ...state.details]);
+  const warnings = state.warnings.map((text) => `Earlier warning: ${text}`);
+  showTexts("details", "li", "", [`Fingerprint: ${fingerprint}`, ...state.causes, ...warnings]);
   byId("main").hidden = byId("footer").hidden = false;
   byId("admission").hidden = !state.shows_request;
   byId("just-joined").hidden = !state.has_just_joined;
-  byId("own-section").hidden = state.own.length === 0;
   byId("trimmed").hidden = state.first === 0;
   update(byId("entries"), state.entries, entryItem, (id) => id >= state.first);
-  update(byId("own"), state.own, ownItem, (id) => state.own.some((own) => own.id === id));
+  showOwn();
   newest = state.entries.at(-1)?.id ?? newest;
   showLength();
 }
@@ -99,10 +122,19 @@ function showFailure(text) {
   showPhase("stopped", "No connection to the program");
   setText(byId("knowledge"), "");
   showTexts("alerts", "p", "notice", [text]);
+  own = own.map((message) => (message.outcome ? message : { ...message, outcome: "unknown", state: INTERRUPTED }));
+  showOwn();
+}
+
+/** @returns {void} */
+function showOwn() {
+  byId("own-section").hidden = own.length === 0;
+  update(byId("own"), own, ownItem, (id) => own.some((message) => message.id === id));
 }
 
 /** @type {(phase: string, title: string) => void} */
 function showPhase(phase, title) {
+  if (byId("phase").dataset.phase === "connecting" && phase !== "connecting") setText(byId("refusal"), "");
   byId("phase").dataset.phase = phase;
   setText(byId("phase"), title);
 }
