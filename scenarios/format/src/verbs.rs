@@ -179,7 +179,8 @@ verbs! {
         Stop = "stop" {
             /// The nodes.
             node: Nodes,
-            /// TERM allows a graceful shutdown, KILL does not. Neither loses a write, but KILL cuts the power of a TDX guest.
+            /// TERM allows a graceful shutdown, and KILL does not. Neither loses a write, except on a TDX guest, where
+            /// KILL cuts the power.
             signal: Signal = "'TERM'",
             /// How long the stop may take. Exceeding it is a violation. Time in which a fault freezes the node or slows
             /// its clock does not count, nor does the first second of a guest's process, in which it waits for its
@@ -259,8 +260,8 @@ verbs! {
             /// The reason for which the command must be refused. If omitted, it must be accepted.
             refused: Option<Reason>,
         }
-        /// Makes servers vote for another aggregator, as `zipnet approve` does. It replaces the current one once a
-        /// majority has approved it.
+        /// Makes servers vote for another aggregator, as `zipnet approve` does. That aggregator replaces the current
+        /// one once a majority of the servers has approved it.
         Approve = "approve" {
             /// The servers.
             node: Nodes,
@@ -285,11 +286,12 @@ verbs! {
             operator: NodeRef,
             /// The operator's servers from now on. If omitted, the operator resigns.
             servers: Option<Nodes>,
-            /// Nodes that instead get a second statement with the same number, which keeps the operator's servers. The
-            /// action then hands the statements to all running nodes, and returns at once.
+            /// Makes the operator sign two conflicting statements with the same number. These nodes get one that leaves
+            /// the operator's servers unchanged, and all other running nodes get the one with `servers`. The action
+            /// then returns at once.
             except: Option<Nodes>,
-            /// The aggregators whose addresses this and the operator's later statements give. If omitted, those of its
-            /// last statement.
+            /// The aggregators whose addresses appear in this statement and in the operator's later ones. If omitted,
+            /// they are the same as in its last statement.
             aggregators: Option<Nodes>,
         }
         /// Gives nodes a new descriptor, which they read at their next start. It has the statements that were published
@@ -297,7 +299,8 @@ verbs! {
         SetDescriptor = "set-descriptor" {
             /// The nodes, up or down.
             node: Nodes,
-            /// How many operators must not have resigned. An omitted floor is that of the original descriptor.
+            /// The fewest operators that must remain, not counting those that have resigned. Each of the three floors
+            /// that you omit has its value from the original descriptor.
             min_operators: Option<MinOperators>,
             /// The fewest servers that a round may have, or 0 for no such floor.
             min_servers: Option<MinServers>,
@@ -346,7 +349,8 @@ verbs! {
         AllowServers = "allow-servers" {
             /// The servers whose lists are replaced, up or down.
             node: Nodes,
-            /// The whole new list. Each server is also listed with its next fresh identity, except with `exact_lists`.
+            /// The whole new list. Unless `exact_lists` is set, it also admits the identity that each of these servers
+            /// would get at its next start with `identity = "fresh"`.
             servers: Nodes,
         }
         /// Gives each of these clients a message to publish.
@@ -434,8 +438,8 @@ verbs! {
             /// The manifest's number. If omitted, one more than that of the last manifest.
             number: Option<Int<1, 1000>>,
         }
-        /// Breaks or repairs the TDX platform of nodes. A guest notices at its next start, except that the quote
-        /// service fails and recovers at once.
+        /// Breaks or repairs the TDX platform of nodes. A change takes effect at the guest's next start. Only a failure
+        /// or recovery of the quote service takes effect at once.
         Platform = "platform" {
             /// The nodes, up or down.
             node: Nodes,
@@ -533,7 +537,7 @@ verbs! {
             node: Nodes,
             /// The cause.
             cause: Cause,
-            /// One node that the cause must name.
+            /// A node that the status must name as involved in this cause.
             names: Option<NodeRef>,
         }
         /// A peer has refused each of these nodes for this reason.
@@ -644,7 +648,7 @@ verbs! {
             node: Nodes,
             /// The cause.
             cause: Cause,
-            /// One node that the cause must name.
+            /// A node that the status must name as involved in this cause.
             names: Option<NodeRef>,
         }
         /// Each of these nodes is ready, or is not, according to its `/readyz`.
@@ -663,7 +667,7 @@ verbs! {
             node: Nodes,
             /// The planned change.
             step: Plan,
-            /// The node that the change affects, or any node for an addition. For "stop", it may be the aggregator.
+            /// The server that the change affects. For "stop", it may also be the aggregator. For "add", name any node.
             server: NodeRef,
             /// The expected prediction.
             rounds: Foretold,
@@ -715,7 +719,7 @@ verbs! {
             /// The number of clients.
             clients: Option<Int<0, 10000>>,
         }
-        /// The latest round whose header all its servers have signed has these servers.
+        /// The roster matches these arguments in the latest round whose header was signed by all its servers.
         Roster = "roster" {
             /// The number of servers in the round.
             count: Option<Int<1, 64>>,
@@ -868,7 +872,8 @@ verbs! {
             down: Spread<Span>,
             /// What happens to unsynced writes.
             disk: DiskFate = "'torn'",
-            /// The write or sync of the node's disk at which the power fails, counted from the start of the run.
+            /// If set, the power fails only when the node's disk reaches the write or sync with this number, counted
+            /// from the start of the run. If the disk is already past it, the power fails without waiting.
             at_operation: Option<Int<1, 1_000_000_000>>,
         }
         /// Drops all traffic between a node and all others.
@@ -924,8 +929,8 @@ verbs! {
             /// The maximum duration of a disk operation.
             takes: Span,
         }
-        /// Makes a node also send old messages again: ones that it sent or received, and log entries. All properties
-        /// still apply.
+        /// Makes a node replay old messages besides sending its normal ones. It replays messages that it has sent or
+        /// received, and log entries. All properties must still hold.
         Repeat = "repeat" {
             /// The node, chosen again for each injection.
             target: NodeRef,
@@ -934,7 +939,8 @@ verbs! {
             /// How long each injection lasts.
             lasts: Spread<Span>,
         }
-        /// Makes a node also send slightly altered copies of signed messages. All properties still apply.
+        /// Makes a node also send slightly altered copies of messages that other nodes have signed. The copies lack
+        /// valid signatures, so all properties must still hold.
         Forge = "forge" {
             /// The node, chosen again for each injection.
             target: NodeRef,
@@ -943,8 +949,8 @@ verbs! {
             /// How long each injection lasts.
             lasts: Spread<Span>,
         }
-        /// Makes a node withhold some kinds of messages from some peers. Its connections break when the fault ends. All
-        /// properties still apply.
+        /// Makes a node drop some kinds of messages to and from some of its peers. Its connections break when the fault
+        /// ends. All properties must still hold.
         Omit = "omit" {
             /// The node, chosen again for each injection.
             target: NodeRef,

@@ -130,8 +130,8 @@ words! {
     Foretold {
         /// Rounds continue.
         GoOn = "go-on",
-        /// Rounds are opened, and each client decides by its own floor and pins. A client with neither does not take
-        /// part.
+        /// The servers still open rounds, but each client decides by its own floor and pinned servers whether to take
+        /// part. A client that has neither does not take part.
         ClientsDecide = "clients-decide",
         /// Rounds pause, because a floor requires more servers or there is no aggregator.
         Pause = "pause",
@@ -169,7 +169,8 @@ words! {
         Stale = "stale",
         /// It serves only the first half of each record file.
         Truncated = "truncated",
-        /// It behaves like one of the six states after `empty`, which the seed draws once for the run.
+        /// It behaves like one of `altered`, `unsigned`, `missigned`, `gapped`, `corrupt` and `fileless`. The seed
+        /// picks one for the whole run.
         Forged = "forged",
         /// It answers that no file exists.
         Empty = "empty",
@@ -193,13 +194,16 @@ words! {
     Corruption {
         /// In an archive, a bit flips in the length of a recent record that has others after it.
         Length = "length",
-        /// In an archive, such a record can no longer be decoded.
+        /// In an archive, a recent record that has others after it is damaged so that it cannot be decoded. Its length
+        /// stays intact.
         Record = "record",
-        /// A bit flips in the digest of a resuming reader's position.
+        /// A bit flips in the record digest that a resuming reader has saved as part of its position.
         PositionDigest = "position-digest",
-        /// The round of the position is set back by twelve, and its digest stays.
+        /// The round number in a resuming reader's saved position is lowered by twelve. The digest stays, so the two no
+        /// longer match.
         PositionRound = "position-round",
-        /// The position of twelve records ago is restored, as from a backup.
+        /// A resuming reader's saved position is replaced by the valid one of twelve records earlier, as if from a
+        /// backup.
         OlderPosition = "older-position",
     }
 }
@@ -215,8 +219,8 @@ words! {
         Failing = "failing",
         /// All reads and writes fail.
         Dead = "dead",
-        /// The disk acknowledges syncs without performing them. A power failure rolls its databases back to this
-        /// moment.
+        /// The disk acknowledges syncs without performing them. A later power failure rolls its databases back to the
+        /// moment at which this condition was set.
         Forgetful = "forgetful",
     }
 }
@@ -238,7 +242,9 @@ words! {
         Keep = "keep",
         /// The folder is empty, as on a new disk.
         Empty = "empty",
-        /// The folder has the state that the node left there, after all nodes were migrated from state format 1.
+        /// The first such start replaces every node's folder by what a migration from state format 1 would leave: the
+        /// address book and, on a server, what the next log inherits. All nodes must be down then. Later starts with
+        /// this value act like `keep`.
         Format1 = "format-1",
     }
 }
@@ -273,10 +279,11 @@ words! {
 words! {
     /// Which of its two sets of collateral Intel changes.
     Update {
-        /// Only the early collateral requires the new level. Intel publishes that collateral months before it takes
-        /// effect.
+        /// Intel announces the new patch level: only the early collateral, which Intel publishes months ahead, requires
+        /// it. The collateral in effect still accepts the old level.
         Early = "early",
-        /// The collateral in effect requires the new level too. If an early update is pending, that one takes effect.
+        /// Intel puts a new patch level into effect, so both sets of collateral require it. If an `early` update is
+        /// pending, its level takes effect, and the level is not raised again.
         Standard = "standard",
     }
 }
@@ -288,9 +295,11 @@ words! {
         Honest = "honest",
         /// An aggregator folds only one client's envelope, and lists only that client.
         SingleParticipant = "single-participant",
-        /// An aggregator folds only one client's envelope, but lists other clients too in order to reach the floor.
+        /// An aggregator folds only one client's envelope, but lists every client as a participant in order to reach
+        /// the floor. A relay lists all clients that are assigned to it.
         ForgeParticipants = "forge-participants",
-        /// A follower proposes its partial of the previous round instead of the current one.
+        /// A follower proposes its partial of the previous round again, unchanged, instead of the current one. It names
+        /// the old round, so the committee must reject it.
         StalePartial = "stale-partial",
         /// From its next start, a server registers the round key of the first other honest server.
         CopyServerKey = "copy-server-key",
@@ -301,24 +310,28 @@ words! {
         LeadUninvited = "lead-uninvited",
         /// A leader opens every second round with a different header for each follower.
         ForkLog = "fork-log",
-        /// A leader isolates a follower that has given its partial, sends it a snapshot in which the round has no
-        /// aggregate yet, and has the round abandoned there.
+        /// A leader isolates a follower that has given its partial, and sends it a snapshot in which the round has no
+        /// aggregate yet. It then abandons the round in that follower's log, to make the follower sign that it gave no
+        /// partial.
         TakeBackAggregate = "take-back-aggregate",
         /// A leader isolates a follower that has given its partial, and sends it a snapshot in which the round's
-        /// aggregate has one participant fewer.
+        /// aggregate has one participant fewer. If the follower gave a second partial, the difference between the two
+        /// would reveal its pad for that client.
         TakeBackParticipant = "take-back-participant",
-        /// A leader isolates a follower that has signed a record, sends it a snapshot in which the round has no
-        /// partials yet, and finalizes the round there with a different record.
+        /// A leader isolates a follower that has signed a record, and sends it a snapshot in which the round has no
+        /// partials yet. It then finalizes the round in that follower's log with a different record, to make the
+        /// follower sign both.
         TakeBackRecord = "take-back-record",
-        /// A follower signs a conflicting record for each record that it signs, and an aggregator passes it on to
-        /// clients.
+        /// For each record that a follower signs, it also signs a conflicting one. An aggregator that has this
+        /// deviation too passes the second signature on to clients.
         SignTwoRecords = "sign-two-records",
         /// In every hello, the node claims a log with records that do not exist.
         ClaimLog = "claim-log",
         /// The node refuses every peer for an arbitrary reason, before or after its own hello, and says goodbye.
         RefuseEverybody = "refuse-everybody",
-        /// A server sends every aggregator that it finds a round far in the future and its record. A client waits for a
-        /// real round to start from.
+        /// The node poses as a server that has continued the log without the committee. It sends aggregators the header
+        /// and the record of a round far ahead, which only it has signed. A client with this deviation first waits for
+        /// a real round to base them on.
         Usurp = "usurp",
         /// The node sends messages before its hello, then endlessly announces nonexistent peers and requests
         /// everything.
@@ -326,47 +339,61 @@ words! {
         /// A server answers the committee with altered, truncated, replayed or invented messages, and so never gets a
         /// vote.
         Babble = "babble",
-        /// The node presents the evidence that another process with its identity presented on another connection.
+        /// Instead of its own attestation evidence, the node presents the evidence that another process with the same
+        /// identity has presented on another connection.
         ReplayEvidence = "replay-evidence",
         /// The node presents each peer with that peer's own attestation evidence.
         ReflectEvidence = "reflect-evidence",
-        /// An aggregator drops every envelope of the first client that sends one.
+        /// An aggregator picks the first client that sends it an envelope, and drops all envelopes of that client. A
+        /// relay falsely reports that the clients that are missing from its sum have declined the round.
         ExcludeClient = "exclude-client",
-        /// An aggregator also sends clients headers that list the aggregator itself as the roster.
+        /// Before each real header, an aggregator sends the client a copy that names the aggregator as the round's only
+        /// server, and that it has signed itself.
         InventCommittee = "invent-committee",
-        /// A server takes part in consensus, but sends no other messages.
+        /// A server stays connected and takes part in consensus, but sends no messages of the round protocol, such as
+        /// its signatures and partials.
         SayNothing = "say-nothing",
-        /// The node also signs copies of its messages with one field changed, and unsolicited commands.
+        /// Besides its real messages, the node sends copies with one field changed, and commands that nobody asked for.
+        /// It signs them validly, so checking the signature is not enough to reject them.
         SignAnything = "sign-anything",
-        /// An aggregator forges rounds for each client, using the keys of the servers that have the same deviation.
+        /// An aggregator sends each client rounds that never took place. It signs them with the keys of the servers
+        /// that also have this deviation.
         StageRounds = "stage-rounds",
         /// A server stays honest, but its host gives its identity key to the Byzantine nodes.
         LeakIdentityKey = "leak-identity-key",
-        /// An aggregator uses leaked identity keys to tell clients that broadcast rounds were disclaimed, or left them out.
+        /// An aggregator lies to clients about rounds that were broadcast, so that they send their messages again. It
+        /// claims that the servers gave no partials, or that the client was not a participant. It signs these claims
+        /// with the keys from `leak-identity-key`.
         ForgeOutcomes = "forge-outcomes",
-        /// An aggregator uses leaked identity keys to add a provisional record of a round far ahead.
+        /// After each real record, an aggregator sends a forged record of a round far ahead. It signs that record with
+        /// the keys from `leak-identity-key`.
         ForgeFutureRecords = "forge-future-records",
-        /// An aggregator uses leaked identity keys to add provisional records of the rounds that come next.
+        /// After each real record, an aggregator sends three forged records that continue the chain into the next
+        /// rounds. It signs them with the keys from `leak-identity-key`.
         ForgeNextRecords = "forge-next-records",
-        /// A server or an aggregator passes on no operator's statement.
+        /// A server or an aggregator does not forward the statements of operators to its peers.
         WithholdStatements = "withhold-statements",
-        /// An aggregator folds repeats without one of their participants, and a server accepts such aggregates.
+        /// An aggregator drops one participant's envelope in some repeats, and folds the rest. A server with this
+        /// deviation accepts such an aggregate, although it lacks a participant of the first round.
         DropFromRepeats = "drop-from-repeats",
-        /// An aggregator withholds the headers of some repeats from one client each.
+        /// In about half of the repeats, an aggregator picks one client and does not send it the header.
         WithholdRepeats = "withhold-repeats",
-        /// An aggregator withholds some records from one client each.
+        /// In about half of the rounds, an aggregator picks one client and does not send it the record.
         WithholdRecords = "withhold-records",
-        /// A leader proposes repeats that are not due, and an aggregator shows clients repeats without the honest servers.
+        /// A leader proposes repeats with the wrong range, first round or roster, and repeats of a series that has
+        /// ended. An aggregator sends some clients a repeat's header from which it has removed the honest servers.
         AlterRepeats = "alter-repeats",
-        /// A client takes part in first rounds only.
+        /// A client takes part in the first round of each series, and ignores the headers of its repeats.
         MissRepeats = "miss-repeats",
-        /// A client sends random bytes as its vector.
+        /// A client sends random bytes as its vector, in a validly signed envelope. A relay replaces its sum by random
+        /// bytes.
         WriteNoise = "write-noise",
         /// A client writes more messages into each coded round than fit.
         Overfill = "overfill",
         /// The node precedes each signed message with copies in which one signature is invalid.
         ForgeSignatures = "forge-signatures",
-        /// A server's hellos have the proof of the committee secret from another link, the peer's own, or a wrong one.
+        /// In its hellos, a server sends an invalid proof that it knows the committee secret: a proof from another
+        /// link, the peer's own proof, or a wrong one.
         ForgeGroupProof = "forge-group-proof",
         /// A client, or an aggregator with leaked identity keys, announces a round key that no boot key has signed.
         ForgeBootSignature = "forge-boot-signature",
@@ -422,7 +449,7 @@ words! {
         Parameters = "parameters",
         /// A server leaves the client out of the round.
         RefusedClient = "refused-client",
-        /// A server on the roster has not attested to the client.
+        /// A client refuses a round, because it has no accepted attestation evidence for a server on the roster.
         UnfitServer = "unfit-server",
         /// The header names a different previous record or state than the verifying node has.
         WrongPrevious = "wrong-previous",
@@ -430,9 +457,9 @@ words! {
         RosterTooSmall = "roster-too-small",
         /// The aggregate has fewer participants than the floor.
         TooFewParticipants = "too-few-participants",
-        /// Without this server no majority would be left.
+        /// A retirement is refused, because no majority of the voters would be left without that server.
         NoMajority = "no-majority",
-        /// The server that was declared dead still answers.
+        /// A server cannot be declared dead, because it still answers.
         StillAlive = "still-alive",
         /// The peer's attestation evidence is rejected. The following values name specific reasons.
         Attestation = "attestation",
@@ -468,13 +495,14 @@ words! {
         BundlesMissing = "bundles-missing",
         /// The open round waits for a server. This matches `unsigned` and `missing-partial`.
         AwaitingServer = "awaiting-server",
-        /// A server left unannounced, and its vote still counts. This is a note.
+        /// A voter is not connected and has not retired, so its vote still counts. This is a note.
         VoteStillCounts = "vote-still-counts",
         /// Clients tell the aggregator that they decline its rounds. This is a note.
         ClientsDecline = "clients-decline",
-        /// A server's approved aggregator is not the one in its settings. This is a note.
+        /// `zipnet approve` has selected an aggregator that the server's `ZIPNET_AGGREGATOR` does not list. This is a
+        /// note.
         AnotherAggregator = "another-aggregator",
-        /// Other servers have an allow-list that this one lacks. This is a note.
+        /// Peers of this server, aggregator or relay have an allow-list, and it has none. This is a note.
         ListMissing = "list-missing",
         /// A relay that the aggregator names is not linked with it. This is a note.
         RelayNotLinked = "relay-not-linked",
@@ -482,7 +510,7 @@ words! {
         VoteOfOldDisk = "vote-of-old-disk",
         /// The participant floor is below two.
         NoAnonymity = "no-anonymity",
-        /// A client found no committee of its instance before its timeout.
+        /// No node has responded to a client before its timeout, or no round has included it.
         ConnectTimeout = "connect-timeout",
         /// A server has no log.
         NotInCommittee = "not-in-committee",
@@ -500,13 +528,13 @@ words! {
         Retired = "retired",
         /// A server's own bundle is not in the registry.
         NotRegistered = "not-registered",
-        /// The first round waits for votes.
+        /// The first round of a log waits until `ZIPNET_FIRST_VOTERS` servers have a vote.
         FirstVoters = "first-voters",
-        /// The log has no aggregator.
+        /// The servers have never approved an aggregator in this log.
         NoAggregator = "no-aggregator",
         /// The log's aggregator is not linked with this server.
         AggregatorAway = "aggregator-away",
-        /// More clients have failed to attest to a server than it may exclude.
+        /// A server cannot exclude all unattested and refused clients, because there are more than it may exclude.
         UnfitClients = "unfit-clients",
         /// Fewer servers take part than `ZIPNET_MIN_SERVERS` asks for.
         TooFewServers = "too-few-servers",
@@ -514,7 +542,7 @@ words! {
         Unsigned = "unsigned",
         /// A round waits for clients that are away or take no part.
         TooFewEnvelopes = "too-few-envelopes",
-        /// A round waits for its aggregator.
+        /// The aggregator responds, but has sent no aggregate for the open round.
         NoAggregate = "no-aggregate",
         /// A round waits for partials.
         MissingPartial = "missing-partial",
@@ -528,13 +556,13 @@ words! {
         NotApproved = "not-approved",
         /// An aggregate was sent, and servers have not put it into the log.
         AggregateNotApplied = "aggregate-not-applied",
-        /// The servers open no round that an aggregator could fold.
+        /// An aggregator receives no round headers from the servers.
         NoHeader = "no-header",
         /// A client has not heard of an aggregator.
         NoAggregatorKnown = "no-aggregator-known",
         /// A client is not linked with the aggregator.
         AggregatorUnreachable = "aggregator-unreachable",
-        /// Servers refuse a client.
+        /// A server's operator refuses the client.
         Barred = "barred",
         /// A client is excluded, possibly by an allow-list.
         MaybeUnlisted = "maybe-unlisted",
@@ -554,23 +582,26 @@ words! {
         MajorityLost = "majority-lost",
         /// The log's aggregator is not the one that a server's operator configured.
         AggregatorNotNamed = "aggregator-not-named",
-        /// A client's participant floor is above that of the rounds.
+        /// A client's participant floor is above that of the servers, so it sends only cover traffic and its messages
+        /// wait.
         CoverOnly = "cover-only",
         /// A client requires countersignatures, and does not get them.
         NotCountersigned = "not-countersigned",
-        /// A relay has no aggregator to work for.
+        /// A relay is not used, because the aggregator is unreachable, does not list it, or requires clients to attest
+        /// while the relay does not.
         RelayUnused = "relay-unused",
         /// A client can use none of its relays, and is not linked with the aggregator.
         NoUsableRelay = "no-usable-relay",
-        /// An aggregator rejects headers, because too few of its trusted servers support them.
+        /// An aggregator rejects headers, because too few of the servers that it trusts take part in the rounds.
         UntrustedRoster = "untrusted-roster",
         /// A server's state differs from the leader's.
         Diverged = "diverged",
-        /// Linked nodes have missed a round deadline below 1 s.
+        /// `ZIPNET_ROUND_DEADLINE` is below 1 s, and connected nodes have missed it.
         DeadlineTooShort = "deadline-too-short",
         /// Noise has spoiled most of a server's latest rounds. This is a note.
         RoundsSpoiled = "rounds-spoiled",
-        /// An aggregator names the clients that are absent. This is a note.
+        /// An aggregator finds that listed clients are not registered, or that registered ones sent no envelope for the
+        /// last round. This is a note.
         ClientsAbsent = "clients-absent",
     }
 }
@@ -1006,7 +1037,7 @@ words! {
         PartialsSubmitted = "zipnet_partials_submitted_total",
         /// It is the number of registered clients.
         ClientRegistrySize = "zipnet_client_registry_size",
-        /// It counts the refusals of clients that were applied.
+        /// It counts the times that a server's refusal of a client has taken effect.
         ClientsRefused = "zipnet_clients_refused_total",
         /// It is the number of registered servers.
         ServerRegistrySize = "zipnet_server_registry_size",
@@ -1022,15 +1053,15 @@ words! {
         RoundDuration = "zipnet_round_duration_seconds",
         /// It is the time for which no round has been finalized.
         RoundStalled = "zipnet_round_stalled_seconds",
-        /// It is 1 for each cause because of which rounds stall.
+        /// It is 1 for each stall cause that the node currently reports.
         RoundStallCause = "zipnet_round_stall_cause",
         /// It is the number of clients that are missing from a round with too few participants, by reason.
         RoundEnvelopesMissing = "zipnet_round_envelopes_missing",
-        /// It is the number of nodes whose attestation evidence will be refused unless an operator acts.
+        /// It is the number of nodes whose attestation will fail within two weeks, or under upcoming collateral.
         EvidenceEnding = "zipnet_evidence_ending",
         /// It counts the rounds with noise that load does not explain.
         RoundsSpoiled = "zipnet_rounds_spoiled_total",
-        /// It counts the rounds that were not spoiled, but too full to deliver much.
+        /// It counts the finalized rounds that were too full to deliver much, except those that count as spoiled.
         RoundsSaturated = "zipnet_rounds_saturated_total",
         /// It counts the messages and commands that were refused.
         Rejected = "zipnet_rejected_total",
