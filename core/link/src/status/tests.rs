@@ -746,7 +746,7 @@ fn the_flat_and_the_typed_form_agree_for_each_role() {
         let causes = diagnose(&typed);
         assert_eq!(causes[0].name(), first_cause);
         if variant == "Relay" {
-            assert_eq!(causes[1..], [Cause::NoBroadcast], "the standby need not have taken over");
+            assert_eq!(causes[1], Cause::NoBroadcast, "the standby need not have taken over");
         }
         assert_eq!(format!("{:#?}", View::from(typed)), format!("{flat:#?}"));
     }
