@@ -172,7 +172,8 @@ verbs! {
             /// Extra environment variables. The nodes keep them for later starts.
             env: Env,
             /// The peers that they dial first. With "default", a node dials its ZIPNET_BOOTSTRAP, or else the first
-            /// server of its instance.
+            /// server of its instance; a hardened client uses its descriptor instead. With "none", it has no
+            /// ZIPNET_BOOTSTRAP.
             bootstrap: Bootstrap = "'default'",
         }
         /// Stops nodes with a signal and waits until they exit.
@@ -187,8 +188,10 @@ verbs! {
             /// quote.
             within: Span = "'5s'",
         }
-        /// Cuts the power of nodes: the process dies, and writes that were not synced may be lost. For an archive or a
-        /// resuming reader, the action waits up to 12s for one of its next four writes, and cuts the power there.
+        /// Cuts the power of nodes, which stay down until a step starts them. Writes that were not synced may be lost.
+        /// In about half of the cases, the action waits up to 5s for one of the next 24 disk operations, and cuts the
+        /// power there. If all the nodes are archives or resuming readers, it always waits, up to 12s, for one of the
+        /// next four.
         Crash = "crash" {
             /// The nodes.
             node: Nodes,
@@ -206,8 +209,8 @@ verbs! {
             /// How long the stop may take.
             within: Span = "'5s'",
         }
-        /// Starts nodes with different variables for this start only, and then stops them. They may refuse to run, and
-        /// exit with 65, 77 or 78.
+        /// Starts nodes with different variables for this start only, stops them after a while, and leaves them down.
+        /// It is not a failure if they refuse to run and exit with 65, 77 or 78.
         TryStart = "try-start" {
             /// The nodes.
             node: Nodes,
@@ -225,7 +228,8 @@ verbs! {
             /// How long to wait.
             r#for: Draw<Span>,
         }
-        /// Suspends processes for a while, as SIGSTOP does, and then resumes them.
+        /// Suspends processes for a while, as SIGSTOP does, and then resumes them. The action returns when they have
+        /// resumed.
         Pause = "pause" {
             /// The nodes.
             node: Nodes,
@@ -239,7 +243,8 @@ verbs! {
             /// The variables. An empty string unsets one.
             env: Env,
         }
-        /// Deletes the state folders and secrets of nodes that are down.
+        /// Deletes the state folders of nodes that are down. A node keeps its identity, because ZIPNET_SECRET is not
+        /// part of that folder.
         Wipe = "wipe" {
             /// The nodes.
             node: Nodes,
@@ -250,8 +255,9 @@ verbs! {
             /// The nodes.
             node: Nodes,
         }
-        /// Removes a server from the committee permanently, as `zipnet retire` does. It returns when the command is in
-        /// the log or is refused. The server keeps its vote until it stops.
+        /// Removes a server from the committee permanently, as `zipnet retire` does. It returns when the retirement is
+        /// in the log, or is refused as `refused` expects. After any other refusal, it retries for 60s. A server that
+        /// announces its own retirement keeps its vote until it stops.
         Retire = "retire" {
             /// The server that leaves the committee permanently.
             node: NodeRef,
@@ -267,7 +273,8 @@ verbs! {
             node: Nodes,
             /// The aggregator, up or down.
             aggregator: NodeRef,
-            /// Whether the servers must refuse, because their TDX image measures ZIPNET_AGGREGATOR.
+            /// Whether the servers must refuse, because their TDX image measures ZIPNET_AGGREGATOR. If omitted, they
+            /// must accept.
             refused: Option<bool>,
         }
         /// Makes servers exclude clients from rounds, or withdraws that refusal, as `zipnet refuse` does.
@@ -310,7 +317,8 @@ verbs! {
         /// Makes every operator publish a statement that names the last record of each earlier log, so that readers
         /// know where those logs end. The action needs the hardened configuration.
         EndLogs = "end-logs" {
-            /// The archive or resuming reader from which the operators take these records.
+            /// The archive or resuming reader from which the operators take these records. Every log that it knows,
+            /// except the newest, counts as an earlier one.
             from: NodeRef,
         }
         /// Changes how the web servers of archives answer. A web server also runs while its archive's process is down.
@@ -332,12 +340,14 @@ verbs! {
         DelaySignatures = "delay-signatures" {
             /// The server. The signatures of a leader are not delayed.
             node: NodeRef,
-            /// How long after this action the server sends the signatures.
+            /// For how long after this action the signatures are held back. They arrive when the server next repeats
+            /// them, which it does every second.
             r#for: Draw<Span>,
             /// How many records are affected.
             records: Draw<Int<1, 1000>> = "1",
         }
-        /// Replaces the list of clients that nodes admit. The action needs the hardened configuration.
+        /// Replaces the list of clients that nodes admit, without a restart. The action needs the hardened
+        /// configuration.
         AllowClients = "allow-clients" {
             /// The servers and aggregators, up or down.
             node: Nodes,
@@ -353,13 +363,14 @@ verbs! {
             /// would get at its next start with `identity = "fresh"`.
             servers: Nodes,
         }
-        /// Gives each of these clients a message to publish.
+        /// Gives each of these clients a message to publish, and does not wait for its outcome.
         Publish = "publish" {
             /// The clients.
             node: Nodes,
             /// The text of the message.
             payload: String,
-            /// The time after which the message expires. If omitted, it never does.
+            /// How long after this action the message expires. Its outcome is then "dropped" if it is still queued, and
+            /// "unknown" if it is in a round that has no result yet. If omitted, it never expires.
             deadline: Option<Draw<Span>>,
         }
         /// Asks the leader to hand over to another voter, and does not wait for the election.
@@ -378,8 +389,9 @@ verbs! {
         }
         /// Ends every partition that a step has created.
         Heal = "heal" {}
-        /// Installs another binary on nodes, which they run from their next start. Without arguments, it is a patch
-        /// release. Omitted versions and parameters are those of the instance's original build.
+        /// Installs another binary on nodes, which they run from their next start. With no argument but `node`, it is a
+        /// patch release. Omitted versions and parameters are those of the instance's original build or, if `image`
+        /// names a known image, those of that image.
         Upgrade = "upgrade" {
             /// The nodes, up or down.
             node: Nodes,
@@ -412,7 +424,8 @@ verbs! {
             state: Disk,
         }
         /// Tells only one server that another server is dead, as `zipnet retire --dead` on that one server does. Unlike
-        /// `retire`, it asks no other server, and does not wait for the retirement.
+        /// `retire`, it asks no other server, and does not wait for the retirement. The step fails if that server
+        /// refuses the declaration.
         Suspect = "suspect" {
             /// The server that is declared dead.
             node: NodeRef,
@@ -435,7 +448,8 @@ verbs! {
             images: Vec<Image>,
             /// The nodes that verify their peers against it from then on, up or down.
             node: Nodes = "'server:all'",
-            /// The manifest's number. If omitted, one more than that of the last manifest.
+            /// The manifest's number. If omitted, one more than the highest so far. With a number that was used before,
+            /// the nodes are offered that earlier manifest, and `images` is ignored.
             number: Option<Int<1, 1000>>,
         }
         /// Breaks or repairs the TDX platform of nodes. A change takes effect at the guest's next start. Only a failure
@@ -452,7 +466,8 @@ verbs! {
             /// Whether Intel only announces the new level, or puts it into effect.
             update: Update = "'standard'",
         }
-        /// Simulates Intel revoking the keys of the machines that host these nodes.
+        /// Simulates Intel revoking the keys of the machines that host these nodes. A node learns of it from the next
+        /// `fetch-collateral`.
         Revoke = "revoke" {
             /// The nodes.
             node: Nodes,
@@ -468,7 +483,8 @@ verbs! {
             /// The number of days.
             count: Draw<Int<1, 1000>>,
         }
-        /// Makes nodes Byzantine: from now on, they depart from the protocol in one named way.
+        /// Makes nodes Byzantine: from now on, they depart from the protocol in one named way. This replaces any
+        /// deviation that they had before.
         Lie = "lie" {
             /// The nodes.
             node: Nodes,
@@ -519,19 +535,20 @@ verbs! {
             /// The number of clients.
             clients: Option<Int<0, 10000>>,
         }
-        /// Each of these nodes has exited on its own, with this exit code. Another code is a violation.
+        /// The latest process of each of these nodes has exited with this code, on its own or after TERM. Another code
+        /// is a violation. A process that was killed or lost its power has no exit code.
         Exited = "exited" {
             /// The nodes.
             node: Nodes,
             /// The exit code.
             code: Int<0, 255>,
         }
-        /// No server has finalized a round for this long.
+        /// No server of any instance has finalized a round for this long. Time before the wait began does not count.
         Stalled = "stalled" {
             /// The length of the stall.
             r#for: Span,
         }
-        /// The status of each of these nodes reports a stall cause or a note.
+        /// The status of each of these nodes reports this stall cause or note.
         Status = "status" {
             /// The nodes.
             node: Nodes,
@@ -540,7 +557,9 @@ verbs! {
             /// A node that the status must name as involved in this cause.
             names: Option<NodeRef>,
         }
-        /// A peer has refused each of these nodes for this reason.
+        /// A peer has refused each of these nodes, or one of its messages, for this reason. It also counts if the node
+        /// itself has declined a round's header for this reason, or if a follower has declined one while the node was
+        /// its leader.
         Refused = "refused" {
             /// The nodes.
             node: Nodes,
@@ -554,7 +573,8 @@ verbs! {
             /// The expected outcome.
             equals: Outcome,
         }
-        /// A metric, summed over all its labels, has a value on each of these nodes.
+        /// On each of these nodes, a metric has the value that `equals` or `at_least` asks for; one of the two is
+        /// required. The metric is summed over all its labels, and a time is rounded down to whole seconds.
         Metric = "metric" {
             /// The nodes.
             node: Nodes,
@@ -565,11 +585,12 @@ verbs! {
             /// The lowest accepted value.
             at_least: Option<Int<0, 1000000000>>,
         }
-        /// Each of these readers has delivered one of the two newest records as confirmed.
+        /// Each of these readers is running, and the last record that it has delivered as confirmed is one of the two
+        /// newest of a running server.
         CaughtUp = "caught-up" {
             /// The readers or archives.
             node: Nodes,
-            /// How many gaps each has reported in the whole run. If omitted, any number.
+            /// The exact number of gaps that each must have reported in the whole run. If omitted, any number.
             gaps: Option<Int<0, 1000>>,
         }
         /// Each of these nodes is ready, or is not, according to its `/readyz`.
@@ -585,16 +606,18 @@ verbs! {
 verbs! {
     /// What must be true at the end of a step.
     Check {
-        /// The process of each of these nodes has exited with this code.
+        /// The latest process of each of these nodes has exited with this code. A process that was killed or lost its
+        /// power has no exit code.
         ExitCode = "exit-code" {
-            /// The nodes. If omitted, the nodes of the step's `do`.
+            /// The nodes. If omitted, those that the step's `do` has started, stopped or crashed.
             node: Option<Nodes>,
             /// The exit code.
             equals: Int<0, 255>,
         }
-        /// Each of these nodes has logged `departing`, and a peer has received its goodbye.
+        /// Each of these nodes has logged `departing` since its latest start, and a peer has learned of its departure
+        /// during this step. The check waits up to 2s for the latter.
         AnnouncedDeparture = "announced-departure" {
-            /// The nodes. If omitted, the nodes of the step's `do`.
+            /// The nodes. If omitted, those that the step's `do` has started, stopped or crashed.
             node: Option<Nodes>,
         }
         /// Exactly this many running servers report that they are the leader.
@@ -612,7 +635,7 @@ verbs! {
             /// Servers that are not among them.
             excludes: Option<Nodes>,
         }
-        /// No round has been finalized since the beginning of the step.
+        /// No round has been finalized in any instance since the beginning of the step.
         NoRoundFinalized = "no-round-finalized" {}
         /// Each of these nodes has logged an event at least a number of times.
         LogEvent = "log-event" {
@@ -642,7 +665,7 @@ verbs! {
             /// The log events.
             events: Vec<LogEvent>,
         }
-        /// The status of each of these nodes reports a stall cause or a note.
+        /// The status of each of these nodes reports this stall cause or note.
         Status = "status" {
             /// The nodes.
             node: Nodes,
@@ -657,7 +680,8 @@ verbs! {
             node: Nodes,
             /// Whether they must be ready.
             ready: bool,
-            /// A cause that the readiness report must include, whether or not the node is ready.
+            /// A stall cause or note that the status of each node must also report. A node with a stall cause is never
+            /// ready, whereas a note does not affect readiness.
             cause: Option<Cause>,
         }
         /// `zipnet plan` on each of these servers predicts that a change would have this effect on rounds. Check it
@@ -697,7 +721,7 @@ verbs! {
             node: Nodes,
             /// The servers whose signatures the verification requires.
             pins: Nodes,
-            /// How many logs each archive must hold.
+            /// The exact number of logs that each archive must hold.
             logs: Int<1, 1000>,
         }
         /// These servers all report the same group id and the same log id.
@@ -705,7 +729,8 @@ verbs! {
             /// The servers.
             node: Nodes = "'server:all'",
         }
-        /// Since the beginning of the step, a peer has refused each of these nodes for this reason.
+        /// Since the beginning of the step, each of these nodes was refused for this reason, in the sense of the
+        /// condition `refused`.
         Refused = "refused" {
             /// The nodes.
             node: Nodes,
@@ -728,7 +753,8 @@ verbs! {
             /// Servers that must not be in the round.
             excludes: Option<Nodes>,
         }
-        /// A metric, summed over all its labels, has a value on each of these nodes.
+        /// On each of these nodes, a metric has the value that `equals` or `at_least` asks for; one of the two is
+        /// required. The metric is summed over all its labels, and a time is rounded down to whole seconds.
         Metric = "metric" {
             /// The nodes.
             node: Nodes,
@@ -739,18 +765,20 @@ verbs! {
             /// The lowest accepted value.
             at_least: Option<Int<0, 1000000000>>,
         }
-        /// Nothing is left of the state folders and the secrets of these nodes.
+        /// No file is left in the state folders of these nodes.
         Wiped = "wiped" {
             /// The nodes.
             node: Nodes,
         }
-        /// Nothing that is or was on the disks of these nodes lets anyone compute a pad of a past round, and so unmask
-        /// its envelopes.
+        /// None of these nodes has ever had one of its private round keys, or the randomness behind it, on its disk.
+        /// With such a key, a thief could compute the node's pads of past rounds. The check fails for a node that has
+        /// announced no round key.
         OpensNoPastRound = "opens-no-past-round" {
             /// The nodes.
             node: Nodes,
         }
-        /// The number of the first round opened in this step is one more than that of the previous round.
+        /// The number of the first round opened in this step is one more than that of the last round opened before the
+        /// step in the same log. The check fails if either round does not exist.
         RoundNumbersContinue = "round-numbers-continue" {}
         /// Since the beginning of a step, the time without a finalized round has never exceeded `gap`.
         RoundsWentOn = "rounds-went-on" {
@@ -772,15 +800,17 @@ verbs! {
         }
         /// Every server of a finalized round has signed its header and given its partial.
         CompleteRoster = "complete-roster" {}
-        /// A broadcast contains only what participants submitted, and loses messages only to collisions.
+        /// While all nodes are honest, a broadcast contains only what participants submitted, and loses messages only
+        /// to collisions.
         Validity = "validity" {}
         /// No pad is used twice, either in two envelopes or in two partials.
         KeystreamOnce = "keystream-once" {}
         /// No honest server gives its partial in a round with fewer participants than its floor.
         ParticipantFloor = "participant-floor" {}
-        /// A round that was finalized stays finalized.
+        /// The log entries and votes that a server has acknowledged survive its restart, and a server that loses its
+        /// disk gets a new store id.
         Durability = "durability" {}
-        /// Round numbers never repeat or go back.
+        /// Within a log, round numbers never repeat or go back.
         RoundNumbers = "round-numbers" {}
         /// Each Raft term has at most one leader, and each index of the log has one command.
         OneLeader = "one-leader" {}
@@ -800,11 +830,15 @@ verbs! {
         Manners = "manners" {}
         /// A node that requires attestation connects to, and runs rounds with, admitted images only.
         AdmittedImages = "admitted-images" {}
-        /// A node blames a stall on another node only if that node had a fault.
+        /// A node blames a stall on another node only if that node has started or had a fault less than a minute ago,
+        /// or has taken part in no round since its last fault.
         Blame = "blame" {}
-        /// A healthy node that has taken part in rounds takes part again.
+        /// A connected client misses no round unless a fault affects it, and a node that has taken part in rounds does
+        /// so again once its faults are over.
         Participation = "participation" {}
-        /// Without faults, rounds are finalized and the leader does not change.
+        /// After 45 seconds without a fault, no round is abandoned, the leader does not change, and messages are lost
+        /// only to collisions and deadlines. Runs with Byzantine nodes and rounds with too few clients are among the
+        /// exceptions.
         Calm = "calm" {}
         /// A client sends an envelope only in a round whose servers have all signed the header, and only if it has
         /// reason to trust them.
@@ -838,20 +872,21 @@ verbs! {
 verbs! {
     /// What must happen in at least one seed of a sweep.
     Sometimes {
-        /// A round is abandoned.
+        /// A round of any instance is abandoned.
         RoundAbandoned = "round-abandoned" {}
-        /// No round is finalized for this long.
+        /// No round of any instance is finalized for this long.
         RoundStalled = "round-stalled" {
             /// The length of the stall.
             r#for: Span = "'10s'",
         }
-        /// Another server becomes the leader.
+        /// Another server becomes the leader of any instance. The first election does not count.
         LeaderChanged = "leader-changed" {}
-        /// A crash loses or tears writes that were not synced.
+        /// A crash loses or tears writes that were not synced. With `during`, a crash before that step also counts.
         WritesLost = "writes-lost" {}
-        /// A node notices that its disk is damaged, and exits with code 65.
+        /// A node notices what the action `damage` did to its disk, and exits with code 65. With `during`, an exit
+        /// before that step also counts.
         DamageNoticed = "damage-noticed" {}
-        /// This fault is injected.
+        /// This fault is injected. With `during`, an injection before that step also counts.
         FaultFired = "fault-fired" {
             /// The id of the fault.
             fault: FaultId,
@@ -866,54 +901,61 @@ verbs! {
         Crash = "crash" {
             /// The node, chosen again for each injection.
             target: NodeRef,
-            /// The mean time from the end of one injection to the start of the next.
+            /// The mean time until the next injection. It counts from the end of the last one or, if that has left
+            /// fewer than `at_once` nodes affected, from its start.
             mean_gap: Span,
             /// How long the node stays down.
             down: Spread<Span>,
             /// What happens to unsynced writes.
             disk: DiskFate = "'torn'",
             /// If set, the power fails only when the node's disk reaches the write or sync with this number, counted
-            /// from the start of the run. If the disk is already past it, the power fails without waiting.
+            /// from the start of the run. If the disk has already reached it when the injection is due, nothing
+            /// happens.
             at_operation: Option<Int<1, 1_000_000_000>>,
         }
         /// Drops all traffic between a node and all others.
         Partition = "partition" {
             /// The node, chosen again for each injection.
             target: NodeRef,
-            /// The mean time from the end of one injection to the start of the next.
+            /// The mean time until the next injection. It counts from the end of the last one or, if that has left
+            /// fewer than `at_once` nodes affected, from its start.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
             /// Whether only what the node sends is lost.
             one_way: bool = "false",
         }
-        /// Delays everything that a node sends and receives.
+        /// Gives everything that a node sends and receives another latency.
         Slow = "slow" {
             /// The node, chosen again for each injection.
             target: NodeRef,
-            /// The mean time from the end of one injection to the start of the next.
+            /// The mean time until the next injection. It counts from the end of the last one or, if that has left
+            /// fewer than `at_once` nodes affected, from its start.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
-            /// The delay of each message.
+            /// The distribution of each message's delay, which replaces that of the network.
             latency: Latency,
         }
-        /// Drops a share of what a node sends and receives.
+        /// Drops a share of what a node sends and receives. A dropped datagram is lost, whereas any other message is
+        /// transmitted again and arrives late.
         Lossy = "lossy" {
             /// The node, chosen again for each injection.
             target: NodeRef,
-            /// The mean time from the end of one injection to the start of the next.
+            /// The mean time until the next injection. It counts from the end of the last one or, if that has left
+            /// fewer than `at_once` nodes affected, from its start.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
-            /// The loss rate.
+            /// The probability that a transmission is lost, which is added to that of the network.
             loss: Share,
         }
         /// Freezes a node: no timer fires and no message is handled until it wakes.
         Pause = "pause" {
             /// The node, chosen again for each injection.
             target: NodeRef,
-            /// The mean time from the end of one injection to the start of the next.
+            /// The mean time until the next injection. It counts from the end of the last one or, if that has left
+            /// fewer than `at_once` nodes affected, from its start.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
@@ -922,7 +964,8 @@ verbs! {
         SlowDisk = "slow-disk" {
             /// The node, chosen again for each injection.
             target: NodeRef,
-            /// The mean time from the end of one injection to the start of the next.
+            /// The mean time until the next injection. It counts from the end of the last one or, if that has left
+            /// fewer than `at_once` nodes affected, from its start.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
@@ -934,27 +977,30 @@ verbs! {
         Repeat = "repeat" {
             /// The node, chosen again for each injection.
             target: NodeRef,
-            /// The mean time from the end of one injection to the start of the next.
+            /// The mean time until the next injection. It counts from the end of the last one or, if that has left
+            /// fewer than `at_once` nodes affected, from its start.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
         }
-        /// Makes a node also send slightly altered copies of messages that other nodes have signed. The copies lack
-        /// valid signatures, so all properties must still hold.
+        /// Makes a node also send slightly altered copies of messages that other nodes have signed. A forged disclaimer
+        /// replaces the real one. The copies lack valid signatures, so all properties must still hold.
         Forge = "forge" {
             /// The node, chosen again for each injection.
             target: NodeRef,
-            /// The mean time from the end of one injection to the start of the next.
+            /// The mean time until the next injection. It counts from the end of the last one or, if that has left
+            /// fewer than `at_once` nodes affected, from its start.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
         }
-        /// Makes a node drop some kinds of messages to and from some of its peers. Its connections break when the fault
-        /// ends. All properties must still hold.
+        /// Makes a node drop some kinds of round protocol messages to and from some of its peers. Consensus traffic is
+        /// not affected. Its connections break when the fault ends. All properties must still hold.
         Omit = "omit" {
             /// The node, chosen again for each injection.
             target: NodeRef,
-            /// The mean time from the end of one injection to the start of the next.
+            /// The mean time until the next injection. It counts from the end of the last one or, if that has left
+            /// fewer than `at_once` nodes affected, from its start.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
@@ -963,18 +1009,20 @@ verbs! {
         SlowCpu = "slow-cpu" {
             /// The node, chosen again for each injection.
             target: NodeRef,
-            /// The mean time from the end of one injection to the start of the next.
+            /// The mean time until the next injection. It counts from the end of the last one or, if that has left
+            /// fewer than `at_once` nodes affected, from its start.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
-            /// The delay each time a task of the node wakes up.
+            /// How long a task of the node takes each time that it wakes up. The node's other tasks wait meanwhile.
             takes: Span,
         }
         /// Limits the bandwidth of a node, which all its connections share.
         Narrow = "narrow" {
             /// The node, chosen again for each injection.
             target: NodeRef,
-            /// The mean time from the end of one injection to the start of the next.
+            /// The mean time until the next injection. It counts from the end of the last one or, if that has left
+            /// fewer than `at_once` nodes affected, from its start.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
@@ -985,27 +1033,31 @@ verbs! {
         Reset = "reset" {
             /// The node, chosen again for each injection.
             target: NodeRef,
-            /// The mean time from the end of one injection to the start of the next.
+            /// The mean time until the next injection. It counts from the end of the last one or, if that has left
+            /// fewer than `at_once` nodes affected, from its start.
             mean_gap: Span,
         }
         /// Makes a node's monotonic clock, which drives its timers, run faster or slower.
         Drift = "drift" {
             /// The node, chosen again for each injection.
             target: NodeRef,
-            /// The mean time from the end of one injection to the start of the next.
+            /// The mean time until the next injection. It counts from the end of the last one or, if that has left
+            /// fewer than `at_once` nodes affected, from its start.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
             /// How many milliseconds the clock advances per second; 0 stops it.
             permille: Int<0, 10_000>,
         }
-        /// Makes a node's wall clock jump forward or backward.
+        /// Makes a node's wall clock jump forward or backward. The jump is not undone, and does not affect the node's
+        /// timers.
         Clock = "clock" {
             /// The node, chosen again for each injection.
             target: NodeRef,
-            /// The mean time between injections.
+            /// The mean time until the next injection. It counts from the end of the last one or, if that has left
+            /// fewer than `at_once` nodes affected, from its start.
             mean_gap: Span,
-            /// The size of the jump.
+            /// The size of the jump, which is rounded down to whole seconds.
             jump: Spread<Span>,
             /// Whether the clock jumps backward.
             back: bool = "false",
@@ -1039,14 +1091,15 @@ impl FaultDo {
 verbs! {
     /// What clients do all the time.
     WorkloadDo {
-        /// In each round, each of these running clients publishes a random message with some probability, and otherwise
-        /// sends cover traffic. In a simulation, repeats do not count as such rounds.
+        /// Whenever a round opens, each of these running clients is given a random message with some probability. A
+        /// client that has no message sends cover traffic. In a simulation, repeats do not count as such rounds.
         Publish = "publish" {
             /// The clients.
             node: Nodes = "'client:all'",
             /// The probability, in permille.
             permille: Draw<Permille>,
-            /// The payload length, chosen again for each message.
+            /// The payload length, chosen again for each message. A length above the layout's maximum is reduced to
+            /// that maximum.
             payload_bytes: Spread<Int<1, 65536>> = "{ min = 1, max = 200 }",
             /// The time after which a message expires, chosen again for each message. If omitted, messages never do.
             deadline: Option<Spread<Span>>,

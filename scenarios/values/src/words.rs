@@ -106,7 +106,8 @@ words! {
     Signal {
         /// The node announces its departure and shuts down gracefully.
         Term = "TERM",
-        /// The process dies at once. What it wrote to its files is kept.
+        /// The process dies at once. What it wrote to its files is kept, except on a simulated TDX guest, where this
+        /// signal cuts the power.
         Kill = "KILL",
     }
 }
@@ -128,14 +129,16 @@ words! {
 words! {
     /// The predicted effect of a planned change on rounds.
     Foretold {
-        /// Rounds continue.
+        /// Rounds continue. A client that pins a removed server, or whose floor requires more servers, still stays out.
         GoOn = "go-on",
         /// The servers still open rounds, but each client decides by its own floor and pinned servers whether to take
         /// part. A client that has neither does not take part.
         ClientsDecide = "clients-decide",
-        /// Rounds pause, because a floor requires more servers or there is no aggregator.
+        /// Rounds pause, because fewer servers would remain than a floor requires, or because the aggregator is
+        /// stopped.
         Pause = "pause",
-        /// Rounds stop, because no majority is left.
+        /// Rounds stop, because no majority of the voters is left. A server that is not in a committee yet also gives
+        /// this answer.
         Stop = "stop",
         /// The change is refused.
         Refused = "refused",
@@ -147,7 +150,7 @@ words! {
     DiskFate {
         /// Each one is kept, lost or torn in the middle, as the seed decides.
         Torn = "torn",
-        /// Writes are kept up to a point that the seed decides, and later ones are lost.
+        /// In each file, the writes are kept up to a point that the seed decides, and later ones are lost.
         Prefix = "prefix",
         /// All of them are lost.
         LoseAll = "lose-all",
@@ -167,14 +170,14 @@ words! {
         Throttled = "throttled",
         /// It keeps serving the files as they were when this state was set.
         Stale = "stale",
-        /// It serves only the first half of each record file.
+        /// It serves only the first half of the records in each record file.
         Truncated = "truncated",
         /// It behaves like one of `altered`, `unsigned`, `missigned`, `gapped`, `corrupt` and `fileless`. The seed
         /// picks one for the whole run.
         Forged = "forged",
         /// It answers that no file exists.
         Empty = "empty",
-        /// It alters the contents of every fifth record.
+        /// It changes the log index in every fifth record, so that the signatures no longer match that record.
         Altered = "altered",
         /// It removes a signature from every fifth record.
         Unsigned = "unsigned",
@@ -219,8 +222,8 @@ words! {
         Failing = "failing",
         /// All reads and writes fail.
         Dead = "dead",
-        /// The disk acknowledges syncs without performing them. A later power failure rolls its databases back to the
-        /// moment at which this condition was set.
+        /// The disk acknowledges the syncs of its databases without performing them. A later power failure therefore
+        /// treats all their writes since this condition was set as unsynced.
         Forgetful = "forgetful",
     }
 }
@@ -240,7 +243,7 @@ words! {
     State {
         /// The folder has the state that the node left there.
         Keep = "keep",
-        /// The folder is empty, as on a new disk.
+        /// The folder is empty, as after `wipe`.
         Empty = "empty",
         /// The first such start replaces every node's folder by what a migration from state format 1 would leave: the
         /// address book and, on a server, what the next log inherits. All nodes must be down then. Later starts with
@@ -263,7 +266,8 @@ words! {
 words! {
     /// The condition of a node's TDX platform, as its attestation evidence shows it.
     Platform {
-        /// BIOS, microcode and TDX module are up to date, and guests start normally.
+        /// Guests start normally. Setting this condition also installs the newest patch level, which repairs a platform
+        /// that `raise-bar` has made out of date.
         Sound = "sound",
         /// The quote service of the host does not answer.
         Silent = "silent",
@@ -293,10 +297,12 @@ words! {
     Deviation {
         /// The node is honest again.
         Honest = "honest",
-        /// An aggregator folds only one client's envelope, and lists only that client.
+        /// In each round, an aggregator folds only the first client's envelope, and lists only that client. A server
+        /// with this deviation does not enforce the participant floor.
         SingleParticipant = "single-participant",
         /// An aggregator folds only one client's envelope, but lists every client as a participant in order to reach
-        /// the floor. A relay lists all clients that are assigned to it.
+        /// the floor. A relay lists all clients that are assigned to it. A server with this deviation does not enforce
+        /// the participant floor.
         ForgeParticipants = "forge-participants",
         /// A follower proposes its partial of the previous round again, unchanged, instead of the current one. It names
         /// the old round, so the committee must reject it.
@@ -325,19 +331,19 @@ words! {
         /// For each record that a follower signs, it also signs a conflicting one. An aggregator that has this
         /// deviation too passes the second signature on to clients.
         SignTwoRecords = "sign-two-records",
-        /// In every hello, the node claims a log with records that do not exist.
+        /// In every hello, the node claims to have a log with records, although no such log exists.
         ClaimLog = "claim-log",
         /// The node refuses every peer for an arbitrary reason, before or after its own hello, and says goodbye.
         RefuseEverybody = "refuse-everybody",
-        /// The node poses as a server that has continued the log without the committee. It sends aggregators the header
-        /// and the record of a round far ahead, which only it has signed. A client with this deviation first waits for
-        /// a real round to base them on.
+        /// A server poses as one that has continued the log without the committee. It sends aggregators a header and
+        /// records of rounds far ahead, which only it has signed. It bases them on a real round, which a client with
+        /// this deviation overhears for it, so both nodes need the deviation.
         Usurp = "usurp",
-        /// The node sends messages before its hello, then endlessly announces nonexistent peers and requests
-        /// everything.
+        /// The node sends messages before its hello. It then keeps announcing nonexistent peers, sending random bytes,
+        /// and requesting pongs, peers, records and the registry.
         Flood = "flood",
-        /// A server answers the committee with altered, truncated, replayed or invented messages, and so never gets a
-        /// vote.
+        /// The node sends its peers altered, truncated, replayed or random messages. It never acknowledges log entries,
+        /// so a server that joins with this deviation never gets a vote.
         Babble = "babble",
         /// Instead of its own attestation evidence, the node presents the evidence that another process with the same
         /// identity has presented on another connection.
@@ -350,14 +356,14 @@ words! {
         /// Before each real header, an aggregator sends the client a copy that names the aggregator as the round's only
         /// server, and that it has signed itself.
         InventCommittee = "invent-committee",
-        /// A server stays connected and takes part in consensus, but sends no messages of the round protocol, such as
-        /// its signatures and partials.
+        /// The node stays connected, but sends no messages of the round protocol. A server thus still takes part in
+        /// consensus, but sends no signatures or partials.
         SayNothing = "say-nothing",
         /// Besides its real messages, the node sends copies with one field changed, and commands that nobody asked for.
         /// It signs them validly, so checking the signature is not enough to reject them.
         SignAnything = "sign-anything",
         /// An aggregator sends each client rounds that never took place. It signs them with the keys of the servers
-        /// that also have this deviation.
+        /// that also have this deviation, or that have leaked their keys.
         StageRounds = "stage-rounds",
         /// A server stays honest, but its host gives its identity key to the Byzantine nodes.
         LeakIdentityKey = "leak-identity-key",
@@ -368,8 +374,8 @@ words! {
         /// After each real record, an aggregator sends a forged record of a round far ahead. It signs that record with
         /// the keys from `leak-identity-key`.
         ForgeFutureRecords = "forge-future-records",
-        /// After each real record, an aggregator sends three forged records that continue the chain into the next
-        /// rounds. It signs them with the keys from `leak-identity-key`.
+        /// After each real record, an aggregator sends three forged records that continue the chain, skip some rounds,
+        /// and end 14 or 15 rounds ahead. It signs them with the keys from `leak-identity-key`.
         ForgeNextRecords = "forge-next-records",
         /// A server or an aggregator does not forward the statements of operators to its peers.
         WithholdStatements = "withhold-statements",
@@ -381,7 +387,8 @@ words! {
         /// In about half of the rounds, an aggregator picks one client and does not send it the record.
         WithholdRecords = "withhold-records",
         /// A leader proposes repeats with the wrong range, first round or roster, and repeats of a series that has
-        /// ended. An aggregator sends some clients a repeat's header from which it has removed the honest servers.
+        /// ended. In about half of the repeats, an aggregator sends one client a header that lists only the servers
+        /// whose keys it has, such as those with this deviation.
         AlterRepeats = "alter-repeats",
         /// A client takes part in the first round of each series, and ignores the headers of its repeats.
         MissRepeats = "miss-repeats",
@@ -390,18 +397,22 @@ words! {
         WriteNoise = "write-noise",
         /// A client writes more messages into each coded round than fit.
         Overfill = "overfill",
-        /// The node precedes each signed message with copies in which one signature is invalid.
+        /// The node precedes signed messages with copies in which one signature is invalid, and sometimes withholds the
+        /// genuine message. A server also forges Raft messages and snapshots.
         ForgeSignatures = "forge-signatures",
-        /// In its hellos, a server sends an invalid proof that it knows the committee secret: a proof from another
-        /// link, the peer's own proof, or a wrong one.
+        /// In its hellos, a server fails to prove that it knows the committee secret. In turn, it sends a wrong proof,
+        /// its proof from an earlier link, the peer's own proof, and none.
         ForgeGroupProof = "forge-group-proof",
-        /// A client, or an aggregator with leaked identity keys, announces a round key that no boot key has signed.
+        /// A client in a TDX guest registers a round key that its boot key has not signed. In every fourth round, an
+        /// aggregator puts such a key into the header as a server's key, and signs the header with leaked identity
+        /// keys.
         ForgeBootSignature = "forge-boot-signature",
         /// A follower proposes the other servers' earlier approvals of aggregators again.
         ReplayApprovals = "replay-approvals",
         /// An aggregator keeps telling each client that an earlier bundle of that client supersedes its present one.
         ReplayBundles = "replay-bundles",
-        /// An aggregator sends clients headers with invalid signatures while they await the countersignatures of a genuine one.
+        /// For 100 ms after each genuine header, while clients may be awaiting its countersignatures, an aggregator
+        /// sends them altered copies whose signatures are invalid.
         SendJunkHeaders = "send-junk-headers",
     }
 }
@@ -447,15 +458,18 @@ words! {
         MachineSignature = "machine-signature",
         /// The peer has different round parameters.
         Parameters = "parameters",
-        /// A server leaves the client out of the round.
+        /// A server has excluded the client from the round, so the client declines the round, or its envelope is
+        /// rejected.
         RefusedClient = "refused-client",
         /// A client refuses a round, because it has no accepted attestation evidence for a server on the roster.
         UnfitServer = "unfit-server",
-        /// The header names a different previous record or state than the verifying node has.
+        /// A header or a record builds on a different previous record or state than the verifying node has.
         WrongPrevious = "wrong-previous",
-        /// The roster is smaller than the client accepts, or lacks a pinned server.
+        /// The roster has fewer servers than a floor requires, or lacks a server that the client pins. This also
+        /// matches `pin-missing`.
         RosterTooSmall = "roster-too-small",
-        /// The aggregate has fewer participants than the floor.
+        /// Fewer clients are registered or have taken part than the round needs, or a header's participant floor is too
+        /// low. This also matches `below-floor`.
         TooFewParticipants = "too-few-participants",
         /// A retirement is refused, because no majority of the voters would be left without that server.
         NoMajority = "no-majority",
@@ -475,7 +489,7 @@ words! {
         MeasurementUnknown = "measurement-unknown",
         /// The peer's guest runs in debug mode, so its host can read its memory.
         DebugTd = "debug-td",
-        /// Collateral has expired.
+        /// The collateral with which the peer is verified, or a certificate, has expired.
         CollateralExpired = "collateral-expired",
         /// Intel has revoked the keys of the peer's machine.
         CertificateRevoked = "certificate-revoked",
@@ -487,13 +501,15 @@ words! {
 words! {
     /// A cause that status and readiness report. Most are the node's own names, and a few stand for several of those.
     Cause {
-        /// Fewer clients are registered than the participant floor.
+        /// Fewer clients are registered than the largest participant floor of the servers. Servers and the aggregator
+        /// report this.
         TooFewClients = "too-few-clients",
-        /// No leader is known. This matches `no-quorum` and `election`.
+        /// A server knows no leader. This matches `election`, and `no-quorum` while the status names no leader.
         NoLeader = "no-leader",
-        /// A node's round key has not reached the registries. This also matches `not-registered`.
+        /// The bundle of a connected voter, which announces its round key, is not in the log yet. This also matches
+        /// `not-registered`.
         BundlesMissing = "bundles-missing",
-        /// The open round waits for a server. This matches `unsigned` and `missing-partial`.
+        /// A round waits for a server's header signature or partial. This matches `unsigned` and `missing-partial`.
         AwaitingServer = "awaiting-server",
         /// A voter is not connected and has not retired, so its vote still counts. This is a note.
         VoteStillCounts = "vote-still-counts",
@@ -504,21 +520,25 @@ words! {
         AnotherAggregator = "another-aggregator",
         /// Peers of this server, aggregator or relay have an allow-list, and it has none. This is a note.
         ListMissing = "list-missing",
-        /// A relay that the aggregator names is not linked with it. This is a note.
+        /// A relay that the aggregator lists is not connected, or the aggregator has not accepted it. This is a note.
         RelayNotLinked = "relay-not-linked",
-        /// A server has a new disk, but its vote still belongs to the old one.
+        /// A server has a new disk, but its vote still belongs to the old one. That server reports it as a cause, and
+        /// the others as a note.
         VoteOfOldDisk = "vote-of-old-disk",
-        /// The participant floor is below two.
+        /// The participant floor in force on a server is 1. Rounds continue, but a round with one participant reveals
+        /// its author.
         NoAnonymity = "no-anonymity",
-        /// No node has responded to a client before its timeout, or no round has included it.
+        /// For 30 s, no aggregator has answered a client or reader, or one answers but no round has included the
+        /// client. A reader reports this only if no server has answered either.
         ConnectTimeout = "connect-timeout",
-        /// A server has no log.
+        /// A server has neither joined a committee nor founded one, so it has no log.
         NotInCommittee = "not-in-committee",
-        /// Too few voters are reachable to elect a leader.
+        /// A server reaches fewer than a majority of the voters, counting itself. Voters that have lost their disks do
+        /// not count as reached.
         NoQuorum = "no-quorum",
-        /// Enough voters are reachable, but none is the leader.
+        /// A server reaches a majority of the voters, but knows no leader.
         Election = "election",
-        /// Two servers cannot reach each other, although other servers reach both.
+        /// Two servers have not reached each other for 11 s, although other servers reach both.
         LinkCut = "link-cut",
         /// A server is receiving the log and has no vote yet.
         CatchingUp = "catching-up",
@@ -526,33 +546,35 @@ words! {
         Leaving = "leaving",
         /// A server was retired.
         Retired = "retired",
-        /// A server's own bundle is not in the registry.
+        /// A server's own bundle, which announces its round key, is not in the log yet.
         NotRegistered = "not-registered",
         /// The first round of a log waits until `ZIPNET_FIRST_VOTERS` servers have a vote.
         FirstVoters = "first-voters",
         /// The servers have never approved an aggregator in this log.
         NoAggregator = "no-aggregator",
-        /// The log's aggregator is not linked with this server.
+        /// Rounds have stalled, and a server is not linked with the aggregator that the log names.
         AggregatorAway = "aggregator-away",
-        /// A server cannot exclude all unattested and refused clients, because there are more than it may exclude.
+        /// A server cannot exclude all unattested and refused clients, because they exceed its quota or too few clients
+        /// would remain.
         UnfitClients = "unfit-clients",
-        /// Fewer servers take part than `ZIPNET_MIN_SERVERS` asks for.
+        /// Fewer servers take part than the largest `ZIPNET_MIN_SERVERS` of the servers.
         TooFewServers = "too-few-servers",
-        /// A round waits for signatures on its header.
+        /// A round waits for servers to sign its header.
         Unsigned = "unsigned",
-        /// A round waits for clients that are away or take no part.
+        /// A round has fewer envelopes than it needs, because registered clients are disconnected or decline it.
         TooFewEnvelopes = "too-few-envelopes",
-        /// The aggregator responds, but has sent no aggregate for the open round.
+        /// The aggregator is connected to a server, but has sent no aggregate for the round.
         NoAggregate = "no-aggregate",
-        /// A round waits for partials.
+        /// A round waits for the partials of servers.
         MissingPartial = "missing-partial",
-        /// No round ends, and the node knows of no reason. This also matches `deadline-too-short`.
+        /// No round is finalized, and a server knows of no obstacle or finds the leader silent. This also matches
+        /// `deadline-too-short`.
         NoRounds = "no-rounds",
         /// An aggregator is linked with no server.
         NoServer = "no-server",
         /// An aggregator trusts none of the servers that it is linked with.
         StrangersOnly = "strangers-only",
-        /// Too few servers approve an aggregator.
+        /// An aggregator finds that no majority of the servers has approved it.
         NotApproved = "not-approved",
         /// An aggregate was sent, and servers have not put it into the log.
         AggregateNotApplied = "aggregate-not-applied",
@@ -560,32 +582,36 @@ words! {
         NoHeader = "no-header",
         /// A client has not heard of an aggregator.
         NoAggregatorKnown = "no-aggregator-known",
-        /// A client is not linked with the aggregator.
+        /// A client knows the aggregator, but reaches it neither directly nor through a relay.
         AggregatorUnreachable = "aggregator-unreachable",
-        /// A server's operator refuses the client.
+        /// A client's registration is refused. The client is not on the aggregator's allow-list, or a server's operator
+        /// refuses it or has done so within the last 16 rounds.
         Barred = "barred",
-        /// A client is excluded, possibly by an allow-list.
+        /// A client is refused, and cannot tell whether an allow-list is the reason. This accompanies `barred` or
+        /// `declines`.
         MaybeUnlisted = "maybe-unlisted",
-        /// A server's allow-list excludes too many registered clients.
+        /// A server takes part in no round, because it cannot exclude all registered clients that are not on its
+        /// allow-list. They exceed its quota, or too few clients would remain.
         UnlistedClients = "unlisted-clients",
         /// A client is not registered.
         NotEnrolled = "not-enrolled",
         /// A client declines the rounds that it is offered.
         Declines = "declines",
-        /// No broadcast reaches a participating client or a listening reader.
+        /// A client, reader or relay has received no broadcast in the expected time, although it is connected.
         NoBroadcast = "no-broadcast",
-        /// A reader has no peer to request records from.
+        /// A reader is linked with no server and no aggregator.
         NobodyLinked = "nobody-linked",
-        /// Nodes that rounds depend on reject each other's attestation evidence.
+        /// Attestation has failed between this node and one that rounds depend on: one of the two rejects the other's
+        /// evidence.
         EvidenceRefused = "evidence-refused",
-        /// Too many voters have lost their disks.
+        /// So many voters run without the disks that hold their votes that no leader can be elected.
         MajorityLost = "majority-lost",
-        /// The log's aggregator is not the one that a server's operator configured.
+        /// The log's aggregator is not the one that a server's operator chose, so that server signs no round.
         AggregatorNotNamed = "aggregator-not-named",
-        /// A client's participant floor is above that of the servers, so it sends only cover traffic and its messages
-        /// wait.
+        /// A client's participant floor is above that of the last round, so it sends only cover traffic and its
+        /// messages wait.
         CoverOnly = "cover-only",
-        /// A client requires countersignatures, and does not get them.
+        /// A client requires countersignatures, and lacks those of some servers.
         NotCountersigned = "not-countersigned",
         /// A relay is not used, because the aggregator is unreachable, does not list it, or requires clients to attest
         /// while the relay does not.
@@ -594,11 +620,11 @@ words! {
         NoUsableRelay = "no-usable-relay",
         /// An aggregator rejects headers, because too few of the servers that it trusts take part in the rounds.
         UntrustedRoster = "untrusted-roster",
-        /// A server's state differs from the leader's.
+        /// The rounds that the leader opens keep contradicting a server's state.
         Diverged = "diverged",
         /// `ZIPNET_ROUND_DEADLINE` is below 1 s, and connected nodes have missed it.
         DeadlineTooShort = "deadline-too-short",
-        /// Noise has spoiled most of a server's latest rounds. This is a note.
+        /// Noise has spoiled at least five of a server's last eight rounds. This is a note.
         RoundsSpoiled = "rounds-spoiled",
         /// An aggregator finds that listed clients are not registered, or that registered ones sent no envelope for the
         /// last round. This is a note.
@@ -685,9 +711,11 @@ words! {
     Outcome {
         /// The message is in a confirmed record.
         Landed = "landed",
-        /// The message's round was abandoned: the adversary may have read it, and it may never be published.
+        /// The client has sent the message, but has neither a confirmed record of its round nor all servers'
+        /// disclaimers. The message may have been read, and may or may not have been published.
         Unknown = "unknown",
-        /// The message cannot have been read, and is not sent again: it expired in the queue, or ran out of attempts.
+        /// The message was not revealed, and is not sent again. It ran out of attempts, or it was still unsent when its
+        /// deadline passed or its client stopped.
         Dropped = "dropped",
     }
 }
@@ -695,7 +723,8 @@ words! {
 words! {
     /// When a count starts.
     Since {
-        /// The count starts with this step.
+        /// In a `check`, the count starts at the beginning of the step. In an `until`, it starts at the beginning of
+        /// the step's last action other than `wait`. In an `eventually`, it starts with the timeout.
         Step = "step",
         /// The count starts at the node's latest start.
         Start = "start",
@@ -782,27 +811,30 @@ words! {
         /// A step has stopped a client, the last aggregator or a server that was not retired, and none has started it
         /// again.
         StoppedNode = "stopped-node",
-        /// A retired server is still running.
+        /// A server that has announced its retirement is still running.
         RetiredServer = "retired-server",
-        /// A node has not been restarted since its settings, binary or platform changed.
+        /// A running node has not been restarted since a step changed its settings, binary or platform.
         NotRestarted = "not-restarted",
-        /// Nodes of one role have different values of a variable, other than their secret, bootstrap peers, message,
-        /// cadence or `RUST_LOG`.
+        /// Nodes of one role in one instance have different values of a variable. Their secret, message, cadence and
+        /// `RUST_LOG` may differ, and so may the variables that name peers. Relays and readers are compared only with
+        /// their own kind.
         DifferingSettings = "differing-settings",
         /// Steps have upgraded only some servers or aggregators, or have given them different binaries.
         DifferingBinaries = "differing-binaries",
-        /// A step has set a duration that is 50 times above or below its default, or a deadline that rounds keep
-        /// missing.
+        /// A step has set a duration to at least 50 times its default, or to at most a fiftieth. This also applies if
+        /// `ZIPNET_ROUND_DEADLINE` is below 1 s and the last ten rounds were abandoned.
         UnusualDuration = "unusual-duration",
         /// Two nodes have the same identity.
         SharedIdentity = "shared-identity",
         /// A server's former identity still has a vote.
         OldVote = "old-vote",
-        /// An operator's statement still names a retired server.
+        /// An operator's latest statement still names a server that has announced its retirement.
         OutdatedStatement = "outdated-statement",
-        /// Some servers lack an aggregator's approval, or will lose it at their next start.
+        /// Steps have approved an aggregator on only some of the running servers, or on a server whose
+        /// `ZIPNET_AGGREGATOR` lists only others, so that a restart would undo the approval.
         PartialApproval = "partial-approval",
-        /// A server still refuses a client.
+        /// A step has made a server refuse a client, and none has withdrawn that refusal, wiped the server or retired
+        /// it.
         RefusedClient = "refused-client",
         /// A guest lacks the newest manifest, or that manifest does not admit its image.
         ManifestMismatch = "manifest-mismatch",
@@ -814,7 +846,7 @@ words! {
         FaultyPlatform = "faulty-platform",
         /// A step has broken an archive's web server, and none has repaired it.
         FaultyWebServer = "faulty-web-server",
-        /// For some time, no archive was running.
+        /// At some time after an archive had first started, none was running.
         ArchiveOutage = "archive-outage",
         /// A step's partition between running nodes has not been healed.
         Partition = "partition",
@@ -1023,9 +1055,9 @@ words! {
     Metric {
         /// It is 1 on the leader, and 0 elsewhere.
         LeaderIsLocal = "mosaik_groups_leader_is_local",
-        /// It is 1 for each peer with a live link.
+        /// It is 1 for each connected server or aggregator, so its sum is the number of those. Clients do not count.
         Bonds = "mosaik_groups_bonds",
-        /// It is the last log index that is known to be committed.
+        /// It is the index of the last log entry that this server has applied.
         CommittedIndex = "mosaik_groups_committed_index",
         /// It counts the rounds that this process has finalized.
         RoundsFinalized = "zipnet_rounds_finalized_total",
@@ -1033,54 +1065,61 @@ words! {
         RoundsOpened = "zipnet_rounds_opened_total",
         /// It counts the rounds that were abandoned.
         RoundsAbandoned = "zipnet_rounds_abandoned_total",
-        /// It counts the partials that this server has given.
+        /// It counts this server's partials that are in the log.
         PartialsSubmitted = "zipnet_partials_submitted_total",
         /// It is the number of registered clients.
         ClientRegistrySize = "zipnet_client_registry_size",
         /// It counts the times that a server's refusal of a client has taken effect.
         ClientsRefused = "zipnet_clients_refused_total",
-        /// It is the number of registered servers.
+        /// It is the number of registered servers that have not departed.
         ServerRegistrySize = "zipnet_server_registry_size",
         /// It is the number of participants in the last finalized round.
         RoundParticipants = "zipnet_round_participants",
-        /// It is the participant floor in force.
+        /// It is this server's own current participant floor.
         MinParticipants = "zipnet_min_participants",
-        /// It is the number of servers in the roster.
+        /// It is the number of servers in the roster of the last opened round.
         RosterServers = "zipnet_roster_servers",
-        /// It is the number of servers in the roster that can be reached.
+        /// It is the number of servers in that roster that this server is connected to, including itself.
         RosterServersLive = "zipnet_roster_servers_live",
-        /// It is the time from opening a round to finalizing it.
+        /// In a scenario, it is the longest time from opening a round to finalizing it that the server has seen in the
+        /// run.
         RoundDuration = "zipnet_round_duration_seconds",
-        /// It is the time for which no round has been finalized.
+        /// It is the time since the server last finalized a round or, before that, since it started.
         RoundStalled = "zipnet_round_stalled_seconds",
         /// It is 1 for each stall cause that the node currently reports.
         RoundStallCause = "zipnet_round_stall_cause",
-        /// It is the number of clients that are missing from a round with too few participants, by reason.
+        /// It is the number of clients that are missing from the open round, by reason. It is set only while that round
+        /// has too few envelopes.
         RoundEnvelopesMissing = "zipnet_round_envelopes_missing",
-        /// It is the number of nodes whose attestation will fail within two weeks, or under upcoming collateral.
+        /// It is the number of nodes whose attestation is accepted now, but will fail within two weeks or under the
+        /// early collateral.
         EvidenceEnding = "zipnet_evidence_ending",
         /// It counts the rounds with noise that load does not explain.
         RoundsSpoiled = "zipnet_rounds_spoiled_total",
         /// It counts the finalized rounds that were too full to deliver much, except those that count as spoiled.
         RoundsSaturated = "zipnet_rounds_saturated_total",
-        /// It counts the messages and commands that were refused.
+        /// It counts the messages, commands and connections that this node has rejected.
         Rejected = "zipnet_rejected_total",
-        /// It counts the rounds that the aggregator has folded.
+        /// It counts the aggregates that this aggregator has sent to the servers.
         AggregatesForwarded = "zipnet_aggregates_forwarded_total",
-        /// It counts the envelopes in the rounds that the aggregator has folded.
+        /// It counts the envelopes, including cover traffic, in the aggregates or sums that this aggregator or relay
+        /// has sent.
         EnvelopesFolded = "zipnet_envelopes_folded_total",
         /// It counts the envelopes that the aggregator has received in sums, by relay.
         RelayedEnvelopes = "zipnet_relayed_envelopes_total",
-        /// It counts the clients that the aggregator has left out of rounds, once per round.
+        /// It counts the clients that the aggregator has left out of a round because they had missed a repeat. A client
+        /// counts once for each such round.
         ClientsLeftOut = "zipnet_clients_left_out_total",
-        /// It counts the envelopes that a client has made.
+        /// It counts the envelopes that this client has sealed, including cover traffic.
         EnvelopesSealed = "zipnet_envelopes_sealed_total",
-        /// It is the number of honest participants that a finalized round hides. Only thresholds of simulations can use
-        /// it.
+        /// It is the number of honest participants among which a finalized round hides a message, if all servers but
+        /// one collude. Only thresholds of simulations can use it.
         Anonymity = "anonymity",
-        /// It is the number of messages that count for `delivery_ppm`. Only thresholds of simulations can use it.
+        /// It is the number of messages that clients were given in a run, except those that were still queued when their
+        /// client stopped or crashed. Only thresholds of simulations can use it.
         DeliveryMessages = "delivery_messages",
-        /// It says how many of a million messages land. Only thresholds of simulations can use it.
+        /// It is the share of `delivery_messages` that have landed, in parts per million. Only thresholds of
+        /// simulations can use it.
         DeliveryPpm = "delivery_ppm",
         /// It counts the records that a simulated reader has delivered as provisional.
         ReaderProvisional = "reader_provisional",
