@@ -881,12 +881,11 @@ verbs! {
         }
         /// Another server becomes the leader of any instance. The first election does not count.
         LeaderChanged = "leader-changed" {}
-        /// A crash loses or tears writes that were not synced. With `during`, a crash before that step also counts.
+        /// A crash loses or tears writes that were not synced.
         WritesLost = "writes-lost" {}
-        /// A node notices what the action `damage` did to its disk, and exits with code 65. With `during`, an exit
-        /// before that step also counts.
+        /// A node notices what the action `damage` did to its disk, and exits with code 65.
         DamageNoticed = "damage-noticed" {}
-        /// This fault is injected. With `during`, an injection before that step also counts.
+        /// This fault is injected.
         FaultFired = "fault-fired" {
             /// The id of the fault.
             fault: FaultId,
@@ -1094,12 +1093,13 @@ verbs! {
         /// Whenever a round opens, each of these running clients is given a random message with some probability. A
         /// client that has no message sends cover traffic. In a simulation, repeats do not count as such rounds.
         Publish = "publish" {
-            /// The clients.
+            /// The clients. `client:any` is one client, chosen again for each round.
             node: Nodes = "'client:all'",
             /// The probability, in permille.
             permille: Draw<Permille>,
-            /// The payload length, chosen again for each message. A length above the layout's maximum is reduced to
-            /// that maximum.
+            /// The payload length, chosen again for each message. A file is rejected if the length can exceed
+            /// the longest message of any of its instances. The length is reduced only if a client's limit is
+            /// lower during the run, such as after an `upgrade`.
             payload_bytes: Spread<Int<1, 65536>> = "{ min = 1, max = 200 }",
             /// The time after which a message expires, chosen again for each message. If omitted, messages never do.
             deadline: Option<Spread<Span>>,
