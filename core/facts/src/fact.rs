@@ -132,8 +132,8 @@ facts! {
         /// The number of clients in the registry.
         clients: u32,
     },
-    /// This node has read an event that happened before it took part, for example while it catches up after a restart.
-    /// The field `again` holds that event.
+    /// This server has read an event that happened before it took part, for example while it catches up after
+    /// a restart. The field `again` holds that event.
     ReadAgain = "read-again" {
         /// The replayed event.
         again: Box<Fact>,
@@ -252,12 +252,14 @@ facts! {
         /// The proposed change.
         change: Change,
     },
-    /// No round has been finalized for longer than a round may take, or the causes of that stall have changed.
+    /// No round has been finalized for longer than a round may take, or the causes of that stall have
+    /// changed. The causes `diverged`, `unlisted-clients` and `cover-only` are also logged while rounds are
+    /// finalized.
     Stalled = "stalled" {
         /// The causes, as far as this node knows them.
         causes: Vec<Stall>,
     },
-    /// Rounds are being finalized again, after this node had reported `stalled`.
+    /// The stall that this node had reported as `stalled` has ended.
     GoesOn = "goes-on",
     /// This server has set its log aside, and starts a new one together with the servers that had a vote in the old
     /// one.
@@ -410,7 +412,8 @@ facts! {
         #[serde(flatten)]
         end: RoundEnd,
     },
-    /// Applied: a round was finalized in which this process did not take part, for example because it was catching up.
+    /// Applied: a round was finalized in which this process did not take part, for example because this
+    /// server was not in the roster.
     RoundApplied = "round-applied" {
         /// The details of the round.
         #[serde(flatten)]
@@ -588,7 +591,8 @@ facts! {
         /// How many clients no server refuses, including those.
         eligible: u32,
     },
-    /// At the fold deadline, the aggregator has fewer envelopes than the round's participant floor requires.
+    /// At the fold deadline, the aggregator has fewer envelopes than the round needs: the participant floor,
+    /// or in a repeat one from each participant of the series. The aggregator and the servers both log this.
     TurnoutLow = "turnout-low" {
         round: Round,
         header: Digest,
@@ -601,7 +605,8 @@ facts! {
         /// The number of clients that declined to take part, by the reason that they gave.
         declined: BTreeMap<Refused, u32>,
     },
-    /// This aggregator has heard from a client that is not registered yet.
+    /// A client has announced a round key to this aggregator that is not in the registry yet. The client is
+    /// new, or has replaced its key.
     ClientSeen = "client-seen" {
         client: PeerId,
     },

@@ -202,7 +202,9 @@ impl Stream for Reader {
 /// The published result of one round.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broadcast {
-    /// The log. An instance begins another one only after it has lost the last.
+    /// The log. An instance begins another one when its servers change the committee secret or the round
+    /// parameters, when an upgrade changes the wire format or the state machine, or when an operator starts
+    /// one after the last was lost. A change of one node's own secret keeps the log.
     pub log: LogId,
     /// The round. Numbers rise within a log; those of abandoned rounds are left out.
     pub round: Round,

@@ -83,7 +83,7 @@ pub struct Gap {
     pub log: LogId,
     /// The first missing round.
     pub from: Round,
-    /// The oldest round that the reader could still get.
+    /// The round after the last missing one. It equals `from` if the extent of the gap is unknown.
     pub oldest: Round,
 }
 

@@ -152,7 +152,7 @@ pub enum Cause {
     Barred,
     /// The client with this id is excluded, and the wire does not say whether by an allow-list.
     MaybeUnlisted(PeerId),
-    /// A client is not registered.
+    /// A client has seen no header that lists it, or the latest header omits it.
     NotEnrolled,
     /// A client declines the headers that it receives.
     Declines {

@@ -464,7 +464,7 @@ fn clients_and_aggregators_know_their_own_causes() {
     let client = linked_client();
     assert_eq!(
         causes(&client),
-        ["no round has listed this client yet; if this lasts, see the status of a server"]
+        ["this client is waiting for a round that lists it; if this lasts, see the status of a server"]
     );
     let left_out = View { unbonded: CONNECT_TIMEOUT, ..client.clone() };
     assert!(

@@ -182,7 +182,9 @@ impl fmt::Display for Cause {
                 "this client may not be on the allow-list: ask the operators to add its peer id {client} to \
                  ZIPNET_ALLOWED_CLIENTS; without ZIPNET_SECRET, the id changes at every start"
             ),
-            Self::NotEnrolled => f.write_str("no round has listed this client yet; if this lasts, see the status of a server"),
+            Self::NotEnrolled => f.write_str(
+                "this client is waiting for a round that lists it; if this lasts, see the status of a server",
+            ),
             Self::Declines { reason: Refused::RosterTooSmall, servers, floor, missing } => write!(
                 f,
                 "this client declines rounds, reason {}: the roster has {servers} servers, and it requires \
