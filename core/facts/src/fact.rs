@@ -230,11 +230,13 @@ facts! {
         /// The host and port. Only servers and aggregators are ever dialed.
         address: String,
     },
-    /// The gossip protocol, with which nodes probe each other, reports that a peer is alive.
+    /// The gossip protocol, with which servers and aggregators probe each other, reports that a peer is
+    /// alive.
     GossipAlive = "gossip-alive" {
         peer: PeerId,
     },
-    /// The gossip protocol, with which nodes probe each other, reports that a peer has stopped answering or has left.
+    /// The gossip protocol, with which servers and aggregators probe each other, reports that a peer has
+    /// stopped answering or has left. The report is only logged, and removes no server from the committee.
     GossipDead = "gossip-dead" {
         peer: PeerId,
     },
@@ -261,13 +263,14 @@ facts! {
     },
     /// The stall that this node had reported as `stalled` has ended.
     GoesOn = "goes-on",
-    /// This server has set its log aside, and starts a new one together with the servers that had a vote in the old
-    /// one.
+    /// This server, whose previous log was set aside, starts a new log together with the servers that had a
+    /// vote in the previous one.
     Founding = "founding" {
         /// The founding voters.
         voters: Vec<PeerId>,
     },
-    /// This server has found another log of its committee, and joins it. It gives up its own log, which has no records.
+    /// This server has found that another server of its committee has a different log. It gives up its own
+    /// log, in which no round was finalized, and joins the other.
     LogYielded = "log-yielded" {
         /// The log that it gives up.
         own: LogId,
@@ -301,7 +304,8 @@ facts! {
         count: u64,
     },
 
-    /// This server has learned of a new leader, or has lost the one that it knew.
+    /// This server's view of the Raft leader or of the term has changed. It is also logged when the server
+    /// starts, and when it loses contact with the leader. The field `leader` is null if no leader is known.
     Leader = "leader" {
         /// The leader, if one is known.
         leader: Option<PeerId>,
@@ -311,7 +315,8 @@ facts! {
         /// Whether this node is the leader.
         local: bool,
     },
-    /// Applied: the set of servers that receive the log or have a vote has changed.
+    /// Applied: the set of servers that receive the log or have a vote has changed. A server also reports
+    /// this set when it loads it from a snapshot.
     MembersChanged = "members-changed" {
         index: u64,
         /// The servers that have a vote.
@@ -331,7 +336,8 @@ facts! {
         /// The id of that server's store.
         store: StoreId,
     },
-    /// This server has written log entries to disk, and is about to acknowledge them.
+    /// This server has written entries of the committee's log to disk, so they can count toward the majority
+    /// that commits them.
     Appended = "appended" {
         /// The index of the last of these entries.
         index: u64,
@@ -453,22 +459,25 @@ facts! {
         round: Round,
         record: Digest,
     },
-    /// Applied: a server has announced a round key, either to join rounds or to replace its previous key.
+    /// Applied: a server has announced a round key, from which it derives the pads that it shares with
+    /// clients. It does so to join rounds, or to replace its previous key.
     ServerRegistered = "server-registered" {
         server: PeerId,
         /// The epoch of the server's bundle.
         epoch: Epoch,
     },
-    /// Applied: a server has stopped gracefully. It keeps its vote, but rounds run without it until it returns.
+    /// Applied: a server has announced that it is stopping gracefully, so rounds run without it until it
+    /// returns. It keeps its vote, unless it had announced that it is leaving permanently.
     ServerDeparted = "server-departed" {
         server: PeerId,
     },
-    /// Applied: a server has announced that it will leave the committee permanently.
+    /// Applied: a server has announced that it will leave the committee permanently. It takes part in rounds
+    /// until it stops.
     ServerLeaving = "server-leaving" {
         server: PeerId,
     },
-    /// Applied: a server has voted that another server has failed permanently. That server is retired once more than
-    /// half of the other voters have done so.
+    /// Applied: the server `witness` has declared that `server` has failed permanently. The failed server is
+    /// retired once more than half of the other voters have declared this.
     ServerTestified = "server-testified" {
         /// The server that is reported as dead.
         server: PeerId,
@@ -481,11 +490,12 @@ facts! {
         /// Whether other servers' votes retired it, without an announcement of its own.
         forced: bool,
     },
-    /// Applied: the committee has accepted an aggregator, which collects the envelopes of the following rounds.
+    /// Applied: a majority of the voters have approved an aggregator, or a newer key of the current one. That
+    /// aggregator collects the envelopes of the following rounds.
     AggregatorRegistered = "aggregator-registered" {
         aggregator: PeerId,
     },
-    /// Applied: the list of registered clients has changed.
+    /// Applied: the registry, which lists the registered clients and their round keys, was updated.
     ClientsChanged = "clients-changed" {
         /// The version of the client registry.
         version: RegistryVersion,
@@ -542,8 +552,8 @@ facts! {
         /// This server's own participant floor.
         floor: u32,
     },
-    /// This server has signed that it gave no partial in an abandoned round, and never will. The messages of that round
-    /// can therefore not be read.
+    /// This server has signed a statement that it gave no partial in an abandoned round, and never will. If
+    /// every server of the roster does so, clients know that nobody can read that round's messages.
     Disclaimed = "disclaimed" {
         round: Round,
         header: Digest,
@@ -554,7 +564,8 @@ facts! {
         round: Round,
         participants: u32,
     },
-    /// This aggregator has signed a permission for a relay to collect envelopes in a range of rounds.
+    /// This aggregator has signed a permission for a relay to collect clients' envelopes on its behalf, in
+    /// the rounds from `first` to `last`.
     RelayDelegated = "relay-delegated" {
         /// The relay.
         relay: PeerId,
@@ -568,8 +579,8 @@ facts! {
         round: Round,
         participants: u32,
     },
-    /// This aggregator has added a relay's envelopes to the aggregate, in place of those that the relay sent earlier in
-    /// the round.
+    /// This aggregator has added a relay's sum, the XOR of the envelopes that the relay has collected, to a
+    /// round's aggregate. The sum replaces any that the same relay sent earlier in the round.
     SumFolded = "sum-folded" {
         /// The relay.
         relay: PeerId,

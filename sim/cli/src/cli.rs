@@ -53,7 +53,7 @@ enum Command {
     /// control (disks, clocks, other builds, Byzantine nodes) is skipped and listed as "not controlled". A scenario that
     /// depends on it, or on something that cannot be observed from outside, is inconclusive.
     Run(RunFlags),
-    /// Plot delivery against load for both layouts.
+    /// Plot how message delivery depends on load, in the slot layout and the coded layout.
     ///
     /// Simulates 240-byte messages at each load, with all properties checked. Load is the payload offered in a round, in percent
     /// of the 16 KiB vector. Each point is also measured with churn: on average every 1,000 seconds, each client crashes for 5 to
@@ -66,19 +66,19 @@ enum Command {
     /// Writes DIR/scenarios/restart-a-server.toml and DIR/.github/workflows/zipnet-scenarios.yml. If either exists, nothing is
     /// written.
     Init(init::Flags),
-    /// Inject a power failure at every durable write of a scenario.
+    /// Rerun a scenario with a power failure at each point where a node syncs its disk.
     ///
     /// Each write of a server or aggregator is tested in three runs: unsynced data is lost, torn and reordered, or kept.
     ///
     /// Example: zipnet-sim crash --builtin add-server --wall-budget 10m
     Crash(crash::Flags),
-    /// Fork many runs at each rare event of a scenario.
+    /// Replay a run up to each of a scenario's rare events, and try many random continuations.
     ///
     /// The rare events are its `sometimes` expectations.
     ///
     /// Example: zipnet-sim branch --builtin soak --branches 100
     Branch(branch::Flags),
-    /// Print the result of a trace and the events that led to it.
+    /// Print the result of a recorded run (a trace) and the events that led to it.
     ///
     /// `run --traces DIR` writes a trace for each run that fails.
     Show(trace::ShowFlags),
@@ -103,7 +103,7 @@ enum Command {
     ///
     /// Step through events, search, jump to causes, and see messages in flight and the state of nodes.
     Explore(explore::Flags),
-    /// Search traces for an event and group their failures.
+    /// Find the traces that contain an event, and group those runs by how they failed.
     ///
     /// Example: zipnet-sim query out/traces --event round-abandoned
     Query(query::Flags),
@@ -111,7 +111,7 @@ enum Command {
     ///
     /// Example: zipnet-sim export run.trace --to perfetto --out run.pftrace
     Export(export::Flags),
-    /// Combine the results of sharded runs into one verdict.
+    /// Combine the results of a run that was split with --shard into one verdict.
     ///
     /// Takes the output of `run --shard I/N --format json` for each shard.
     ///

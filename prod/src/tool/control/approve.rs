@@ -11,8 +11,11 @@ use crate::tool::node::arguments::with_node;
 use crate::tool::node::{self, order};
 
 pub(crate) fn command() -> Command {
-    with_node(Command::new("approve").about("Approve a replacement aggregator on this server"))
-        .arg(Arg::new("aggregator").required(true).value_name("PEER").help("Full peer id of the aggregator"))
+    with_node(
+        Command::new("approve")
+            .about("Approve a replacement aggregator on this server; a majority of servers must do so"),
+    )
+    .arg(Arg::new("aggregator").required(true).value_name("PEER").help("Full peer id of the aggregator"))
 }
 
 /// Makes a server approve an aggregator, until its process ends.

@@ -23,7 +23,7 @@ use crate::tool::descriptor::verify::fingerprint_flag;
 pub(super) fn command() -> Command {
     subcommand(
         "apply",
-        "Update the nodes' files from the description, or merge another operator's change; needs no key",
+        "Update the nodes' files from deployment.toml, or merge another operator's change; needs no key",
     )
     .arg(
         Arg::new("file")

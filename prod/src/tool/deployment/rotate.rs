@@ -11,7 +11,7 @@ use super::{node_argument, select, subcommand};
 use crate::error::CliError;
 
 pub(super) fn command() -> Command {
-    subcommand("rotate", "Add a node with a fresh key and the settings of the node that it replaces")
+    subcommand("rotate", "Start replacing a node's key: add a successor with a new key and the same settings")
         .arg(node_argument())
         .arg(address_argument(
             "The successor's UDP address as HOST:PORT. Both run for a while, so it must be a new one",

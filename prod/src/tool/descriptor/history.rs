@@ -23,7 +23,7 @@ use crate::{files, flags, terminal};
 
 pub(super) fn command() -> Command {
     Command::new("history")
-        .about("Sign up to which rounds an operator's former servers confirm archived records; works offline")
+        .about("Sign a file that tells archive readers until which round to trust former servers; works offline")
         .override_usage("zipnet descriptor history --key <FILE> --previous <FILE>\n         --until <POSITION> --to <FOLDER>")
         .after_help(
             "Run it whenever a statement names a new server. It adds to FOLDER/history/OPERATOR.json, which every \

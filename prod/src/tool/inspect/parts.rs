@@ -11,12 +11,14 @@ use crate::tool::records::reader;
 use crate::{admin, terminal};
 
 pub(crate) fn command() -> Command {
-    with_node(Command::new("parts").about("Export the inputs of a round's record, for auditors")).arg(
-        Arg::new("round").required(true).value_name("ROUND").value_parser(reader::round).help(
-            "Round, such as r7; must be one of the 8 most recent that this server saw from their \
-             start",
-        ),
+    with_node(
+        Command::new("parts")
+            .about("Export a recent round's record with its aggregate and partials, for auditors"),
     )
+    .arg(Arg::new("round").required(true).value_name("ROUND").value_parser(reader::round).help(
+        "Round, such as r7; must be one of the 8 most recent that this server saw from their \
+             start",
+    ))
 }
 
 /// # Errors

@@ -24,8 +24,13 @@ pub(super) fn command() -> Command {
         count_option(name, least, default, help).value_name("N,...").value_delimiter(',')
     };
     Command::new("sweep")
-        .about("Repeat the load benchmark, varying clients, servers and vector size one at a time, and draw the cost")
-        .arg(flags::option("out", "FILE").required(true).value_parser(clap::value_parser!(PathBuf)).help("The SVG file to write"))
+        .about("Repeat bench load, varying clients, servers and vector size one at a time, and plot the cost")
+        .arg(
+            flags::option("out", "FILE")
+                .required(true)
+                .value_parser(clap::value_parser!(PathBuf))
+                .help("The SVG file to write"),
+        )
         .arg(list("client-counts", 2, "250,500,1000,2000", "The numbers of clients to measure"))
         .arg(list("server-counts", 1, "3,5,7", "The numbers of servers to measure"))
         .arg(list("slot-counts", 1, "16,64,256", "The numbers of slots to measure"))
