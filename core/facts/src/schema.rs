@@ -151,7 +151,11 @@ fn schema() -> Value {
             json!({ "type": "string", "pattern": "^[0-9a-f]{16}$" }),
             "A random id of the process, which changes when the node restarts.",
         ),
-        ("seq", of("u64"), "A counter of the process's events, including those that the log filter drops."),
+        (
+            "seq",
+            of("u64"),
+            "A counter of the process's events, including those that the log filter drops, except `published`.",
+        ),
         ("message", of("String"), "The event as a sentence. Its wording may change between releases."),
     ];
     let mut whole = object(line.map(|(field, schema, text)| (field, described(schema, text))));

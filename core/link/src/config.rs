@@ -281,7 +281,8 @@ impl Config {
         let listen = reader.address(LISTEN);
         let advertise = reader.advertise();
         let state_dir = reader.text(STATE_DIR).map(str::to_owned);
-        let audit_log = reader.text(AUDIT_LOG).map(str::to_owned);
+        // A client's audit log would show in which rounds it has written.
+        let audit_log = reader.text(AUDIT_LOG).filter(|_| role != Role::Client).map(str::to_owned);
         let announce_interval = reader.duration(ANNOUNCE_INTERVAL);
         let strangers_max = reader.strangers_max();
         let (allowed_clients_file, allowed_clients) = reader.allowed_clients().unzip();

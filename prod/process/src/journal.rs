@@ -135,9 +135,12 @@ impl Journal {
     }
 
     /// Logs a fact if the filter wants it. Every fact takes a sequence number, so a consumer of the unfiltered log can
-    /// detect a missing line.
+    /// detect a missing line. The exception is a filtered `published`, whose number would show that the client wrote.
     pub fn tell(&self, fact: Fact) {
         let wanted = self.wants(&fact);
+        if !wanted && matches!(fact, Fact::Published { .. }) {
+            return;
+        }
         let Some(mut next) = self.next() else { return };
         let wanted = wanted
             && (next.repeats.admits(Instant::now(), &fact) || self.enables(log::Level::Debug, fact.target()));
@@ -305,6 +308,8 @@ fn render(format: Format, now: SystemTime, account: &Account) -> String {
 
 #[cfg(test)]
 mod tests {
+
+    use zipnet_core::machine::{Outcome, RequestId};
     use zipnet_core::types::id::Round;
 
     use super::*;
@@ -350,6 +355,16 @@ mod tests {
             journal.0.process.clone()
         });
         assert!(names[0] != names[1] && names.iter().all(|name| name.len() == 16), "{names:?}");
+    }
+
+    #[test]
+    fn line_numbers_do_not_show_that_a_client_has_written() {
+        let journal = Journal::start(Format::Json, "info").unwrap();
+        journal.tell(Fact::Published { request: RequestId(1), outcome: Outcome::Landed, round: Round(7) });
+        assert_eq!(journal.next().unwrap().seq, 0);
+        journal.tell(Fact::Appended { index: 7, term: 1 });
+        assert_eq!(journal.next().unwrap().seq, 1, "other filtered events still count");
+        close(&journal);
     }
 
     #[test]

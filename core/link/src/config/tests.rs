@@ -379,6 +379,14 @@ fn a_reader_reads_the_variables_of_a_client_that_concern_it() {
 }
 
 #[test]
+fn a_client_keeps_no_audit_log() {
+    let variables = env(&[(INSTANCE, "acme.mainnet"), (AUDIT_LOG, "/audit")]);
+    let (config, warnings) = Config::from_env(Role::Client, &variables, Build::CURRENT).expect("complete");
+    assert_eq!(config.audit_log, None);
+    assert!(warnings.contains(&Warning::Unused { variable: AUDIT_LOG, role: Role::Client }), "{warnings:?}");
+}
+
+#[test]
 fn files_stand_in_for_their_variables() {
     let mut all = env(&[(SECRET_FILE, "/run/secret"), (INSTANCE, "acme.mainnet")]);
     read_files(&mut all, |path| Ok(format!("content of {path}\n"))).expect("readable");
