@@ -275,6 +275,12 @@ fn what_else_keeps_rounds_from_being_opened_has_a_name() {
     let folding = View { open: open(Awaits::Aggregate), ..without };
     assert_eq!(names(&folding), ["aggregator-away"], "once is enough");
     assert_eq!(names(&View { roster_floor: 4, ..healthy() }), ["too-few-servers"]);
+    let mut leaving = View { roster_floor: 3, ..healthy() };
+    leaving.servers.insert(peer(3), ServerState::Leaving);
+    assert_eq!(names(&leaving), Vec::<&str>::new(), "a leaving server takes part until it departs");
+    let mut restarted = View { roster_floor: 3, ..healthy() };
+    restarted.servers.remove(&restarted.me);
+    assert_eq!(names(&restarted), ["not-registered"], "no floor is set, so none can be missed");
     let silent = View { finalized: STALLED, unexplained: Duration::from_secs(3), ..healthy() };
     assert_eq!(names(&silent), ["no-rounds"]);
     let at_once = View { unexplained: Duration::from_secs(2), ..silent };

@@ -84,7 +84,7 @@ pub(super) fn check_links(own: &Process, shown: &Matters<'_>) -> Result<(), Stri
 
 /// Checks a server's causes against the rest of its status, which the other rules have checked.
 fn check_server(reading: &Reading<'_>, part: &ServerPart, shown: &Matters<'_>) -> Result<(), String> {
-    let Reading { now, view, status, own, .. } = *reading;
+    let Reading { now, view, status, own, all, .. } = *reading;
     let (me, voters) = (&own.peer, &view.voters);
     let standing = |peer: &PeerId| {
         let row = status.servers.iter().find(|row| row.peer == peer.to_string());
@@ -93,7 +93,8 @@ fn check_server(reading: &Reading<'_>, part: &ServerPart, shown: &Matters<'_>) -
     let unable: BTreeSet<_> =
         voters.iter().filter(|it| !own.reaches(it) || view.old_disks.contains(it)).copied().collect();
     let has_quorum = 2 * unable.len() < voters.len();
-    let registered = status.servers.iter().filter(|row| row.standing == "registered").count();
+    let active =
+        status.servers.iter().filter(|row| ["registered", "leaving"].contains(&&*row.standing)).count();
     let is_aggregator_away = view.aggregator.is_some_and(|aggregator| !own.reaches(&aggregator));
     // The cause is what the open round waits for, or what an abandoned one lacked. Before a round was finalized,
     // that may be one whose opening the server has not logged.
@@ -133,7 +134,12 @@ fn check_server(reading: &Reading<'_>, part: &ServerPart, shown: &Matters<'_>) -
             own.approved.or(part.aggregator).is_some_and(|it| view.aggregator != Some(it))
         }
         "too-few-clients" => status.clients < status.min_participants,
-        "too-few-servers" => view.open.is_none() && registered < view.roster_floor,
+        // Rounds can lack servers only if an operator has asked for a minimum.
+        "too-few-servers" => {
+            (all.has_roster_floor || all.faults.byzantine)
+                && view.open.is_none()
+                && active < view.roster_floor
+        }
         "unlisted-clients" => own.has_client_list && ["registered", "leaving"].contains(&standing(me)),
         "unsigned" => !peers.is_empty() && was_awaited(Stage::Signatures, peers),
         "missing-partial" => !peers.is_empty() && was_awaited(Stage::Partials, peers),

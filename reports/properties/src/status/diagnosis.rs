@@ -96,11 +96,12 @@ fn of_server(view: &View, own: &Process, due: &mut Due) {
         ("aggregator-not-named", view.declines_aggregator),
         ("aggregator-away", is_overdue(view) && view.aggregator.is_some_and(|it| !view.linked.contains(&it))),
     ]);
-    let registered = view.servers.values().filter(|it| **it == ServerState::Registered).count();
+    let takes_part = |it: &&ServerState| matches!(it, ServerState::Registered | ServerState::Leaving);
+    let is_below_floor = (1..view.roster_floor).contains(&view.servers.values().filter(takes_part).count());
     due.each(&[
         ("first-voters", is_first && voters.len() < view.first_voters as usize),
         ("too-few-clients", view.clients < view.min_participants),
-        ("too-few-servers", view.open.is_none() && (1..view.roster_floor).contains(&registered)),
+        ("too-few-servers", view.open.is_none() && standing.is_some() && is_below_floor),
         ("unlisted-clients", view.unlisted_clients.is_some()),
     ]);
     let is_explained = !due.0.is_empty();
