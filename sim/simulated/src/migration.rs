@@ -73,28 +73,31 @@ fn read_as_format_1(
     let legacy = match migration::read(&|name| Ok(open(name).ok()))? {
         Contents::Legacy(legacy) => legacy,
         Contents::Empty | Contents::Current if state.servers().is_empty() => return Ok(None),
-        Contents::Empty | Contents::Current => return Err("format 1 is not recognized".into()),
+        Contents::Empty | Contents::Current => panic!("the migration does not recognize state format 1"),
     };
     let expected = inheritance(&state);
     let former = legacy.former(group, None);
-    if former.inherited.as_ref() != Some(&expected)
-        || legacy.is_retired(&me) != expected.retired.contains(&me)
-    {
-        return Err(format!("the migration inherits {:?} instead of {expected:?}", former.inherited).into());
-    }
+    assert!(
+        former.inherited.as_ref() == Some(&expected)
+            && legacy.is_retired(&me) == expected.retired.contains(&me),
+        "the migration inherits {:?} instead of {expected:?}",
+        former.inherited
+    );
     let mut random = Random::new(0).fork(&format!("{me} {:?} {:?}", state.log(), state.opened()));
     sequels::check(&state, secrets, &mut random)?;
     let records = legacy.into_records();
-    if replay_with_noise(snapshot.as_deref(), &commands, &mut random).as_ref() != Some(&records) {
-        return Err("the migration would find other records if commands were repeated or damaged".into());
-    }
+    assert!(
+        replay_with_noise(snapshot.as_deref(), &commands, &mut random).as_ref() == Some(&records),
+        "the migration would not find the same {} records if commands were repeated or damaged",
+        records.len()
+    );
     let signed = records.into_iter().filter(|stored| !stored.signers.is_empty());
     // Format 1 has no coded records.
-    if config.params.code().is_none()
-        && !signed.map(|it| (it.digest, it.signers)).eq(encoder.signed_records())
-    {
-        return Err("the migration finds other signed records than the log has".into());
-    }
+    assert!(
+        config.params.code().is_some()
+            || signed.map(|it| (it.digest, it.signers)).eq(encoder.signed_records()),
+        "the migration of {me} finds other signed records than the log has"
+    );
     Ok(Some(former))
 }
 

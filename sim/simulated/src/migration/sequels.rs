@@ -197,13 +197,11 @@ impl Sequel<'_> {
         self.replay
             .apply(&Encoder::new(&secrets).command(command, &self.state).ok_or("it concerns no round")?);
         let (found, expected) = ((self.replay.retired(), self.replay.aggregator()), inheritance(&self.state));
-        if found != (expected.retired.clone(), expected.aggregator) {
-            return Err(format!(
-                "had the log continued, the migration would inherit {found:?} instead of {expected:?}, \
-                 after {command:?} with the result {accepted:?}"
-            )
-            .into());
-        }
+        assert!(
+            found == (expected.retired.clone(), expected.aggregator),
+            "had the log continued, the migration would inherit {found:?} instead of {expected:?}, after \
+             {command:?} with the result {accepted:?}"
+        );
         Ok(())
     }
 }
