@@ -1,5 +1,6 @@
 //! The integration tests of this package. They are one binary, so that shared code is compiled and linked once.
 
+mod background;
 mod cli_surface;
 mod cli_sweep;
 mod cold_start;

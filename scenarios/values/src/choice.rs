@@ -37,7 +37,7 @@ impl Concern {
             Self::Run => &[Aspect::Lingers],
             Self::Step => &[Aspect::Node, Aspect::Operations],
             Self::Fault => &[Aspect::At, Aspect::Node, Aspect::For, Aspect::Operations],
-            Self::Workload => &[Aspect::Bytes, Aspect::For],
+            Self::Workload => &[Aspect::Bytes, Aspect::For, Aspect::Node],
             Self::Power => &[Aspect::Remains],
             Self::Link => &[Aspect::Takes, Aspect::Lost, Aspect::Again, Aspect::Overtaken],
             Self::Disk => &[Aspect::Takes],

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use zipnet_core::types::time::Time;
 use zipnet_scenarios_format::Scenario;
-use zipnet_scenarios_format::node::{NodeRef, Which};
 use zipnet_scenarios_format::scenario::Fault;
 use zipnet_scenarios_format::value::{Span, Spread};
 use zipnet_scenarios_format::verbs::FaultDo;
@@ -285,23 +284,6 @@ impl<S: Site> Run<'_, S> {
             cut = true;
         }
         Ok(cut)
-    }
-
-    /// The running nodes that a fault may target.
-    fn candidates(&self, target: &NodeRef) -> Vec<NodeId> {
-        let home = self.site.cast().home(target);
-        match target.which {
-            Which::Number(_) => {
-                let node = self.site.cast().find(target);
-                node.into_iter().filter(|node| self.site.is_up(*node)).collect()
-            }
-            Which::Leader => self.leader(home).into_iter().collect(),
-            Which::Follower => {
-                let leader = self.leader(home);
-                self.servers_up(home).into_iter().filter(|node| Some(*node) != leader).collect()
-            }
-            Which::All | Which::Any | Which::Each | Which::Rest | Which::Target => self.up(home, target.role),
-        }
     }
 
     /// Hands a node over to a step, by ending the faults that would freeze, stop or restart it.

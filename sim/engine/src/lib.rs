@@ -7,7 +7,7 @@
 //!
 //! - `procedure`: runs the steps in order
 //! - `act`, `condition`, `examine`: a step's actions, waits and checks
-//! - `ending`: the checks after the last step
+//! - `ending`: the checks after the last step; `sometimes`: the situations that a run must reach
 //! - `select`: resolves node names and selectors
 //! - `fault`, `firing`, `workload`: background faults and traffic
 //! - `witness`: the state of the run, as the nodes report it; `idle`: what they do between rounds
@@ -28,8 +28,8 @@ use zipnet_reports_format::delivery::Delivery;
 use zipnet_reports_format::{Class, Counts, Failure, Related, RunResult, Seconds, Step, Verdict};
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::node::Role;
-use zipnet_scenarios_format::scenario::{self, Expectation, Resolved, StepId};
-use zipnet_scenarios_format::verbs::{Check as Examined, Sometimes};
+use zipnet_scenarios_format::scenario::{self, Expectation, Resolved};
+use zipnet_scenarios_format::verbs::Check as Examined;
 use zipnet_scenarios_format::words::{Aspect, Concern, Metric, Property, Word as _};
 use zipnet_sim_world::chance::{Chance, Stream};
 use zipnet_sim_world::random::Random;
@@ -51,6 +51,7 @@ mod oversights;
 mod procedure;
 mod select;
 pub mod site;
+mod sometimes;
 mod story;
 pub mod strike;
 pub mod swarm;
@@ -209,6 +210,8 @@ struct Run<'a, S> {
     /// The `eventually` expectations that are awaited in the background.
     pending: Vec<Pending>,
     sometimes: BTreeMap<String, bool>,
+    /// By `sometimes` expectation: how often its situation had occurred when the current step began.
+    occurred_before: BTreeMap<String, u64>,
     situations: BTreeSet<String>,
     samples: LiteMap<Metric, u64>,
     sampled_at: Time,
@@ -293,6 +296,7 @@ impl<'a, S: Site> Run<'a, S> {
             requests: LiteMap::new(),
             pending: Vec::new(),
             sometimes: BTreeMap::new(),
+            occurred_before: BTreeMap::new(),
             situations: BTreeSet::new(),
             samples: LiteMap::new(),
             sampled_at: Time::default(),
@@ -620,38 +624,6 @@ impl<'a, S: Site> Run<'a, S> {
     /// Applies the current partitions and link faults to the network.
     fn rewire(&mut self) {
         self.site.wire(self.wires.paths(self.faults.hindered()));
-    }
-
-    /// Records which `sometimes` expectations have been met.
-    fn note_situations(&mut self) {
-        let now = self.now();
-        for expect in &self.scenario.expects {
-            let Expectation::Sometimes { situation, during } = &expect.what else { continue };
-            if self.sometimes.get(&expect.id) == Some(&true) {
-                continue;
-            }
-            let since = match during {
-                None => Some((0, Time::default())),
-                Some(StepId(id)) if self.step_id() == Some(id) => Some((self.mark.seq, self.mark.at)),
-                Some(_) => None,
-            };
-            let Some((seq, at)) = since else { continue };
-            let happened = match situation {
-                Sometimes::RoundAbandoned {} => self.witness.abandoned_last() > seq,
-                Sometimes::LeaderChanged {} => self.witness.leader_changed() > seq,
-                Sometimes::RoundStalled { r#for } => {
-                    let last = self.witness.last_finalized().unwrap_or_default().max(at);
-                    now.since(last) >= r#for.duration()
-                }
-                Sometimes::WritesLost {} => self.site.writes_were_lost(),
-                Sometimes::DamageNoticed {} => self.disks_replaced > 0,
-                Sometimes::FaultFired { fault } => self.faults.fired(&fault.0) > 0,
-            };
-            if happened {
-                self.site.note(&format!("sometimes {}", expect.id));
-                self.sometimes.insert(expect.id.clone(), true);
-            }
-        }
     }
 
     /// Updates the maximum over all servers of each metric that has a threshold. Durations are in milliseconds.

@@ -76,6 +76,7 @@ impl<S: Site> Run<'_, S> {
         });
         self.step = Some(place);
         self.mark = self.witness.mark(now);
+        self.mark_situations();
         self.acted.clear();
         self.begun.entry(step.id.clone()).or_insert(now);
         // A refused node may take until a later step to exit.
@@ -96,6 +97,8 @@ impl<S: Site> Run<'_, S> {
             }
         }
         done?;
+        // A step may end without a poll after its last action.
+        self.note_situations();
         let mut groups = Vec::new();
         for node in 0..self.site.cast().len() {
             groups.push(self.site.group(node).await);

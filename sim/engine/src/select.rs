@@ -74,21 +74,14 @@ impl<S: Site> Run<'_, S> {
                     }
                 }
             }
-            Which::Rest => {
-                let without = self.each.or(self.target);
-                let up = self.up(home, reference.role).into_iter();
-                up.filter(|node| Some(*node) != without).collect()
-            }
-            Which::Any => {
-                let up = self.up(home, reference.role);
-                self.step_stream().decide(|step| self.pick(step, &up)).into_iter().collect()
-            }
+            Which::Rest => self.candidates(reference),
             Which::Leader => self.wait_for_leader(home).await?.into_iter().collect(),
-            Which::Follower => {
-                let leader = self.wait_for_leader(home).await?;
-                let mut up = self.up(home, reference.role);
-                up.retain(|node| Some(*node) != leader);
-                self.step_stream().decide(|step| self.pick(step, &up)).into_iter().collect()
+            Which::Any | Which::Follower => {
+                if reference.which == Which::Follower {
+                    self.wait_for_leader(home).await?;
+                }
+                let candidates = self.candidates(reference);
+                self.step_stream().decide(|step| self.pick(step, &candidates)).into_iter().collect()
             }
         };
         if chosen.is_empty() {
@@ -102,6 +95,23 @@ impl<S: Site> Run<'_, S> {
             self.target = chosen.first().copied();
         }
         Ok(chosen)
+    }
+
+    /// The running nodes that a reference may mean at this moment. For `any` and `follower`, the caller picks one.
+    pub(super) fn candidates(&self, reference: &NodeRef) -> Vec<NodeId> {
+        let home = self.site.cast().home(reference);
+        let (only, without) = match reference.which {
+            Which::All | Which::Any => (None, None),
+            Which::Number(_) => (Some(self.site.cast().find(reference)), None),
+            Which::Each => (Some(self.each), None),
+            Which::Target => (Some(self.target), None),
+            Which::Leader => (Some(self.leader(home)), None),
+            Which::Follower => (None, self.leader(home)),
+            Which::Rest => (None, self.each.or(self.target)),
+        };
+        let mut up = self.up(home, reference.role);
+        up.retain(|node| only.is_none_or(|only| only == Some(*node)) && without != Some(*node));
+        up
     }
 
     /// One of these nodes, which have the same role and deployment.

@@ -339,6 +339,11 @@ pub trait Site {
     /// Whether writes that were not synced were ever lost.
     fn writes_were_lost(&self) -> bool;
 
+    /// How many such writes were lost. By default, only the first counts.
+    fn lost_writes(&self) -> u64 {
+        self.writes_were_lost().into()
+    }
+
     // Results.
 
     /// The simulation-only actions that were skipped here.

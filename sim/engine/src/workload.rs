@@ -3,7 +3,7 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use zipnet_scenarios_format::node::{Role, Which};
+use zipnet_scenarios_format::node::{NodeRef, Role, Which};
 use zipnet_scenarios_format::verbs::WorkloadDo;
 use zipnet_scenarios_format::words::{Aspect, Concern};
 use zipnet_sim_world::random::Random;
@@ -41,12 +41,8 @@ impl<S: Site> Run<'_, S> {
             };
             for reference in &node.0 {
                 let home = self.site.cast().home(reference);
-                let clients: Vec<NodeId> = match reference.which {
-                    Which::Number(_) => self.site.cast().find(reference).into_iter().collect(),
-                    _ => self.site.cast().of_role(home, Role::Client).collect(),
-                };
                 for _ in 0..rounds.get(&home).copied().unwrap_or(0) {
-                    for client in &clients {
+                    for client in &self.writers(&workload.id, reference) {
                         let subject = format!("{} {}", workload.id, self.name(*client));
                         self.chance.stream(Concern::Workload, &subject).decide(|round| {
                             let Some(len) = round.choose(Aspect::Bytes, draw) else { return };
@@ -60,6 +56,21 @@ impl<S: Site> Run<'_, S> {
                     }
                 }
             }
+        }
+    }
+
+    /// The clients that a workload's reference means in one round.
+    fn writers(&self, workload: &str, reference: &NodeRef) -> Vec<NodeId> {
+        let cast = self.site.cast();
+        match (reference.role, reference.which) {
+            (_, Which::Number(_)) => cast.find(reference).into_iter().collect(),
+            (Role::Client, Which::Any) => {
+                let stream = self.chance.stream(Concern::Workload, &format!("{workload} {reference}"));
+                stream.decide(|round| self.pick(round, &self.candidates(reference))).into_iter().collect()
+            }
+            (Role::Client, Which::Rest | Which::Target) => self.candidates(reference),
+            // Stopped clients are included, so that a crash does not shift the messages that a seed draws for them.
+            _ => cast.of_role(cast.home(reference), Role::Client).collect(),
         }
     }
 }

@@ -536,7 +536,11 @@ impl Site for Machines {
     }
 
     fn writes_were_lost(&self) -> bool {
-        self.machines.iter().any(|machine| machine.host.platter().counts().lost > 0)
+        self.lost_writes() > 0
+    }
+
+    fn lost_writes(&self) -> u64 {
+        self.machines.iter().map(|machine| machine.host.platter().counts().lost).sum()
     }
 
     fn left_out(&self) -> Vec<String> {
