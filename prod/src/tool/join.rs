@@ -155,10 +155,8 @@ fn check(
     folder: &Path,
     expected: Option<&Digest>,
 ) -> Result<(), CliError> {
+    descriptor::verify::check_fingerprint(descriptor, source, expected)?;
     let (actual, source) = (descriptor.fingerprint(), source.display());
-    if expected.is_some_and(|expected| *expected != actual) {
-        bail!("{source} has a different fingerprint, so do not use it:\n  {actual}");
-    }
     if expected.is_none() && folder::fingerprint(folder)?.is_some_and(|earlier| earlier != actual) {
         bail!(
             "{source} has another fingerprint than the descriptor that you joined with. If the operators have \

@@ -1,7 +1,7 @@
 //! `zipnet descriptor verify`: checks a descriptor, its fingerprint and statements, offline.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{ArgAction, ArgMatches, Command};
 use zipnet_core::types::id::Digest;
@@ -50,13 +50,24 @@ pub(in crate::tool) fn fingerprint_flag() -> clap::Arg {
         .help("The expected fingerprint, obtained from an operator over another channel")
 }
 
-pub(super) fn run(matches: &ArgMatches) -> Outcome {
-    let path = required_path(matches, "descriptor");
-    let mut descriptor = read(path, Descriptor::parse)?;
-    let (actual, expected) = (descriptor.fingerprint(), matches.get_one::<Digest>("fingerprint"));
+/// Refuses the descriptor at this path if it lacks the fingerprint that [`fingerprint_flag`] gave.
+pub(in crate::tool) fn check_fingerprint(
+    descriptor: &Descriptor,
+    path: &Path,
+    expected: Option<&Digest>,
+) -> Result<(), CliError> {
+    let actual = descriptor.fingerprint();
     if expected.is_some_and(|expected| *expected != actual) {
         bail!("{} has a different fingerprint, so do not use it:\n  {actual}", path.display());
     }
+    Ok(())
+}
+
+pub(super) fn run(matches: &ArgMatches) -> Outcome {
+    let path = required_path(matches, "descriptor");
+    let mut descriptor = read(path, Descriptor::parse)?;
+    let expected = matches.get_one::<Digest>("fingerprint");
+    check_fingerprint(&descriptor, path, expected)?;
     let mut lines =
         vec![format!("{}: valid descriptor of {}", path.display(), descriptor.operators.instance().name())];
     for path in matches.get_many::<PathBuf>("statement").into_iter().flatten() {

@@ -163,8 +163,8 @@ impl Board {
             "shows_request": self.phase == Phase::Excluded || !self.has_taken_part,
             "has_just_joined": self.has_just_joined || self.phase != Phase::TakingPart,
             "alerts": Vec::from_iter(self.contradiction.clone().into_iter().chain(unconfirmed)),
-            "causes": Vec::from_iter(self.causes.iter().map(|text| displayed(text))),
-            "warnings": Vec::from_iter(self.warnings.iter().map(|text| displayed(text))),
+            "causes": self.causes,
+            "warnings": self.warnings,
             "first": first,
             "entries": Vec::from_iter(self.entries.iter().filter(|entry| entry.id >= from)),
             "own": self.own,
@@ -183,10 +183,11 @@ impl Board {
     pub(super) fn set_status(
         &mut self,
         phase: Phase,
-        causes: Vec<String>,
+        causes: &[String],
         has_just_joined: bool,
     ) -> Option<Phase> {
-        (self.causes, self.has_just_joined) = (causes, has_just_joined);
+        self.causes = causes.iter().map(|text| displayed(text)).collect();
+        self.has_just_joined = has_just_joined;
         self.has_taken_part |= phase == Phase::TakingPart;
         let phase = match phase {
             Phase::NotAdmitted if self.has_taken_part => Phase::Excluded,
@@ -198,7 +199,8 @@ impl Board {
     }
 
     /// Returns whether the warning differs from the recent ones.
-    pub(super) fn warn(&mut self, text: String) -> bool {
+    pub(super) fn warn(&mut self, text: &str) -> bool {
+        let text = displayed(text);
         if self.warnings.contains(&text) {
             return false;
         }
@@ -242,10 +244,10 @@ impl Board {
             Doubt::Behind { .. } => self.push(now, Kind::Gap, wording::BEHIND.to_owned()),
             Doubt::Contradicted { round, .. } => {
                 self.contradiction.get_or_insert_with(|| wording::contradiction(*round));
-                self.warn(doubt.to_string());
+                self.warn(&doubt.to_string());
             }
             // Any peer can cause these, so they must not push messages out of the list.
-            Doubt::Refused { .. } => _ = self.warn(doubt.to_string()),
+            Doubt::Refused { .. } => _ = self.warn(&doubt.to_string()),
         }
     }
 

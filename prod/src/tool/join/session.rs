@@ -63,8 +63,8 @@ async fn take_part(
                 let causes = status.causes();
                 let is_new = status.notes().iter().any(|note| note.name() == "just-joined");
                 let phase = Phase::of(status.is_ready(), &Vec::from_iter(causes.iter().map(Warning::name)));
-                let causes = causes.iter().map(ToString::to_string).collect();
-                let changed = board.lock().set_status(phase, causes, is_new);
+                let causes = Vec::from_iter(causes.iter().map(ToString::to_string));
+                let changed = board.lock().set_status(phase, &causes, is_new);
                 if let Some(phase) = changed {
                     terminal::to_stderr(phase.title());
                 }
@@ -130,7 +130,7 @@ async fn retried<T>(
 fn report(board: &SharedBoard, warning: &Warning) {
     let is_on_page =
         ["stalled", "resumed", "just-joined", "short-lived", "new-log"].contains(&warning.name());
-    if !is_on_page && board.lock().warn(warning.to_string()) {
+    if !is_on_page && board.lock().warn(&warning.to_string()) {
         terminal::to_stderr(&format!("warning: {warning}"));
     }
 }

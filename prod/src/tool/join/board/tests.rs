@@ -96,7 +96,7 @@ fn a_refusal_after_taking_part_is_an_exclusion() {
     let mut board = board();
     let phases = [Phase::NotAdmitted, Phase::Stalled, Phase::TakingPart, Phase::Stalled, Phase::NotAdmitted];
     assert_eq!(
-        phases.map(|phase| board.set_status(phase, Vec::new(), false).unwrap()),
+        phases.map(|phase| board.set_status(phase, &[], false).unwrap()),
         [Phase::NotAdmitted, Phase::Registering, Phase::TakingPart, Phase::Stalled, Phase::Excluded]
     );
 }
