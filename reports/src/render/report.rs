@@ -41,8 +41,8 @@ const NOT_MODELED: [(&str, &str); 6] = [
     ("Network", "single packets, congestion, corruption in transit, the handshake, NAT and DNS."),
     (
         "Time and load",
-        "the real cost of computation, races within a millisecond, memory limits, and more than 200 \
-         clients. Tasks are scheduled in random order, so each seed is one sample.",
+        "the real cost of computation, races within a millisecond, memory limits, more than 1,000 \
+         clients, and faults among more than 200. Tasks are scheduled in random order, so each seed is one sample.",
     ),
     ("Disk", "damage to small files, torn sectors, and file systems that lose a rename."),
     (

@@ -793,40 +793,48 @@ verbs! {
 verbs! {
     /// What must hold at every event of every run.
     Always {
-        /// No two nodes ever have different results for the same round of a log.
+        /// No two honest nodes ever have different results for the same finalized round of a log.
         Agreement = "agreement" {
             /// What they must agree on.
             on: Subject = "'round-output'",
         }
-        /// Every server of a finalized round has signed its header and given its partial.
+        /// Every server in the roster of a finalized round has signed the round's header and given its
+        /// partial, and goes on to sign the round's record.
         CompleteRoster = "complete-roster" {}
-        /// While all nodes are honest, a broadcast contains only what participants submitted, and loses messages only
-        /// to collisions.
+        /// While all nodes are honest, a broadcast contains only what participants submitted. A message is
+        /// lost only if it collides with another, or if the round's vector is too full.
         Validity = "validity" {}
-        /// No pad is used twice, either in two envelopes or in two partials.
+        /// No honest node uses a pad twice, either to mask two different vectors or in two partials.
         KeystreamOnce = "keystream-once" {}
-        /// No honest server gives its partial in a round with fewer participants than its floor.
+        /// No honest server gives its partial in a round with fewer participants than its participant floor.
+        /// No honest client sends an envelope in a round with fewer servers than its server floor.
         ParticipantFloor = "participant-floor" {}
         /// The log entries and votes that a server has acknowledged survive its restart, and a server that loses its
         /// disk gets a new store id.
         Durability = "durability" {}
         /// Within a log, round numbers never repeat or go back.
         RoundNumbers = "round-numbers" {}
-        /// Each Raft term has at most one leader, and each index of the log has one command.
+        /// Each Raft term has at most one leader, a server votes at most once in a term, and all servers
+        /// apply the same command at each index of the log.
         OneLeader = "one-leader" {}
         /// One honest server is enough to hide which honest participant of a round wrote which message.
         Anonymity = "anonymity" {}
         /// A client reports the outcome of each message correctly, once and promptly.
         Receipts = "receipts" {}
-        /// A server that has signed that it will give no partial in a round never gives one.
+        /// An honest server never both gives its partial in a round and signs a disclaimer, which states that
+        /// it gives no partial in that round.
         Disclaimers = "disclaimers" {}
-        /// No two processes generate the same round key.
+        /// Every round key is unique and is replaced on time, and its pads cannot be computed without it.
         FreshKeys = "fresh-keys" {}
-        /// The slot of a message reveals nothing about its sender.
+        /// The slot of a message reveals nothing about its sender. In the coded layout, the same holds for
+        /// the message's lot, the random number that a client draws for it.
         Slots = "slots" {}
-        /// A server has one vote, and keeps it until it leaves permanently.
+        /// A server gets one Raft vote once it is admitted and has the log. It keeps that vote until it
+        /// leaves permanently, or a majority declares it dead.
         Votes = "votes" {}
-        /// Honest nodes do not reject each other's messages without a reason.
+        /// Honest nodes reject each other's messages only for reasons that delays, restarts or an operator's
+        /// mistakes explain. Nodes connect only within their instance, and servers only within their
+        /// committee.
         Manners = "manners" {}
         /// A node that requires attestation connects to, and runs rounds with, admitted images only.
         AdmittedImages = "admitted-images" {}
@@ -847,9 +855,11 @@ verbs! {
         Gauges = "gauges" {}
         /// Each node does what the reference model of its role requires, and nothing that the model forbids.
         Model = "model" {}
-        /// Rounds follow the configured timing, and do not wait for input that is already available.
+        /// Rounds follow the configured timing: the leader neither opens nor abandons one too early. A round
+        /// does not keep waiting for a contribution that a server has already made.
         Pace = "pace" {}
-        /// A server links with each voter, and a link delivers what is sent.
+        /// Nodes that need a connection and can reach each other get one, and it delivers messages unchanged
+        /// and in order.
         Links = "links" {}
         /// A reader delivers every record once and in order, or reports what is missing.
         Reading = "reading" {}
@@ -857,7 +867,7 @@ verbs! {
         Authenticity = "authenticity" {}
         /// A node's status is true, and it reports a stall when there is one.
         Status = "status" {}
-        /// Each record names the digest of the one before it.
+        /// Each record contains the digest of the previous record of its log.
         Chain = "chain" {}
         /// No record combines contributions from nodes with different group ids or logs.
         NoMixedGroups = "no-mixed-groups" {}

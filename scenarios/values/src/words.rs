@@ -129,10 +129,11 @@ words! {
 words! {
     /// The predicted effect of a planned change on rounds.
     Foretold {
-        /// Rounds continue. A client that pins a removed server, or whose floor requires more servers, still stays out.
+        /// Rounds continue. If the change removes a server, a client still does not take part if it pins that
+        /// server, or if its floor requires more servers than remain.
         GoOn = "go-on",
-        /// The servers still open rounds, but each client decides by its own floor and pinned servers whether to take
-        /// part. A client that has neither does not take part.
+        /// The servers still open rounds, but each client decides by its own server floor and pinned servers
+        /// whether to take part. A client with neither a server floor nor pins does not take part.
         ClientsDecide = "clients-decide",
         /// Rounds pause, because fewer servers would remain than a floor requires, or because the aggregator is
         /// stopped.
@@ -231,9 +232,9 @@ words! {
 words! {
     /// How a page of a file is corrupted.
     Damage {
-        /// One bit flips.
+        /// One bit of the page flips.
         BitRot = "bit-rot",
-        /// The page receives data that was meant for another page.
+        /// The page is overwritten with the contents of a random page of the same file.
         Misdirected = "misdirected",
     }
 }
@@ -359,28 +360,34 @@ words! {
         /// The node stays connected, but sends no messages of the round protocol. A server thus still takes part in
         /// consensus, but sends no signatures or partials.
         SayNothing = "say-nothing",
-        /// Besides its real messages, the node sends copies with one field changed, and commands that nobody asked for.
-        /// It signs them validly, so checking the signature is not enough to reject them.
+        /// The node precedes some of its round protocol messages with a copy in which one field is changed. A
+        /// server also proposes invented commands for the log and, as the leader, lets other servers open
+        /// rounds. The node signs all this with its real key, so checking the signature is not enough to
+        /// reject it.
         SignAnything = "sign-anything",
         /// An aggregator sends each client rounds that never took place. It signs them with the keys of the servers
         /// that also have this deviation, or that have leaked their keys.
         StageRounds = "stage-rounds",
         /// A server stays honest, but its host gives its identity key to the Byzantine nodes.
         LeakIdentityKey = "leak-identity-key",
-        /// An aggregator lies to clients about rounds that were broadcast, so that they send their messages again. It
-        /// claims that the servers gave no partials, or that the client was not a participant. It signs these claims
-        /// with the keys from `leak-identity-key`.
+        /// In every second round, an aggregator replaces the real record with a false outcome, so that
+        /// clients send messages again that were already broadcast. It claims in turn that the servers gave
+        /// no partials, and that no client was a participant. It signs these claims with the keys of the
+        /// servers that have the deviation `leak-identity-key`.
         ForgeOutcomes = "forge-outcomes",
-        /// After each real record, an aggregator sends a forged record of a round far ahead. It signs that record with
-        /// the keys from `leak-identity-key`.
+        /// After each real record, an aggregator sends a forged record whose round number is a trillion
+        /// higher. It signs that record with the keys of the servers that have the deviation
+        /// `leak-identity-key`.
         ForgeFutureRecords = "forge-future-records",
-        /// After each real record, an aggregator sends three forged records that continue the chain, skip some rounds,
-        /// and end 14 or 15 rounds ahead. It signs them with the keys from `leak-identity-key`.
+        /// After each real record, an aggregator sends three forged records that continue the chain of
+        /// records, skip some rounds, and end 14 or 15 rounds ahead. It signs them with the keys of the
+        /// servers that have the deviation `leak-identity-key`.
         ForgeNextRecords = "forge-next-records",
         /// A server or an aggregator does not forward the statements of operators to its peers.
         WithholdStatements = "withhold-statements",
-        /// An aggregator drops one participant's envelope in some repeats, and folds the rest. A server with this
-        /// deviation accepts such an aggregate, although it lacks a participant of the first round.
+        /// In about half of the repeats, an aggregator picks one client, drops its envelope, and folds the
+        /// rest. A server with this deviation accepts such an aggregate, although it lacks a participant of
+        /// the first round of the series.
         DropFromRepeats = "drop-from-repeats",
         /// In about half of the repeats, an aggregator picks one client and does not send it the header.
         WithholdRepeats = "withhold-repeats",
@@ -454,7 +461,7 @@ words! {
         Retired = "retired",
         /// The peer uses a different wire format version.
         WireVersion = "wire-version",
-        /// The peer's committee state machine has a different signature.
+        /// The peer runs a different version or configuration of the committee's state machine.
         MachineSignature = "machine-signature",
         /// The peer has different round parameters.
         Parameters = "parameters",
@@ -475,7 +482,8 @@ words! {
         NoMajority = "no-majority",
         /// A server cannot be declared dead, because it still answers.
         StillAlive = "still-alive",
-        /// The peer's attestation evidence is rejected. The following values name specific reasons.
+        /// The peer's attestation evidence is rejected. The values from `evidence-missing` to `tcb-status`
+        /// name specific reasons for that.
         Attestation = "attestation",
         /// The peer presents no attestation evidence.
         EvidenceMissing = "evidence-missing",
@@ -483,7 +491,7 @@ words! {
         EvidenceOfAnotherLink = "evidence-of-another-link",
         /// The peer's platform has not produced a quote yet.
         QuotePending = "quote-pending",
-        /// The peer's quote is bound to another process.
+        /// The peer's attestation quote was made for another process, so it proves nothing about this peer.
         ReportData = "report-data",
         /// The peer's image is not in the release manifest.
         MeasurementUnknown = "measurement-unknown",
@@ -493,7 +501,7 @@ words! {
         CollateralExpired = "collateral-expired",
         /// Intel has revoked the keys of the peer's machine.
         CertificateRevoked = "certificate-revoked",
-        /// The peer's platform is out of date.
+        /// The peer's TDX platform lacks the patch level that Intel's collateral requires.
         TcbStatus = "tcb-status",
     }
 }
@@ -513,7 +521,8 @@ words! {
         AwaitingServer = "awaiting-server",
         /// A voter is not connected and has not retired, so its vote still counts. This is a note.
         VoteStillCounts = "vote-still-counts",
-        /// Clients tell the aggregator that they decline its rounds. This is a note.
+        /// Clients tell the aggregator that they decline its rounds. The aggregator reports this as a note,
+        /// and only while rounds have not stalled.
         ClientsDecline = "clients-decline",
         /// `zipnet approve` has selected an aggregator that the server's `ZIPNET_AGGREGATOR` does not list. This is a
         /// note.
@@ -533,8 +542,8 @@ words! {
         ConnectTimeout = "connect-timeout",
         /// A server has neither joined a committee nor founded one, so it has no log.
         NotInCommittee = "not-in-committee",
-        /// A server reaches fewer than a majority of the voters, counting itself. Voters that have lost their disks do
-        /// not count as reached.
+        /// A server reaches fewer than a majority of the voters, counting itself, and either knows no leader
+        /// or finds that rounds have stalled. Voters that have lost their disks do not count as reached.
         NoQuorum = "no-quorum",
         /// A server reaches a majority of the voters, but knows no leader.
         Election = "election",
@@ -546,7 +555,8 @@ words! {
         Leaving = "leaving",
         /// A server was retired.
         Retired = "retired",
-        /// A server's own bundle, which announces its round key, is not in the log yet.
+        /// A server is not registered in the log: its own bundle, which announces its round key, is not there
+        /// yet, or the log still lists the server as departed.
         NotRegistered = "not-registered",
         /// The first round of a log waits until `ZIPNET_FIRST_VOTERS` servers have a vote.
         FirstVoters = "first-voters",
@@ -576,7 +586,7 @@ words! {
         StrangersOnly = "strangers-only",
         /// An aggregator finds that no majority of the servers has approved it.
         NotApproved = "not-approved",
-        /// An aggregate was sent, and servers have not put it into the log.
+        /// The aggregator has sent a round's aggregate, but the servers have not put it into the log.
         AggregateNotApplied = "aggregate-not-applied",
         /// An aggregator receives no round headers from the servers.
         NoHeader = "no-header",
@@ -587,13 +597,14 @@ words! {
         /// A client's registration is refused. The client is not on the aggregator's allow-list, or a server's operator
         /// refuses it or has done so within the last 16 rounds.
         Barred = "barred",
-        /// A client is refused, and cannot tell whether an allow-list is the reason. This accompanies `barred` or
-        /// `declines`.
+        /// A client is refused, and cannot tell whether that is because an allow-list omits it. The client
+        /// reports this together with `barred`, or with `declines` if a server has excluded it from the
+        /// round.
         MaybeUnlisted = "maybe-unlisted",
         /// A server takes part in no round, because it cannot exclude all registered clients that are not on its
         /// allow-list. They exceed its quota, or too few clients would remain.
         UnlistedClients = "unlisted-clients",
-        /// A client is not registered.
+        /// A client has seen no header that lists it, or the latest header omits it.
         NotEnrolled = "not-enrolled",
         /// A client declines the rounds that it is offered.
         Declines = "declines",
@@ -714,8 +725,9 @@ words! {
         /// The client has sent the message, but has neither a confirmed record of its round nor all servers'
         /// disclaimers. The message may have been read, and may or may not have been published.
         Unknown = "unknown",
-        /// The message was not revealed, and is not sent again. It ran out of attempts, or it was still unsent when its
-        /// deadline passed or its client stopped.
+        /// The message was not revealed, and is not sent again. Either the client has used up its attempts in
+        /// rounds that provably left the message unread, or the message was in no envelope that could be read
+        /// when its deadline passed or its client stopped.
         Dropped = "dropped",
     }
 }

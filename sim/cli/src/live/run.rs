@@ -69,6 +69,6 @@ pub(crate) fn run(
 fn at_once<F: Future>(future: F) -> F::Output {
     match pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(output) => output,
-        Poll::Pending => unreachable!("whoever waits for processes sleeps"),
+        Poll::Pending => unreachable!("a live run blocks while it waits, so its future is never pending"),
     }
 }
