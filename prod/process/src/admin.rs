@@ -26,6 +26,8 @@ use http_body_util::{BodyExt, Full, Limited};
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
+use nix::sys::stat::{UtimensatFlags, utimensat};
+use nix::sys::time::TimeSpec;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixListener, UnixStream};
@@ -77,6 +79,9 @@ impl Listening {
     }
 }
 
+/// The access time that the socket is given: the beginning of the year 2100, in seconds since 1970.
+const ACCESSED_AT: i64 = 4_102_444_800;
+
 /// Binds the socket in a state folder, which the caller must have locked.
 ///
 /// # Errors
@@ -92,6 +97,10 @@ pub fn open(folder: &Path) -> io::Result<UnixListener> {
     }
     let listener = UnixListener::bind(&path)?;
     std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600))?;
+    // A connection would record when `zipnet publish` ran, but `relatime` leaves an access time in the future alone.
+    let future = TimeSpec::new(ACCESSED_AT, 0);
+    // A file system that cannot set the time is no reason to refuse the start.
+    _ = utimensat(&directory, SOCKET, &future, &TimeSpec::UTIME_OMIT, UtimensatFlags::NoFollowSymlink);
     Ok(listener)
 }
 
@@ -431,6 +440,18 @@ mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
     use super::*;
+
+    #[tokio::test]
+    async fn the_socket_does_not_record_when_it_was_used() {
+        let folder = tempfile::tempdir().expect("a folder can be made");
+        let _listener = open(folder.path()).expect("the folder is writable");
+        let accessed = || std::fs::metadata(folder.path().join(SOCKET)).and_then(|it| it.accessed()).ok();
+        let before = accessed().expect("the socket exists");
+        // File times are as coarse as the kernel's tick.
+        tokio::time::sleep(Duration::from_millis(50)).await;
+        assert!(is_answered(folder.path()).await);
+        assert_eq!(accessed(), Some(before));
+    }
 
     /// Answers one request with these bytes, and hangs up.
     fn answers(folder: &Path, pieces: &[&str]) {
