@@ -15,7 +15,8 @@ concurrency:
 jobs:
   run:
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    # The job compiles from scratch, and a runner may have only two cores.
+    timeout-minutes: 180
     # Some stages need root and Debian's packages. `--init` reaps the nodes that tests kill.
     container:
       image: rust:1-bookworm
