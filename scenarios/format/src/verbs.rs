@@ -171,9 +171,9 @@ verbs! {
             state: State = "'keep'",
             /// Extra environment variables. The nodes keep them for later starts.
             env: Env,
-            /// The peers that they dial first. With "default", a node dials its ZIPNET_BOOTSTRAP, or else the first
-            /// server of its instance; a hardened client uses its descriptor instead. With "none", it has no
-            /// ZIPNET_BOOTSTRAP.
+            /// The peers that they dial first. A list of nodes replaces their ZIPNET_BOOTSTRAP, and "none" unsets it.
+            /// With "default", a node keeps its ZIPNET_BOOTSTRAP. If it has none, a hardened client dials the addresses
+            /// in its descriptor, and any other node dials `server-1` of its instance, unless it is that server.
             bootstrap: Bootstrap = "'default'",
         }
         /// Stops nodes with a signal and waits until they exit.
@@ -183,15 +183,16 @@ verbs! {
             /// TERM allows a graceful shutdown, and KILL does not. Neither loses a write, except on a TDX guest, where
             /// KILL cuts the power.
             signal: Signal = "'TERM'",
-            /// How long the stop may take. Exceeding it is a violation. Time in which a fault freezes the node or slows
-            /// its clock does not count, nor does the first second of a guest's process, in which it waits for its
-            /// quote.
+            /// How long the nodes may take to exit. Exceeding it is a violation. Time in which a fault freezes one of
+            /// them or slows its clock does not count. Neither does the first second after the start of a TDX guest, in
+            /// which the guest waits for its quote.
             within: Span = "'5s'",
         }
         /// Cuts the power of nodes, which stay down until a step starts them. Writes that were not synced may be lost.
-        /// In about half of the cases, the action waits up to 5s for one of the next 24 disk operations, and cuts the
-        /// power there. If all the nodes are archives or resuming readers, it always waits, up to 12s, for one of the
-        /// next four.
+        /// In about half of the cases, the power fails at once. Otherwise the action draws a number n from 1 to 24, and
+        /// the power of all the nodes fails when one of them reaches its n-th write or sync from now, or after 5s at
+        /// the latest. If all the nodes are archives or resuming readers, the action always waits in this way, with n
+        /// from 1 to 4 and for at most 12s.
         Crash = "crash" {
             /// The nodes.
             node: Nodes,
@@ -206,11 +207,11 @@ verbs! {
             signal: Signal = "'TERM'",
             /// How long they stay down.
             down: Draw<Span> = "'500ms'",
-            /// How long the stop may take.
+            /// How long the nodes may take to exit after the signal, as in `stop`.
             within: Span = "'5s'",
         }
-        /// Starts nodes with different variables for this start only, stops them after a while, and leaves them down.
-        /// It is not a failure if they refuse to run and exit with 65, 77 or 78.
+        /// Starts nodes that are down, with extra variables for this start only. After the time `for`, it stops them
+        /// and leaves them down. It is not a failure if they refuse to run and exit with code 65, 77 or 78.
         TryStart = "try-start" {
             /// The nodes.
             node: Nodes,
@@ -220,7 +221,7 @@ verbs! {
             r#for: Draw<Span>,
             /// The signal that stops them.
             signal: Signal = "'TERM'",
-            /// How long the stop may take.
+            /// How long the nodes may take to exit after the signal, as in `stop`.
             within: Span = "'5s'",
         }
         /// Lets time pass, and does nothing else.
@@ -243,21 +244,23 @@ verbs! {
             /// The variables. An empty string unsets one.
             env: Env,
         }
-        /// Deletes the state folders of nodes that are down. A node keeps its identity, because ZIPNET_SECRET is not
-        /// part of that folder.
+        /// Deletes the state folders of nodes. The step fails if one of them is running. A node keeps its identity,
+        /// because ZIPNET_SECRET is not part of that folder.
         Wipe = "wipe" {
             /// The nodes.
             node: Nodes,
         }
-        /// Moves servers or aggregators that are down to new addresses. Nothing answers at the old ones. Nodes that
-        /// start later get the new addresses in their variables, but the descriptor keeps the first ones.
+        /// Moves servers or aggregators to new network addresses. The step fails if one of them is running. Nothing
+        /// answers at the old addresses. A node that starts later gets the new addresses in variables such as
+        /// ZIPNET_BOOTSTRAP, but the original descriptor keeps the old ones.
         ChangeAddress = "change-address" {
             /// The nodes.
             node: Nodes,
         }
-        /// Removes a server from the committee permanently, as `zipnet retire` does. It returns when the retirement is
-        /// in the log, or is refused as `refused` expects. After any other refusal, it retries for 60s. A server that
-        /// announces its own retirement keeps its vote until it stops.
+        /// Removes a server from the committee permanently, as `zipnet retire` does. The action returns when the
+        /// retirement is in the log or, with `refused`, when the command is refused for that reason. After any other
+        /// refusal, it repeats the command for 60s, and then the step fails. A server that announces its own retirement
+        /// keeps its vote until it stops.
         Retire = "retire" {
             /// The server that leaves the committee permanently.
             node: NodeRef,
@@ -273,8 +276,8 @@ verbs! {
             node: Nodes,
             /// The aggregator, up or down.
             aggregator: NodeRef,
-            /// Whether the servers must refuse, because their TDX image measures ZIPNET_AGGREGATOR. If omitted, they
-            /// must accept.
+            /// If true, the servers must refuse the command, as they do if their TDX image measures ZIPNET_AGGREGATOR.
+            /// If false or omitted, they must accept it.
             refused: Option<bool>,
         }
         /// Makes servers exclude clients from rounds, or withdraws that refusal, as `zipnet refuse` does.
@@ -286,39 +289,43 @@ verbs! {
             /// Whether to withdraw the refusal.
             withdraw: bool = "false",
         }
-        /// Signs and publishes an operator's next statement, which lists its servers. It gives the addresses of those
-        /// servers and of the initial aggregators. The action needs the hardened configuration.
+        /// Signs and publishes an operator's next statement, which lists its servers. The statement also gives the
+        /// current addresses of those servers and of the aggregators that `aggregators` selects. The action needs the
+        /// hardened configuration.
         PublishStatement = "publish-statement" {
             /// The operator, named by its first server in the descriptor.
             operator: NodeRef,
             /// The operator's servers from now on. If omitted, the operator resigns.
             servers: Option<Nodes>,
-            /// Makes the operator sign two conflicting statements with the same number. These nodes get one that leaves
-            /// the operator's servers unchanged, and all other running nodes get the one with `servers`. The action
-            /// then returns at once.
+            /// Makes the operator sign two conflicting statements with the same number. The nodes in this list get a
+            /// statement that leaves the operator's servers unchanged, and the instance's other running nodes get the
+            /// one with `servers`. The action then returns without waiting for a node to accept either.
             except: Option<Nodes>,
             /// The aggregators whose addresses appear in this statement and in the operator's later ones. If omitted,
-            /// they are the same as in its last statement.
+            /// they are the same as in its last statement. Its first statement has the aggregators that run from the
+            /// beginning, except relays.
             aggregators: Option<Nodes>,
         }
-        /// Gives nodes a new descriptor, which they read at their next start. It has the statements that were published
-        /// before this action; `upgrade` changes its round parameters. The action needs the hardened configuration.
+        /// Gives nodes a new descriptor, which they read at their next start. It has the floors below, and each
+        /// operator's newest statement at the time of this action. Its round parameters are always those of the node's
+        /// binary, which only `upgrade` changes. The action needs the hardened configuration.
         SetDescriptor = "set-descriptor" {
             /// The nodes, up or down.
             node: Nodes,
-            /// The fewest operators that must remain, not counting those that have resigned. Each of the three floors
-            /// that you omit has its value from the original descriptor.
+            /// The descriptor's operator floor: how many operators must remain, not counting those that have resigned.
+            /// If you omit this floor or one of the next two, it has its value from the original descriptor.
             min_operators: Option<MinOperators>,
-            /// The fewest servers that a round may have, or 0 for no such floor.
+            /// The descriptor's server floor: the fewest servers that a round may have, or 0 for no such floor.
             min_servers: Option<MinServers>,
-            /// How many participants a round must guarantee before clients publish in it.
+            /// The descriptor's participant floor, which servers and clients adopt unless their own is higher.
             min_participants: Option<MinParticipants>,
         }
-        /// Makes every operator publish a statement that names the last record of each earlier log, so that readers
-        /// know where those logs end. The action needs the hardened configuration.
+        /// Makes every operator publish a statement that names the last record of each earlier log, that is, each log
+        /// that the committee has replaced by a new one. Readers learn from it where those logs end. The action needs
+        /// the hardened configuration.
         EndLogs = "end-logs" {
-            /// The archive or resuming reader from which the operators take these records. Every log that it knows,
-            /// except the newest, counts as an earlier one.
+            /// The archive or resuming reader whose saved positions give the last record of each log. Every log for
+            /// which it has saved a position, except the newest, counts as an earlier one.
             from: NodeRef,
         }
         /// Changes how the web servers of archives answer. A web server also runs while its archive's process is down.
@@ -335,15 +342,16 @@ verbs! {
             /// What happens to their files.
             what: Corruption,
         }
-        /// Makes a server hold back its signatures of its next records, and returns at once. Readers deliver such a
-        /// record as provisional after five seconds.
+        /// Makes a server hold back its signatures of its next records, and returns at once. If such a record still
+        /// lacks the signature after five seconds, readers deliver it as provisional, provided that a majority of its
+        /// roster has signed it.
         DelaySignatures = "delay-signatures" {
-            /// The server. The signatures of a leader are not delayed.
+            /// The server. The action has no effect on its signatures while it is the leader.
             node: NodeRef,
-            /// For how long after this action the signatures are held back. They arrive when the server next repeats
-            /// them, which it does every second.
+            /// For how long after this action the signatures are held back. Once that time is over, they arrive when
+            /// the server next resends them, which it does every second.
             r#for: Draw<Span>,
-            /// How many records are affected.
+            /// The largest number of records whose signatures are held back during that time.
             records: Draw<Int<1, 1000>> = "1",
         }
         /// Replaces the list of clients that nodes admit, without a restart. The action needs the hardened
@@ -359,8 +367,8 @@ verbs! {
         AllowServers = "allow-servers" {
             /// The servers whose lists are replaced, up or down.
             node: Nodes,
-            /// The whole new list. Unless `exact_lists` is set, it also admits the identity that each of these servers
-            /// would get at its next start with `identity = "fresh"`.
+            /// The whole new list. Unless `exact_lists` is set in `[hardened]`, the list also has the identity that
+            /// each listed server would get at its next start with `identity = "fresh"`.
             servers: Nodes,
         }
         /// Gives each of these clients a message to publish, and does not wait for its outcome.
@@ -390,8 +398,9 @@ verbs! {
         /// Ends every partition that a step has created.
         Heal = "heal" {}
         /// Installs another binary on nodes, which they run from their next start. With no argument but `node`, it is a
-        /// patch release. Omitted versions and parameters are those of the instance's original build or, if `image`
-        /// names a known image, those of that image.
+        /// patch release: a new binary with the original versions and round parameters. Omitted versions and parameters
+        /// are those of the instance's original build, not those of an earlier `upgrade`. If `image` names an existing
+        /// image and no argument contradicts it, guests get the binary of that image.
         Upgrade = "upgrade" {
             /// The nodes, up or down.
             node: Nodes,
@@ -399,7 +408,7 @@ verbs! {
             wire_version: Option<Int<1, 255>>,
             /// The binary's version of the committee's state machine. Nodes compare it when they connect.
             machine_version: Option<Int<1, 255>>,
-            /// How messages share a round.
+            /// The binary's layout, which decides how messages share a round's vector.
             layout: Option<Layout>,
             /// How many slots a round has.
             num_slots: Option<Int<1, 4096>>,
@@ -407,13 +416,14 @@ verbs! {
             slot_bytes: Option<Int<32, 65536>>,
             /// How many bytes a slot's tag has.
             tag_len: Option<Int<8, 31>>,
-            /// How many bytes a coded row has.
+            /// How many bytes a row of the vector has in the coded layout.
             row_bytes: Option<RowBytes>,
-            /// The length of the longest coded message.
+            /// How many bytes a message may have in the coded layout.
             max_message_bytes: Option<MessageBytes>,
             /// Whether the binary applies log entries like other binaries of its version.
             apply: Apply = "'same'",
-            /// The TDX image that contains the binary. If omitted, a guest gets an image that no manifest admits.
+            /// The TDX image that contains the binary. A new name creates an image, which `admit` can then list. If
+            /// omitted, a guest gets an image that no manifest admits.
             image: Option<Image>,
         }
         /// Makes the disks of nodes fail in some way, or repairs them.
@@ -432,8 +442,8 @@ verbs! {
             /// The server that receives the declaration.
             by: NodeRef,
         }
-        /// Corrupts pages in the databases of nodes. A node that later exits with code 65 is restarted with an empty
-        /// disk.
+        /// Corrupts random pages in the databases of nodes. If such a node later exits with code 65, which means that
+        /// it has noticed the damage, the engine empties its disk and starts it again, unless a step has stopped it.
         Damage = "damage" {
             /// The nodes, up or down.
             node: Nodes,
@@ -442,18 +452,19 @@ verbs! {
             /// How many pages are corrupted.
             pages: Draw<Int<1, 1000>> = "1",
         }
-        /// Signs a release manifest that admits these TDX images and no others, and gives it to nodes.
+        /// Signs a release manifest that admits these TDX images and no others, and gives it to guests. A running guest
+        /// gets it without a restart.
         Admit = "admit" {
             /// The images.
             images: Vec<Image>,
-            /// The nodes that verify their peers against it from then on, up or down.
+            /// The guests that get the manifest, up or down. They verify their peers against it.
             node: Nodes = "'server:all'",
             /// The manifest's number. If omitted, one more than the highest so far. With a number that was used before,
             /// the nodes are offered that earlier manifest, and `images` is ignored.
             number: Option<Int<1, 1000>>,
         }
-        /// Breaks or repairs the TDX platform of nodes. A change takes effect at the guest's next start. Only a failure
-        /// or recovery of the quote service takes effect at once.
+        /// Breaks or repairs the TDX platform of guests. The condition "silent" takes effect at once, and so does a
+        /// change from "silent" to "sound". Any other change needs a restart of the guest.
         Platform = "platform" {
             /// The nodes, up or down.
             node: Nodes,
@@ -461,13 +472,14 @@ verbs! {
             state: Platform,
         }
         /// Simulates Intel announcing a vulnerability and raising the patch level that it requires, so that platforms
-        /// with the earlier level count as out of date. A node learns of it from the next `fetch-collateral`.
+        /// with the earlier level count as out of date. A verifying node applies the new level only after a
+        /// `fetch-collateral` has given it new collateral.
         RaiseBar = "raise-bar" {
             /// Whether Intel only announces the new level, or puts it into effect.
             update: Update = "'standard'",
         }
-        /// Simulates Intel revoking the keys of the machines that host these nodes. A node learns of it from the next
-        /// `fetch-collateral`.
+        /// Simulates Intel revoking the keys of the machines that host these nodes. A verifying node rejects those keys
+        /// only after a `fetch-collateral` has given it new collateral.
         Revoke = "revoke" {
             /// The nodes.
             node: Nodes,
@@ -475,7 +487,7 @@ verbs! {
         /// Gives nodes Intel's current collateral, which says which platforms are up to date and which keys are
         /// revoked.
         FetchCollateral = "fetch-collateral" {
-            /// The nodes that verify their peers against it from then on, up or down.
+            /// The guests that get the collateral, up or down. They verify their peers against it from then on.
             node: Nodes = "'server:all'",
         }
         /// Moves all wall clocks forward by whole days, without simulating those days.
@@ -484,7 +496,7 @@ verbs! {
             count: Draw<Int<1, 1000>>,
         }
         /// Makes nodes Byzantine: from now on, they depart from the protocol in one named way. This replaces any
-        /// deviation that they had before.
+        /// deviation that they had before, and the value "honest" ends it.
         Lie = "lie" {
             /// The nodes.
             node: Nodes,
@@ -497,8 +509,9 @@ verbs! {
 verbs! {
     /// What a step waits for, or what must eventually become true.
     Condition {
-        /// Each of these servers has finalized this many new rounds. If the step has stopped or started a server, only
-        /// rounds since its last start count. For a client or reader, await the `log-event` "record-seen" instead.
+        /// Each of these servers has finalized at least this many new rounds. If the current step has stopped or
+        /// started one of them, only the rounds since that server's latest start count for it. For a client or reader,
+        /// await the `log-event` "record-seen" instead.
         RoundsFinalized = "rounds-finalized" {
             /// The number of rounds.
             count: Draw<Int<1, 1000>>,
@@ -516,10 +529,11 @@ verbs! {
             /// When the count starts.
             since: Since = "'step'",
         }
-        /// Exactly one server leads, and every server that is up follows it.
+        /// Exactly one running server reports that it is the leader, and all other running servers name it as their
+        /// leader.
         Leader = "leader" {}
-        /// This many servers have a vote in the committee. No change of voters is pending, and each vote belongs to its
-        /// server's current disk.
+        /// There is a leader, and according to it, exactly this many servers have a vote in the committee. No change of
+        /// voters is pending, and no vote belongs to a disk that its server has lost, as after `wipe`.
         Voters = "voters" {
             /// The number of voters.
             count: Int<1, 64>,
@@ -528,7 +542,8 @@ verbs! {
             /// Servers that must not be among them.
             excludes: Option<Nodes>,
         }
-        /// Every running server counts exactly this many registered servers and clients.
+        /// At least one server is running, and every running server counts exactly this many registered servers and
+        /// clients. Departed servers do not count. Give one or both of the numbers; an omitted one is not compared.
         Registered = "registered" {
             /// The number of servers.
             servers: Option<Int<0, 64>>,
@@ -536,7 +551,8 @@ verbs! {
             clients: Option<Int<0, 10000>>,
         }
         /// The latest process of each of these nodes has exited with this code, on its own or after TERM. Another code
-        /// is a violation. A process that was killed or lost its power has no exit code.
+        /// is a violation. A process that was killed or lost its power has no exit code, so it never meets the
+        /// condition.
         Exited = "exited" {
             /// The nodes.
             node: Nodes,
@@ -557,24 +573,25 @@ verbs! {
             /// A node that the status must name as involved in this cause.
             names: Option<NodeRef>,
         }
-        /// A peer has refused each of these nodes, or one of its messages, for this reason. It also counts if the node
-        /// itself has declined a round's header for this reason, or if a follower has declined one while the node was
-        /// its leader.
+        /// Each of these nodes has been refused for this reason: a peer has rejected its connection, its attestation
+        /// evidence or one of its messages. It also counts if the node itself has declined a round's header for this
+        /// reason, or if a follower has declined one while the node was its leader.
         Refused = "refused" {
             /// The nodes.
             node: Nodes,
-            /// The reason, as named in the log of either side.
+            /// The reason. It is enough that either the refusing or the refused node has logged it.
             reason: Reason,
         }
-        /// Each of these clients has reported this outcome for the latest message that a step gave it.
+        /// Each of these clients has reported this outcome for the latest message that a `publish` action gave it. The
+        /// messages of workloads do not count.
         Outcome = "outcome" {
             /// The clients.
             node: Nodes,
             /// The expected outcome.
             equals: Outcome,
         }
-        /// On each of these nodes, a metric has the value that `equals` or `at_least` asks for; one of the two is
-        /// required. The metric is summed over all its labels, and a time is rounded down to whole seconds.
+        /// On each of these nodes, a metric has the value that `equals` or `at_least` asks for. Give at least one of
+        /// the two. The metric is summed over all its labels, and a time is rounded down to whole seconds.
         Metric = "metric" {
             /// The nodes.
             node: Nodes,
@@ -585,19 +602,21 @@ verbs! {
             /// The lowest accepted value.
             at_least: Option<Int<0, 1000000000>>,
         }
-        /// Each of these readers is running, and the last record that it has delivered as confirmed is one of the two
-        /// newest of a running server.
+        /// Each of these readers is running, and is not waiting for missing records. The last record that it has
+        /// delivered as confirmed is one of the two newest records that some running server has.
         CaughtUp = "caught-up" {
             /// The readers or archives.
             node: Nodes,
-            /// The exact number of gaps that each must have reported in the whole run. If omitted, any number.
+            /// The exact number of gaps, that is, ranges of missing records, that each reader must have reported in the
+            /// whole run. If omitted, any number is accepted.
             gaps: Option<Int<0, 1000>>,
         }
-        /// Each of these nodes is ready, or is not, according to its `/readyz`.
+        /// Each of these nodes gives the answer to `/readyz` that `ready` asks for. A node that is down or does not
+        /// answer counts as neither ready nor unready.
         Readiness = "readiness" {
             /// The nodes.
             node: Nodes,
-            /// Whether they must be ready.
+            /// With true, they must be ready, and with false, they must not be.
             ready: bool,
         }
     }
@@ -615,7 +634,7 @@ verbs! {
             equals: Int<0, 255>,
         }
         /// Each of these nodes has logged `departing` since its latest start, and a peer has learned of its departure
-        /// during this step. The check waits up to 2s for the latter.
+        /// during this step. The check waits up to 2s for a peer to learn of it.
         AnnouncedDeparture = "announced-departure" {
             /// The nodes. If omitted, those that the step's `do` has started, stopped or crashed.
             node: Option<Nodes>,
@@ -625,8 +644,8 @@ verbs! {
             /// The number of leaders.
             exactly: Int<0, 64>,
         }
-        /// This many servers have a vote in the committee. No change of voters is pending, and each vote belongs to its
-        /// server's current disk.
+        /// There is a leader, and according to it, exactly this many servers have a vote in the committee. No change of
+        /// voters is pending, and no vote belongs to a disk that its server has lost, as after `wipe`.
         Voters = "voters" {
             /// The number of voters.
             exactly: Int<1, 64>,
@@ -674,45 +693,50 @@ verbs! {
             /// A node that the status must name as involved in this cause.
             names: Option<NodeRef>,
         }
-        /// Each of these nodes is ready, or is not, according to its `/readyz`.
+        /// Each of these nodes gives the answer to `/readyz` that `ready` asks for. A node that is down or does not
+        /// answer counts as neither ready nor unready.
         Readiness = "readiness" {
             /// The nodes.
             node: Nodes,
-            /// Whether they must be ready.
+            /// With true, they must be ready, and with false, they must not be.
             ready: bool,
             /// A stall cause or note that the status of each node must also report. A node with a stall cause is never
             /// ready, whereas a note does not affect readiness.
             cause: Option<Cause>,
         }
-        /// `zipnet plan` on each of these servers predicts that a change would have this effect on rounds. Check it
-        /// before the action that it predicts, so that later steps test the prediction.
+        /// `zipnet plan` on each of these servers predicts that the change `step` would have the effect `rounds`. The
+        /// check changes nothing. Put it before the action that makes the change, so that later steps test the
+        /// prediction.
         Plan = "plan" {
             /// The servers that are asked.
             node: Nodes,
             /// The planned change.
             step: Plan,
-            /// The server that the change affects. For "stop", it may also be the aggregator. For "add", name any node.
+            /// The server that the change affects. For "stop", it may also be the aggregator. For "add", it is ignored,
+            /// so name any node.
             server: NodeRef,
             /// The expected prediction.
             rounds: Foretold,
         }
-        /// The group id of each of these servers has changed, or has not, since the end of an earlier step.
+        /// Compares the group id of each of these servers with the one that it had at the end of an earlier step. A
+        /// server that had none then is compared with the id that another server of its instance had.
         GroupId = "group-id" {
             /// The servers.
             node: Nodes = "'server:all'",
             /// The step to compare with.
             since: StepId,
-            /// Whether it must differ.
+            /// With true, the two ids must differ, and with false, they must be equal.
             changed: bool,
         }
-        /// The log id of each of these servers has changed, or has not, since the end of an earlier step. A new id
-        /// means that the committee has started a new log.
+        /// Compares the log id of each of these servers with the one that it had at the end of an earlier step. A
+        /// server that reported none then is compared with the id that another server of its instance had. A different
+        /// id means that the server is in another log, such as a new one that the committee has started.
         LogId = "log-id" {
             /// The servers.
             node: Nodes = "'server:all'",
             /// The step to compare with.
             since: StepId,
-            /// Whether it must differ.
+            /// With true, the two ids must differ, and with false, they must be equal.
             changed: bool,
         }
         /// `zipnet archive --verify` finds neither damage nor a gap in any of these archives.
@@ -734,17 +758,19 @@ verbs! {
         Refused = "refused" {
             /// The nodes.
             node: Nodes,
-            /// The reason, as named in the log of either side.
+            /// The reason. It is enough that either the refusing or the refused node has logged it.
             reason: Reason,
         }
-        /// Every running server counts exactly this many registered servers and clients.
+        /// At least one server is running, and every running server counts exactly this many registered servers and
+        /// clients. Departed servers do not count. Give one or both of the numbers; an omitted one is not compared.
         Registry = "registry" {
             /// The number of servers.
             servers: Option<Int<0, 64>>,
             /// The number of clients.
             clients: Option<Int<0, 10000>>,
         }
-        /// The roster matches these arguments in the latest round whose header was signed by all its servers.
+        /// The roster of the latest round whose header all its servers have signed matches these arguments. Give at
+        /// least one of them.
         Roster = "roster" {
             /// The number of servers in the round.
             count: Option<Int<1, 64>>,
@@ -753,8 +779,8 @@ verbs! {
             /// Servers that must not be in the round.
             excludes: Option<Nodes>,
         }
-        /// On each of these nodes, a metric has the value that `equals` or `at_least` asks for; one of the two is
-        /// required. The metric is summed over all its labels, and a time is rounded down to whole seconds.
+        /// On each of these nodes, a metric has the value that `equals` or `at_least` asks for. Give at least one of
+        /// the two. The metric is summed over all its labels, and a time is rounded down to whole seconds.
         Metric = "metric" {
             /// The nodes.
             node: Nodes,
@@ -780,7 +806,8 @@ verbs! {
         /// The number of the first round opened in this step is one more than that of the last round opened before the
         /// step in the same log. The check fails if either round does not exist.
         RoundNumbersContinue = "round-numbers-continue" {}
-        /// Since the beginning of a step, the time without a finalized round has never exceeded `gap`.
+        /// From the beginning of the step that `since` names until this check, there was no period longer than `gap` in
+        /// which no round was finalized.
         RoundsWentOn = "rounds-went-on" {
             /// The step at whose beginning the period starts.
             since: StepId,
@@ -884,12 +911,13 @@ verbs! {
     Sometimes {
         /// A round of any instance is abandoned.
         RoundAbandoned = "round-abandoned" {}
-        /// No round of any instance is finalized for this long.
+        /// No round of any instance is finalized for this long. The time before the first round counts too.
         RoundStalled = "round-stalled" {
             /// The length of the stall.
             r#for: Span = "'10s'",
         }
-        /// Another server becomes the leader of any instance. The first election does not count.
+        /// In some instance, a server other than the previous leader becomes the leader. The first election does not
+        /// count.
         LeaderChanged = "leader-changed" {}
         /// A crash loses or tears writes that were not synced.
         WritesLost = "writes-lost" {}
@@ -906,12 +934,15 @@ verbs! {
 verbs! {
     /// What a fault does each time it fires.
     FaultDo {
-        /// Cuts the power of a node, and starts it again after a while.
+        /// Cuts the power of a node, and starts it again after the time `down`. So that the power can fail during a
+        /// write, the injection usually waits for one of the next disk operations, for up to 600ms or, on an archive or
+        /// a resuming reader, 12s.
         Crash = "crash" {
-            /// The node, chosen again for each injection.
+            /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
             target: NodeRef,
-            /// The mean time until the next injection. It counts from the end of the last one or, if that has left
-            /// fewer than `at_once` nodes affected, from its start.
+            /// The mean of the random gap before each injection. The first gap begins when the fault becomes active,
+            /// and each later one when the previous injection begins. While the fault affects `at_once` nodes, no gap
+            /// runs: the next one begins when one of these nodes recovers.
             mean_gap: Span,
             /// How long the node stays down.
             down: Spread<Span>,
@@ -924,22 +955,24 @@ verbs! {
         }
         /// Drops all traffic between a node and all others.
         Partition = "partition" {
-            /// The node, chosen again for each injection.
+            /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
             target: NodeRef,
-            /// The mean time until the next injection. It counts from the end of the last one or, if that has left
-            /// fewer than `at_once` nodes affected, from its start.
+            /// The mean of the random gap before each injection. The first gap begins when the fault becomes active,
+            /// and each later one when the previous injection begins. While the fault affects `at_once` nodes, no gap
+            /// runs: the next one begins when one of these nodes recovers.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
             /// Whether only what the node sends is lost.
             one_way: bool = "false",
         }
-        /// Gives everything that a node sends and receives another latency.
+        /// Changes the latency of all messages that a node sends and receives.
         Slow = "slow" {
-            /// The node, chosen again for each injection.
+            /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
             target: NodeRef,
-            /// The mean time until the next injection. It counts from the end of the last one or, if that has left
-            /// fewer than `at_once` nodes affected, from its start.
+            /// The mean of the random gap before each injection. The first gap begins when the fault becomes active,
+            /// and each later one when the previous injection begins. While the fault affects `at_once` nodes, no gap
+            /// runs: the next one begins when one of these nodes recovers.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
@@ -949,10 +982,11 @@ verbs! {
         /// Drops a share of what a node sends and receives. A dropped datagram is lost, whereas any other message is
         /// transmitted again and arrives late.
         Lossy = "lossy" {
-            /// The node, chosen again for each injection.
+            /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
             target: NodeRef,
-            /// The mean time until the next injection. It counts from the end of the last one or, if that has left
-            /// fewer than `at_once` nodes affected, from its start.
+            /// The mean of the random gap before each injection. The first gap begins when the fault becomes active,
+            /// and each later one when the previous injection begins. While the fault affects `at_once` nodes, no gap
+            /// runs: the next one begins when one of these nodes recovers.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
@@ -961,20 +995,22 @@ verbs! {
         }
         /// Freezes a node: no timer fires and no message is handled until it wakes.
         Pause = "pause" {
-            /// The node, chosen again for each injection.
+            /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
             target: NodeRef,
-            /// The mean time until the next injection. It counts from the end of the last one or, if that has left
-            /// fewer than `at_once` nodes affected, from its start.
+            /// The mean of the random gap before each injection. The first gap begins when the fault becomes active,
+            /// and each later one when the previous injection begins. While the fault affects `at_once` nodes, no gap
+            /// runs: the next one begins when one of these nodes recovers.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
         }
         /// Slows down the disk of a node.
         SlowDisk = "slow-disk" {
-            /// The node, chosen again for each injection.
+            /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
             target: NodeRef,
-            /// The mean time until the next injection. It counts from the end of the last one or, if that has left
-            /// fewer than `at_once` nodes affected, from its start.
+            /// The mean of the random gap before each injection. The first gap begins when the fault becomes active,
+            /// and each later one when the previous injection begins. While the fault affects `at_once` nodes, no gap
+            /// runs: the next one begins when one of these nodes recovers.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
@@ -984,42 +1020,48 @@ verbs! {
         /// Makes a node replay old messages besides sending its normal ones. It replays messages that it has sent or
         /// received, and log entries. All properties must still hold.
         Repeat = "repeat" {
-            /// The node, chosen again for each injection.
+            /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
             target: NodeRef,
-            /// The mean time until the next injection. It counts from the end of the last one or, if that has left
-            /// fewer than `at_once` nodes affected, from its start.
+            /// The mean of the random gap before each injection. The first gap begins when the fault becomes active,
+            /// and each later one when the previous injection begins. While the fault affects `at_once` nodes, no gap
+            /// runs: the next one begins when one of these nodes recovers.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
         }
-        /// Makes a node also send slightly altered copies of messages that other nodes have signed. A forged disclaimer
-        /// replaces the real one. The copies lack valid signatures, so all properties must still hold.
+        /// Makes a node send slightly altered copies of messages that other nodes have signed, in addition to the real
+        /// ones. Only a disclaimer, a server's signed promise to give no partial in a round, is replaced by its
+        /// forgery. The copies lack valid signatures, so all properties must still hold.
         Forge = "forge" {
-            /// The node, chosen again for each injection.
+            /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
             target: NodeRef,
-            /// The mean time until the next injection. It counts from the end of the last one or, if that has left
-            /// fewer than `at_once` nodes affected, from its start.
+            /// The mean of the random gap before each injection. The first gap begins when the fault becomes active,
+            /// and each later one when the previous injection begins. While the fault affects `at_once` nodes, no gap
+            /// runs: the next one begins when one of these nodes recovers.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
         }
-        /// Makes a node drop some kinds of round protocol messages to and from some of its peers. Consensus traffic is
-        /// not affected. Its connections break when the fault ends. All properties must still hold.
+        /// Makes a node drop randomly chosen kinds of round protocol messages to and from some of its peers. Raft
+        /// traffic is not affected. When the injection ends, the node's connections break. All properties must still
+        /// hold.
         Omit = "omit" {
-            /// The node, chosen again for each injection.
+            /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
             target: NodeRef,
-            /// The mean time until the next injection. It counts from the end of the last one or, if that has left
-            /// fewer than `at_once` nodes affected, from its start.
+            /// The mean of the random gap before each injection. The first gap begins when the fault becomes active,
+            /// and each later one when the previous injection begins. While the fault affects `at_once` nodes, no gap
+            /// runs: the next one begins when one of these nodes recovers.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
         }
         /// Slows down the processor of a node.
         SlowCpu = "slow-cpu" {
-            /// The node, chosen again for each injection.
+            /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
             target: NodeRef,
-            /// The mean time until the next injection. It counts from the end of the last one or, if that has left
-            /// fewer than `at_once` nodes affected, from its start.
+            /// The mean of the random gap before each injection. The first gap begins when the fault becomes active,
+            /// and each later one when the previous injection begins. While the fault affects `at_once` nodes, no gap
+            /// runs: the next one begins when one of these nodes recovers.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
@@ -1028,10 +1070,11 @@ verbs! {
         }
         /// Limits the bandwidth of a node, which all its connections share.
         Narrow = "narrow" {
-            /// The node, chosen again for each injection.
+            /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
             target: NodeRef,
-            /// The mean time until the next injection. It counts from the end of the last one or, if that has left
-            /// fewer than `at_once` nodes affected, from its start.
+            /// The mean of the random gap before each injection. The first gap begins when the fault becomes active,
+            /// and each later one when the previous injection begins. While the fault affects `at_once` nodes, no gap
+            /// runs: the next one begins when one of these nodes recovers.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
@@ -1040,18 +1083,20 @@ verbs! {
         }
         /// Breaks all connections of a node. Data in flight is lost.
         Reset = "reset" {
-            /// The node, chosen again for each injection.
+            /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
             target: NodeRef,
-            /// The mean time until the next injection. It counts from the end of the last one or, if that has left
-            /// fewer than `at_once` nodes affected, from its start.
+            /// The mean of the random gap before each injection. The first gap begins when the fault becomes active,
+            /// and each later one when the previous injection begins. While the fault affects `at_once` nodes, no gap
+            /// runs: the next one begins when one of these nodes recovers.
             mean_gap: Span,
         }
         /// Makes a node's monotonic clock, which drives its timers, run faster or slower.
         Drift = "drift" {
-            /// The node, chosen again for each injection.
+            /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
             target: NodeRef,
-            /// The mean time until the next injection. It counts from the end of the last one or, if that has left
-            /// fewer than `at_once` nodes affected, from its start.
+            /// The mean of the random gap before each injection. The first gap begins when the fault becomes active,
+            /// and each later one when the previous injection begins. While the fault affects `at_once` nodes, no gap
+            /// runs: the next one begins when one of these nodes recovers.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
@@ -1061,10 +1106,11 @@ verbs! {
         /// Makes a node's wall clock jump forward or backward. The jump is not undone, and does not affect the node's
         /// timers.
         Clock = "clock" {
-            /// The node, chosen again for each injection.
+            /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
             target: NodeRef,
-            /// The mean time until the next injection. It counts from the end of the last one or, if that has left
-            /// fewer than `at_once` nodes affected, from its start.
+            /// The mean of the random gap before each injection. The first gap begins when the fault becomes active,
+            /// and each later one when the previous injection begins. While the fault affects `at_once` nodes, no gap
+            /// runs: the next one begins when one of these nodes recovers.
             mean_gap: Span,
             /// The size of the jump, which is rounded down to whole seconds.
             jump: Spread<Span>,
@@ -1100,18 +1146,20 @@ impl FaultDo {
 verbs! {
     /// What clients do all the time.
     WorkloadDo {
-        /// Whenever a round opens, each of these running clients is given a random message with some probability. A
-        /// client that has no message sends cover traffic. In a simulation, repeats do not count as such rounds.
+        /// Whenever a round of their instance opens, each of these clients that is running is given a random message
+        /// with the probability `permille`. A client that has no message sends cover traffic. In a simulation, no
+        /// messages are given when a repeat of a coded round opens.
         Publish = "publish" {
             /// The clients. `client:any` is one client, chosen again for each round.
             node: Nodes = "'client:all'",
             /// The probability, in permille.
             permille: Draw<Permille>,
-            /// The payload length, chosen again for each message. A file is rejected if the length can exceed
-            /// the longest message of any of its instances. The length is reduced only if a client's limit is
-            /// lower during the run, such as after an `upgrade`.
+            /// The payload length in bytes, chosen again for each message. The scenario is invalid if this length can
+            /// exceed the limit on a message's length in any of its instances. If a client's limit is lower during the
+            /// run, such as after an `upgrade`, the payload is shortened to that limit.
             payload_bytes: Spread<Int<1, 65536>> = "{ min = 1, max = 200 }",
-            /// The time after which a message expires, chosen again for each message. If omitted, messages never do.
+            /// How long after it is given to the client a message expires, as in the action `publish`. It is chosen
+            /// again for each message. If omitted, messages never expire.
             deadline: Option<Spread<Span>>,
         }
     }
