@@ -122,8 +122,9 @@ facts! {
         /// The highest term in which it has voted or followed a leader.
         term: u64,
     },
-    /// This server has restored the committee's state that an earlier process saved. The events that led to that state
-    /// are not logged again.
+    /// This server has caught up with the committee's log for the first time since its process started. The fields
+    /// describe the state that it has reached: the last applied entry, the registered servers that have not departed,
+    /// and the number of registered clients. A server that has started with an empty disk logs this too.
     Restored = "restored" {
         /// The index of the last applied entry.
         index: u64,
@@ -132,40 +133,47 @@ facts! {
         /// The number of clients in the registry.
         clients: u32,
     },
-    /// This server has read an event that happened before it took part, for example while it catches up after
-    /// a restart. The field `again` holds that event.
+    /// This server has applied a log entry from before its process registered with the committee, for example while it
+    /// catches up after a restart. The field `again` holds the event that the entry caused, which is not logged
+    /// separately.
     ReadAgain = "read-again" {
         /// The replayed event.
         again: Box<Fact>,
     },
-    /// This server is the leader, and has put the header of the next round into the log.
+    /// This server has proposed the header of the next round as the leader, and that header is now committed in the log
+    /// at `index`.
     OpeningRound = "opening-round" {
         index: u64,
     },
-    /// This server's partial, which removes its pads from the round's aggregate, is in the log.
+    /// This server's partial, which removes its pads from the round's aggregate, is committed in the log at `index`.
     PartialSubmitted = "partial-submitted" {
         index: u64,
     },
-    /// This node has a connection with a peer, and each has accepted the other's hello. The level is debug if the peer
-    /// is a client.
+    /// This node has a connection with a peer, and each has accepted the other's hello. The field `role` is the peer's
+    /// role. The level is debug if the peer is a client.
     Linked = "linked" {
         peer: PeerId,
+        /// The peer's role.
         role: Role,
     },
-    /// This node's last connection with a peer has ended. The level is debug if the peer is a client.
+    /// The connection that linked this node with a peer has ended. The field `reason` is the reason that the peer gave
+    /// for closing it, or null if it gave none. The level is debug if the peer is a client.
     Unlinked = "unlinked" {
         peer: PeerId,
+        /// The peer's role.
         role: Role,
         /// The reason that the peer gave for closing the connection, if any.
         reason: Option<Farewell>,
     },
-    /// This node has refused a peer's connection. The level is debug if the node has dialed itself.
+    /// This node has refused a peer's connection. The level is debug if the reason is `myself`, which means that the
+    /// node has dialed its own address.
     PeerRefused = "peer-refused" {
         peer: PeerId,
         reason: Refusal,
     },
-    /// From now on, this node verifies attestation evidence against this manifest and collateral. It is a warning if
-    /// the manifest admits no node.
+    /// From now on, this node verifies attestation evidence against the release manifest with the number `manifest`,
+    /// and against its collateral for the platform types in `platforms`. The field `releases` lists the manifest's
+    /// releases that are valid at this time. The level is warn if there is none.
     JudgingBy = "judging-by" {
         /// The number of the release manifest.
         manifest: u64,
@@ -174,7 +182,8 @@ facts! {
         /// The FMSPC of each platform type for which the node has collateral.
         platforms: Vec<String>,
     },
-    /// This node has accepted a peer's attestation evidence. The level is debug if the peer is a client.
+    /// This node has accepted a peer's attestation evidence, which shows that the peer runs `release`. The admission
+    /// expires at `until`, in seconds since 1970. The level is debug if the peer is a client.
     EvidenceAdmitted = "evidence-admitted" {
         /// The attested peer.
         peer: PeerId,
@@ -185,7 +194,8 @@ facts! {
         /// When the admission expires if nothing changes, in seconds since 1970.
         until: u64,
     },
-    /// This node has rejected a peer's attestation evidence, or the peer has presented none.
+    /// This node has rejected a peer's attestation evidence, or the peer has presented none. The field `have` says what
+    /// the node found, `need` what it requires, and `remedy` what an operator can do.
     EvidenceRejected = "evidence-rejected" {
         /// The rejected peer.
         peer: PeerId,
@@ -198,21 +208,25 @@ facts! {
         /// How an operator can fix the problem.
         remedy: String,
     },
-    /// This node has dropped a peer's message before the protocol's rules for its role saw it. No state has changed.
+    /// This node has dropped a message or closed a connection of the peer `from`, for example because the peer sent an
+    /// invalid Raft message or exceeded a limit. With the kind `voter`, nothing was dropped: that peer has a vote, but
+    /// is not on this server's allow-list. Messages and commands of the round protocol cause `refused` instead.
     Rejected = "rejected" {
-        /// The kind of message.
+        /// The kind of message, or what else was rejected, such as `link` for a connection.
         kind: Name,
         reason: Name,
-        /// The sender.
+        /// The peer that the event concerns, usually the sender.
         from: PeerId,
     },
-    /// A peer has refused this node's connection. The level is debug if the node has dialed itself.
+    /// A peer has refused this node's connection. The level is debug if the reason is `myself`, which means that the
+    /// node has dialed its own address.
     RefusedByPeer = "refused-by-peer" {
         peer: PeerId,
         reason: Refusal,
     },
-    /// A second process claims the identity of a linked peer, so this node pings the first. If the first answers within
-    /// two seconds, the second is refused. Otherwise the second replaces it.
+    /// A second process claims the identity of a linked peer without proving that it is a restart of the first, so this
+    /// node pings the first. If the first answers within two seconds, the second is refused. Otherwise the second
+    /// replaces it.
     Challenged = "challenged" {
         /// The contested identity.
         peer: PeerId,
@@ -240,7 +254,8 @@ facts! {
     GossipDead = "gossip-dead" {
         peer: PeerId,
     },
-    /// This node has stored an operator's newer signed list of servers, and uses it from now on.
+    /// This node has stored a new statement, which is an operator's signed list of its servers, and uses it from now
+    /// on. The field `sequence` is the statement's version number.
     StatementAccepted = "statement-accepted" {
         /// The operator's public key.
         operator: PeerId,
@@ -254,9 +269,9 @@ facts! {
         /// The proposed change.
         change: Change,
     },
-    /// No round has been finalized for longer than a round may take, or the causes of that stall have
-    /// changed. The causes `diverged`, `unlisted-clients` and `cover-only` are also logged while rounds are
-    /// finalized.
+    /// This node has seen no round finalized for longer than a round may take, and `causes` says why. The event is
+    /// logged again whenever the list of causes changes. The causes `diverged`, `unlisted-clients` and `cover-only` are
+    /// also logged while rounds are finalized.
     Stalled = "stalled" {
         /// The causes, as far as this node knows them.
         causes: Vec<Stall>,
@@ -269,8 +284,8 @@ facts! {
         /// The founding voters.
         voters: Vec<PeerId>,
     },
-    /// This server has found that another server of its committee has a different log. It gives up its own
-    /// log, in which no round was finalized, and joins the other.
+    /// This server has found that another server of its committee has a different log. It gives up its own log (`own`),
+    /// in which no round was finalized, and joins the other server's log (`other`).
     LogYielded = "log-yielded" {
         /// The log that it gives up.
         own: LogId,
@@ -281,7 +296,8 @@ facts! {
     },
     /// This node was asked to stop, and has begun to shut down gracefully.
     Departing = "departing",
-    /// The node's process is exiting. It is an error unless the exit code is 0.
+    /// The node's process is exiting with the exit code `code`. The level is info if the code is 0, and error
+    /// otherwise.
     Exiting = "exiting" {
         /// The exit code of the process.
         code: ExitCode,
@@ -298,14 +314,15 @@ facts! {
         /// The error, as a sentence.
         text: String,
     },
-    /// This node has dropped log lines, because the program that reads them is too slow.
+    /// This node has dropped `count` log lines, because the program that reads them is too slow.
     LinesLost = "lines-lost" {
         /// The number of dropped lines.
         count: u64,
     },
 
-    /// This server's view of the Raft leader or of the term has changed. It is also logged when the server
-    /// starts, and when it loses contact with the leader. The field `leader` is null if no leader is known.
+    /// This server's view of the Raft leader or of the term has changed. It is also logged when the server starts, and
+    /// when it loses contact with the leader. The field `leader` is null if no leader is known, `store` is the leader's
+    /// store id, and `local` says whether this server is the leader.
     Leader = "leader" {
         /// The leader, if one is known.
         leader: Option<PeerId>,
@@ -315,8 +332,9 @@ facts! {
         /// Whether this node is the leader.
         local: bool,
     },
-    /// Applied: the set of servers that receive the log or have a vote has changed. A server also reports
-    /// this set when it loads it from a snapshot.
+    /// Applied: the set of servers that have a vote (`voters`), or that receive the log without a vote (`learners`),
+    /// has changed. The field `joint` is true in the middle of a change, while decisions need a majority of both the
+    /// old and the new voters. A server also reports these sets when it loads them from a snapshot.
     MembersChanged = "members-changed" {
         index: u64,
         /// The servers that have a vote.
@@ -328,7 +346,8 @@ facts! {
         /// Whether this is a joint configuration, in which both the old and the new majority must agree.
         joint: bool,
     },
-    /// This server has written its vote in a leader election to disk, and may now send it.
+    /// This server has written its vote for `candidate` in a leader election to disk, and may now send it. The field
+    /// `store` is the candidate's store id.
     VoteSynced = "vote-synced" {
         term: u64,
         /// The server that it voted for.
@@ -336,21 +355,24 @@ facts! {
         /// The id of that server's store.
         store: StoreId,
     },
-    /// This server has written entries of the committee's log to disk, so they can count toward the majority
-    /// that commits them.
+    /// This server has written the entries of the committee's log up to `index` to disk. If it is a voter, its copy can
+    /// now count toward the majority that commits them.
     Appended = "appended" {
         /// The index of the last of these entries.
         index: u64,
         term: u64,
     },
-    /// This server has applied a committed log entry to its copy of the committee's state.
+    /// This server has applied a committed log entry to its copy of the committee's state. The field `digest` is a hash
+    /// of that one entry's content, not of the state or of earlier entries.
     EntryApplied = "entry-applied" {
         index: u64,
         term: u64,
-        /// The digest of the entry's content.
+        /// The BLAKE3 hash of the entry's command, or of the whole entry if it changes the Raft membership. An empty
+        /// entry has the hash of the empty string.
         digest: Digest,
     },
-    /// This server has removed the last entries of its log, because they conflict with the leader's log.
+    /// This server has removed the entries of its log that follow the index `after`, because they conflict with the
+    /// leader's log. If `after` is null, it has removed all entries.
     Truncated = "truncated" {
         /// The index of the last remaining entry, or null if none remains.
         after: Option<u64>,
@@ -375,7 +397,8 @@ facts! {
     LogStarted = "log-started" {
         log: LogId,
     },
-    /// Applied: the leader has opened a round, whose header the servers of the roster must now sign.
+    /// Applied: the leader has opened a round, whose header the servers of the roster (`servers`) must now sign. The
+    /// field `clients` counts the registered clients, and `min_participants` is the round's participant floor.
     RoundOpened = "round-opened" {
         log: LogId,
         round: Round,
@@ -388,7 +411,9 @@ facts! {
         min_participants: u32,
         aggregator: PeerId,
     },
-    /// Applied: every server of the roster has signed the round's header, so clients may send their envelopes.
+    /// Applied: every server of the roster has signed the round's header, so clients may send their envelopes. The
+    /// field `refused` counts the registered clients that may not take part, because a server of the roster refuses
+    /// them.
     RoundLive = "round-live" {
         round: Round,
         header: Digest,
@@ -412,21 +437,26 @@ facts! {
         aggregate: Digest,
         server: PeerId,
     },
-    /// Applied: all partials of a round are in the log, so the round has a record. This process took part in the round.
+    /// Applied: the partials of all servers of a round's roster are in the log, so the round has a record. This server
+    /// was in the roster. The field `servers` lists the roster, `signed` the servers that signed the header, and
+    /// `partials` those that gave a partial. The field `previous` is the digest of the previous record.
     RoundFinalized = "round-finalized" {
         /// The details of the round.
         #[serde(flatten)]
         end: RoundEnd,
     },
-    /// Applied: a round was finalized in which this process did not take part, for example because this
-    /// server was not in the roster.
+    /// Applied: a round was finalized, and this server was not in its roster. The fields are those of
+    /// `round-finalized`. Inside `read-again`, every finalized round appears under this name, whatever its roster.
     RoundApplied = "round-applied" {
         /// The details of the round.
         #[serde(flatten)]
         end: RoundEnd,
     },
-    /// Applied: this server has decoded the broadcast of a round in the coded layout. It is a warning if the series
-    /// ends early, and otherwise at level debug if the verdict is `delivered`.
+    /// Applied: this server has decoded the broadcast of a finalized round in the coded layout. The round has delivered
+    /// `messages` messages of `bytes` bytes in total, and `dropped` more have failed their check. The field `repeat`
+    /// says whether the round is a repeat, `continues` whether a repeat follows, and `gives_up` whether the series ends
+    /// here although messages may be undelivered. The level is warn if `gives_up` is true. Otherwise it is debug for
+    /// the verdict `delivered`, and info for the other verdicts.
     RoundDecoded = "round-decoded" {
         round: Round,
         /// One of `delivered`, `full`, `unreadable` and `garbled`.
@@ -444,14 +474,16 @@ facts! {
         /// How many messages failed their check.
         dropped: u32,
     },
-    /// Applied: a round has ended without a record, so it has published no message.
+    /// Applied: a round has ended without a record, so it has published no message. The field `missing` lists the
+    /// servers whose header signature or partial the round was waiting for. It is empty if the round was waiting for
+    /// the aggregate.
     RoundAbandoned = "round-abandoned" {
         round: Round,
         index: u64,
         header: Digest,
         /// Why the round was abandoned.
         reason: Abandonment,
-        /// The nodes whose contributions were missing.
+        /// The servers whose header signature or partial was missing.
         missing: Vec<PeerId>,
     },
     /// Applied: every server of the roster has signed the round's record.
@@ -476,33 +508,37 @@ facts! {
     ServerLeaving = "server-leaving" {
         server: PeerId,
     },
-    /// Applied: the server `witness` has declared that `server` has failed permanently. The failed server is
-    /// retired once more than half of the other voters have declared this.
+    /// Applied: the voter `witness` has declared that `server` has failed permanently. The failed server is retired
+    /// once more than half of the voters other than itself have declared this.
     ServerTestified = "server-testified" {
         /// The server that is reported as dead.
         server: PeerId,
-        /// The server that cast the vote.
+        /// The voter that declared it.
         witness: PeerId,
     },
-    /// Applied: a server was removed from the committee permanently, and its identity cannot return.
+    /// Applied: a server was removed from the committee permanently, and its identity cannot return. The field `forced`
+    /// is true if the other voters declared it failed and it had not announced that it was leaving.
     ServerRetired = "server-retired" {
         server: PeerId,
         /// Whether other servers' votes retired it, without an announcement of its own.
         forced: bool,
     },
-    /// Applied: a majority of the voters have approved an aggregator, or a newer key of the current one. That
+    /// Applied: a majority of the voters have approved an aggregator, or a newer round key of the current one. That
     /// aggregator collects the envelopes of the following rounds.
     AggregatorRegistered = "aggregator-registered" {
         aggregator: PeerId,
     },
-    /// Applied: the registry, which lists the registered clients and their round keys, was updated.
+    /// Applied: the registry, which lists the registered clients and their round keys, was updated, and now has
+    /// `clients` clients. An aggregator also logs this when its copy of the registry changes, and with 0 clients when
+    /// it becomes a standby.
     ClientsChanged = "clients-changed" {
         /// The version of the client registry.
         version: RegistryVersion,
         /// The number of clients in the registry.
         clients: u32,
     },
-    /// Applied: a server has refused a client, which is removed from the registry.
+    /// Applied: the server `server` has refused a client, which is removed from the registry. The client cannot
+    /// register again while the refusal stands, and normally not for 16 rounds even if it is withdrawn.
     ClientRefused = "client-refused" {
         /// The refused client.
         client: PeerId,
@@ -516,13 +552,15 @@ facts! {
         /// The server that had refused it.
         server: PeerId,
     },
-    /// This client was told that it may not register, because a server's operator refuses it or it is not on the
-    /// allow-list.
+    /// This client was told by the peer `from` that it may not register, because a server has refused it or it is not
+    /// on an allow-list.
     ClientBarred = "client-barred" {
         /// The peer that sent the notice.
         from: PeerId,
     },
-    /// This node has refused a command, a message or a header under a rule of the protocol. No state has changed.
+    /// This node has ignored a protocol message or a command, because it could not decode it or because it breaks a
+    /// rule of the protocol. The field `from` is the sender, or null for a command that the node has read from the
+    /// committee's log.
     Refused = "refused" {
         /// The kind of command or message.
         kind: Name,
@@ -530,18 +568,20 @@ facts! {
         /// The sender, or null if it came from the log.
         from: Option<PeerId>,
     },
-    /// This server has signed a round's header, and thereby promises to give its partial in that round.
+    /// This server has signed a round's header, and thereby promises to give its partial if the round gets a valid
+    /// aggregate.
     HeaderSigned = "header-signed" {
         round: Round,
         header: Digest,
     },
-    /// This server declines to sign a round's header, so the round cannot run with this server in its roster.
+    /// This server is in a round's roster but declines to sign the round's header, so that round cannot be finalized.
     HeaderDeclined = "header-declined" {
         round: Round,
         header: Digest,
         reason: Refused,
     },
-    /// This server has made its partial, and is submitting it to the log.
+    /// This server has made its partial for a round, and is submitting it to the log. The field `floor` is this
+    /// server's own participant floor.
     PartialMade = "partial-made" {
         log: LogId,
         round: Round,
@@ -574,9 +614,11 @@ facts! {
         /// The last round covered.
         last: Round,
     },
-    /// This relay has sent its aggregator the XOR of the envelopes that it has collected so far in a round.
+    /// This relay has sent its aggregator the XOR of the envelopes that it has collected so far in a round. The field
+    /// `participants` counts those envelopes.
     SumForwarded = "sum-forwarded" {
         round: Round,
+        /// The number of envelopes in the sum.
         participants: u32,
     },
     /// This aggregator has added a relay's sum, the XOR of the envelopes that the relay has collected, to a
@@ -585,16 +627,19 @@ facts! {
         /// The relay.
         relay: PeerId,
         round: Round,
+        /// The number of envelopes in the sum.
         participants: u32,
     },
-    /// A client has sent no envelope in a repeat of a coded round, so this aggregator will leave it out of the next 16
-    /// series.
+    /// A client has sent no envelope in a repeat of a coded round, so this aggregator marks it to be left out of the
+    /// next 16 series. If that would bring the marked clients to more than about an eighth of all clients, the
+    /// aggregator marks no further client and does not log this event.
     RepeatMissed = "repeat-missed" {
         client: PeerId,
         round: Round,
     },
-    /// This aggregator leaves clients that missed a repeat out of the round that begins a series. It shows them the
-    /// round only if the participant floor cannot be reached without them.
+    /// This aggregator leaves `count` clients out of the round that begins a series, because each has missed a recent
+    /// repeat. It sends them the round's header only if the round is still below the participant floor at the fold
+    /// deadline. The field `eligible` counts the registered clients that no server refuses, including those left out.
     ClientsLeftOut = "clients-left-out" {
         round: Round,
         /// How many clients it leaves out.
@@ -602,8 +647,11 @@ facts! {
         /// How many clients no server refuses, including those.
         eligible: u32,
     },
-    /// At the fold deadline, the aggregator has fewer envelopes than the round needs: the participant floor,
-    /// or in a repeat one from each participant of the series. The aggregator and the servers both log this.
+    /// The fold deadline has passed, and the aggregator has fewer envelopes (`envelopes`) than the round needs
+    /// (`floor`). A round needs the participant floor, or in a repeat one envelope from each participant of the series.
+    /// The field `absent` counts the missing clients that have no link with the aggregator, and `declined` counts, by
+    /// reason, the clients that declined to take part. The aggregator and the servers log this, and log it again when
+    /// the counts change.
     TurnoutLow = "turnout-low" {
         round: Round,
         header: Digest,
@@ -611,23 +659,25 @@ facts! {
         envelopes: u32,
         /// The number of envelopes that an aggregate needs.
         floor: u32,
-        /// The number of clients with which the aggregator has no link.
+        /// The number of clients that have sent no envelope, are not refused, and have no link with the aggregator.
         absent: u32,
         /// The number of clients that declined to take part, by the reason that they gave.
         declined: BTreeMap<Refused, u32>,
     },
-    /// A client has announced a round key to this aggregator that is not in the registry yet. The client is
-    /// new, or has replaced its key.
+    /// A client has sent this aggregator a round key that the registry does not hold yet, for example because the
+    /// client is new or has replaced its key. The aggregator will ask the committee to register the key.
     ClientSeen = "client-seen" {
         client: PeerId,
     },
-    /// This aggregator has updated the servers that it trusts, from the roster of a header that it accepted. It also
-    /// trusts those that its operator has configured.
+    /// This aggregator has updated the set of servers that it trusts, from the roster of a header that it accepted. The
+    /// field `servers` lists the servers that it has learned of in this way. It also trusts those that its operator has
+    /// configured.
     ServersBelieved = "servers-believed" {
         /// The trusted servers, in ascending order.
         servers: Vec<PeerId>,
     },
-    /// This client has seen a header that lists it with its current round key, so it can take part in rounds.
+    /// For the first time, this client has accepted a header that lists it with its current round key, so it can take
+    /// part in rounds. The field `version` is the version of the registry that the header names.
     Enrolled = "enrolled" {
         /// The version of the client registry.
         version: RegistryVersion,
@@ -644,7 +694,8 @@ facts! {
         round: Round,
         reason: Refused,
     },
-    /// This client has learned what became of one of its messages. The event reveals when the client wrote.
+    /// This client has reported the outcome of one of its messages: `landed`, `collided`, `dropped` or `unknown`. The
+    /// field `request` is the number of the message. The event reveals when the client wrote.
     Published = "published" {
         /// The id of the publisher's request.
         request: RequestId,
@@ -653,7 +704,8 @@ facts! {
         /// The round to which the outcome refers.
         round: Round,
     },
-    /// This client or reader has received and verified the record of a round.
+    /// This client or reader has received and verified the record of a round. The field `confirmed` is false while the
+    /// record is only provisional. Such a record is logged again if it becomes confirmed.
     RecordSeen = "record-seen" {
         log: LogId,
         round: Round,
@@ -662,7 +714,8 @@ facts! {
         /// Whether every server of the roster has signed it, rather than only a majority.
         confirmed: bool,
     },
-    /// This reader continues without some records, because it could not obtain them.
+    /// This reader could not obtain the records that it wanted from the round `from` on. It continues with the record
+    /// of the round `oldest`.
     RecordsMissing = "records-missing" {
         log: LogId,
         /// The first round that was wanted.
@@ -670,7 +723,8 @@ facts! {
         /// The round of the oldest later record that is available.
         oldest: Round,
     },
-    /// This reader has seen two different signed records of one round.
+    /// This reader has seen two different signed records of one round, whose digests are `seen` and `other`. The field
+    /// `servers` lists the trusted servers that signed `other`, and `both` those that provably signed both records.
     RecordContradicted = "record-contradicted" {
         log: LogId,
         round: Round,
