@@ -18,8 +18,8 @@ mod fetch;
 pub(super) fn command() -> Command {
     Command::new("collateral")
         .about(
-            "Verify collateral and show when each part expires, as OK, SOON or EXPIRED (exit code 0, 1 or 2), \
-             or fetch it")
+            "Verify collateral files and show when each part expires; the exit code is that of the worst part: \
+             0 OK, 1 SOON, 2 EXPIRED")
         .subcommand(fetch::command())
         .args_conflicts_with_subcommands(true)
         .subcommand_negates_reqs(true)

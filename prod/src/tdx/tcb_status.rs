@@ -22,8 +22,9 @@ use crate::{flags, terminal};
 pub(super) fn command() -> Command {
     Command::new("tcb-status")
         .about(
-            "Show the TCB status of the platforms that produced the quotes, against standard collateral, \
-             early collateral and a manifest; exit code 0 good, 1 action is needed soon, 2 refused today",
+            "Show the patch level (TCB status) of each quote's platform under Intel's current collateral, and \
+             optionally under its upcoming (early) collateral and a manifest; exit code 0 good, 1 action is \
+             needed soon, 2 refused today",
         )
         .arg(
             file_argument("quote", "QUOTE", "Quote files")

@@ -17,8 +17,8 @@ const EXIT_CODES: &str =
 pub(super) fn command() -> Command {
     Command::new("compat")
         .about(
-            "Check whether two builds can run in the same instance, given their binaries or saved \
-             build-info",
+            "Check whether a rolling upgrade from one build to another works, given their binaries or saved \
+             build-info output",
         )
         .after_help(EXIT_CODES)
         .arg(

@@ -46,7 +46,7 @@ pub(super) fn command() -> Command {
         default.into_iter().fold(argument, Arg::default_value)
     };
     Command::new("join")
-        .about("Take part as a member, and read and write on a local page")
+        .about("Run a member's client, and serve a local web page for reading and publishing messages")
         .after_help(
             "Keep it running: a member who leaves soon after writing can be identified as the author. If it runs \
              already, this prints the address of its page.",

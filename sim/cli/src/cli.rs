@@ -66,7 +66,7 @@ enum Command {
     /// Writes DIR/scenarios/restart-a-server.toml and DIR/.github/workflows/zipnet-scenarios.yml. If either exists, nothing is
     /// written.
     Init(init::Flags),
-    /// Rerun a scenario with a power failure at each point where a node syncs its disk.
+    /// Rerun a scenario many times, each with a power failure at one point where a server or aggregator syncs its disk.
     ///
     /// Each write of a server or aggregator is tested in three runs: unsynced data is lost, torn and reordered, or kept.
     ///
@@ -82,7 +82,7 @@ enum Command {
     ///
     /// `run --traces DIR` writes a trace for each run that fails.
     Show(trace::ShowFlags),
-    /// Replay a trace and verify its events and result.
+    /// Run a trace's scenario again, and check that the events and the result are the same.
     ///
     /// Exit codes: 0 equal, 3 truncated or damaged, 5 different, 78 unreadable.
     Replay(trace::ReplayFlags),
@@ -123,7 +123,7 @@ enum Command {
     List(SelectFlags),
     /// Print the JSON Schema of the scenario format.
     Schema,
-    /// Check a real server's log against the records a reader received.
+    /// Check that a stopped server's Raft log yields the same records as a reader received.
     ///
     /// The log is replayed through the protocol core. The server must not be running; its state folder is only read. The
     /// records are JSON lines, as `zipnet tail --format json` prints them.

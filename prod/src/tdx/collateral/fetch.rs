@@ -25,7 +25,10 @@ mod pcs;
 
 pub(super) fn command() -> Command {
     Command::new("fetch")
-        .about("Download collateral from Intel's PCS or a PCCS, verify it, and replace files atomically")
+        .about(
+            "Download collateral from Intel's service (PCS) or a cache of it (PCCS), verify it, and replace \
+             the local files atomically",
+        )
         .after_help(
             "A file is replaced only by valid collateral that is not older. Otherwise it is kept, and the exit \
              code is 1. HTTPS_PROXY and NO_PROXY are honored.",

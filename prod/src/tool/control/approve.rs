@@ -11,10 +11,9 @@ use crate::tool::node::arguments::with_node;
 use crate::tool::node::{self, order};
 
 pub(crate) fn command() -> Command {
-    with_node(
-        Command::new("approve")
-            .about("Approve a replacement aggregator on this server; a majority of servers must do so"),
-    )
+    with_node(Command::new("approve").about(
+        "Approve a replacement aggregator on this server; it takes over once a majority of servers approve",
+    ))
     .arg(Arg::new("aggregator").required(true).value_name("PEER").help("Full peer id of the aggregator"))
 }
 

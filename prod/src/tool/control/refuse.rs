@@ -29,10 +29,9 @@ struct Listed {
 }
 
 pub(crate) fn command() -> Command {
-    with_format(
-        Command::new("refuse")
-            .about("Refuse a client on this server, withdraw a refusal, or list refused clients"),
-    )
+    with_format(Command::new("refuse").about(
+        "Make this server exclude a client from rounds, withdraw such a refusal, or list refused clients",
+    ))
     .arg(
         Arg::new("client")
             .value_name("CLIENT")

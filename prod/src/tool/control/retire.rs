@@ -15,10 +15,10 @@ use crate::tool::node::{self, order, page};
 use crate::{flags, terminal};
 
 pub(crate) fn command() -> Command {
-    with_node(
-        Command::new("retire")
-            .about("Announce that this server is leaving permanently, or that another server is dead"),
-    )
+    with_node(Command::new("retire").about(
+        "Announce that this server leaves permanently, without stopping it, or with --dead that \
+         another server is permanently down",
+    ))
     .arg(peer_argument("With --dead: peer id or id prefix of the dead server"))
     .arg(
         flags::switch("dead")

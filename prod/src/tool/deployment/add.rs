@@ -19,7 +19,7 @@ use crate::error::{CliError, Context as _, bail};
 use crate::flags;
 
 pub(super) fn command() -> Command {
-    subcommand("add", "Add a server, client, standby aggregator, relay or archive")
+    subcommand("add", "Add a server, client, standby aggregator, relay or archive to deployment.toml")
         .arg(kind_argument(&["server", "client", "standby", "relay", "archive"]))
         .arg(address_argument("Its UDP address as HOST:PORT, or an archive's URL. A client has none"))
         .arg(key_flag())

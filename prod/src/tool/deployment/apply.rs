@@ -23,7 +23,8 @@ use crate::tool::descriptor::verify::fingerprint_flag;
 pub(super) fn command() -> Command {
     subcommand(
         "apply",
-        "Update the nodes' files from deployment.toml, or merge another operator's change; needs no key",
+        "Update the nodes' files from deployment.toml, after merging another operator's copy or statement if \
+         one is given; needs no operator key",
     )
     .arg(
         Arg::new("file")

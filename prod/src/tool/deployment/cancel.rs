@@ -16,7 +16,7 @@ use crate::flags;
 use crate::tool::descriptor;
 
 pub(super) fn command() -> Command {
-    subcommand("cancel", "Take back an operator's changes to its servers that are not published yet")
+    subcommand("cancel", "Take back an operator's unpublished changes to its list of servers")
         .after_help("A signature cannot be withdrawn, so this signs a newer statement that names the published servers.")
         .arg(key_flag())
         .arg(flags::switch("edits").conflicts_with("key").help(

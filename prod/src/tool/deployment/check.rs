@@ -13,11 +13,14 @@ use crate::error::Outcome;
 use crate::terminal;
 
 pub(super) fn command() -> Command {
-    subcommand("check", "Show what differs from deployment.toml, and what is left to do; changes nothing")
-        .after_help(
-            "Run it as root to include the nodes that are installed on this machine.\n\n\
+    subcommand(
+        "check",
+        "Show where the nodes' files differ from deployment.toml, and which steps remain; changes nothing",
+    )
+    .after_help(
+        "Run it as root to include the nodes that are installed on this machine.\n\n\
          Exit codes: 0 nothing differs and no step is left, 1 otherwise.",
-        )
+    )
 }
 
 pub(super) fn run(files: Files) -> Outcome {

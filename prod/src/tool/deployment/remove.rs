@@ -10,7 +10,7 @@ use super::{node_argument, subcommand};
 use crate::error::{CliError, bail};
 
 pub(super) fn command() -> Command {
-    subcommand("remove", "Remove a server, client, aggregator, relay or archive")
+    subcommand("remove", "Remove a server, client, aggregator, relay or archive from deployment.toml")
         .after_help("An archive can also be named by its URL. The node's folder is marked as removed, and is not deleted.")
         .arg(node_argument())
         .arg(key_flag())

@@ -85,21 +85,26 @@ fn request_text(instance: &str, node: &Node) -> String {
 }
 
 pub(super) fn command() -> Command {
-    subcommand("request", "Create a node's secret on this machine, and a public file for the operators")
-        .after_help(
-            "FOLDER is created if necessary. Until the node is admitted, repeating this keeps its secret.",
-        )
-        .arg(add::kind_argument(&["server", "aggregator", "relay", "client"]))
-        .arg(add::address_argument("Its UDP address as HOST:PORT. A client has none"))
-        .arg(init::instance_flag())
-        .arg(key_flag().help(
+    subcommand(
+        "request",
+        "Create a node's secret on this machine, and a public file that asks the operators to add the node",
+    )
+    .after_help(
+        "FOLDER is created if necessary. Until the node is admitted, repeating this keeps its secret.",
+    )
+    .arg(add::kind_argument(&["server", "aggregator", "relay", "client"]))
+    .arg(add::address_argument("Its UDP address as HOST:PORT. A client has none"))
+    .arg(init::instance_flag())
+    .arg(
+        key_flag().help(
             "For a server of a new instance: its operator's offline key, which is created if necessary",
-        ))
-        .arg(
-            flags::option("to", "FILE").value_parser(clap::value_parser!(PathBuf)).help(
-                "Where to put a copy of the public file. The operators know a member by this file's name",
-            ),
-        )
+        ),
+    )
+    .arg(
+        flags::option("to", "FILE")
+            .value_parser(clap::value_parser!(PathBuf))
+            .help("Where to put a copy of the public file. The operators know a member by this file's name"),
+    )
 }
 
 pub(super) fn run(matches: &ArgMatches) -> Outcome {

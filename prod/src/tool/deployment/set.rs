@@ -13,7 +13,7 @@ use crate::tool::descriptor::create::{floor_arguments, set_floors};
 use crate::tool::parameters;
 
 pub(super) fn command() -> Command {
-    subcommand("set", "Change shared settings: round parameters and period, floors, send delay, key lifetime")
+    subcommand("set", "Change the shared round parameters, round period, floors, send delay or key lifetime")
         .after_help(
             "What no flag names stays as it is. Without flags, this gives the nodes a descriptor.json that you have \
              edited with zipnet descriptor create --refresh.",

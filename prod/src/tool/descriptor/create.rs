@@ -25,7 +25,7 @@ const FLOOR: u32 = 2;
 
 pub(super) fn command() -> Command {
     Command::new("create")
-        .about("Create a descriptor from one statement of each operator, or edit one")
+        .about("Create a descriptor from one statement of each operator, or edit an existing descriptor")
         .arg(
             file_argument("statement", "STATEMENT")
                 .required_unless_present("refresh")

@@ -32,7 +32,8 @@ const FETCH: Duration = Duration::from_secs(3);
 
 pub(super) fn command() -> Command {
     Command::new("publish")
-        .about("Send a statement to the instance, and wait until an aggregator serves it; works from any machine")
+        .about("Send an operator's statement to the running instance, and wait until an aggregator serves it; \
+             needs no key or local node")
         .after_help(
             "A statement that names a new server is sent once that server takes part in rounds.\n\n\
              Exit codes: 0 an aggregator serves the statement, 1 it is invalid, is superseded, would stop all rounds, ends \

@@ -16,7 +16,7 @@ use crate::{flags, terminal};
 
 pub(super) fn command() -> Command {
     Command::new("verify")
-        .about("Check a descriptor, and statements against it; works offline")
+        .about("Check that clients can use a descriptor and any statements given with it; works offline")
         .after_help(
             "Exit codes: 0 clients can use the files, 1 they cannot, 2 invalid arguments, 78 invalid value.",
         )

@@ -13,7 +13,11 @@ use crate::tool::node::{self, Target};
 use crate::{flags, terminal};
 
 pub(crate) fn command() -> Command {
-    with_format(Command::new("health").about("Exit with 0 if the nodes are ready, and with 1 otherwise")).arg(
+    with_format(
+        Command::new("health")
+            .about("Check one or more nodes, and exit with 0 if all are ready, and with 1 otherwise"),
+    )
+    .arg(
         endpoint_argument()
             .action(ArgAction::Append)
             .value_delimiter(',')

@@ -14,10 +14,10 @@ use crate::tool::node::status::{POLL, causes, seconds};
 use crate::tool::node::{self, NotFound};
 
 pub(crate) fn command() -> Command {
-    with_endpoint(
-        Command::new("wait")
-            .about("Wait until a node is ready, has a leader, has a vote, or has finalized more rounds"),
-    )
+    with_endpoint(Command::new("wait").about(
+        "Wait for the condition that you name: a node is ready, knows a leader, has a vote, or has \
+         finalized more rounds",
+    ))
     .arg(
         Arg::new("for")
             .required(true)

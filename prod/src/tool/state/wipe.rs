@@ -10,7 +10,7 @@ use crate::{flags, terminal};
 
 pub(crate) fn command() -> Command {
     Command::new("wipe")
-        .about("Delete the state folder of a node that is not running")
+        .about("Delete the files that a stopped node wrote in its state folder; needs --yes")
         .arg(
             flags::option("state-dir", "FOLDER")
                 .required(true)

@@ -50,7 +50,7 @@ pub(crate) fn command() -> Command {
     let measuring = [live::command(), load::command(), sweep::command()]
         .map(|command| command.args(parameters::arguments()).arg(bin_dir()).arg(flags::format_argument()));
     Command::new("bench")
-        .about("Measure the performance of an instance")
+        .about("Start a temporary instance on this machine, and measure its performance")
         .subcommand_required(true)
         .arg_required_else_help(true)
         .subcommands(measuring)

@@ -33,19 +33,22 @@ struct File {
     /// The version of this format, which is 1.
     #[serde(rename = "schema")]
     _schema: u32,
-    /// Pairs of a setting and the number of its changes. A merge keeps the value with the higher number.
+    /// Pairs of a setting or a node's address and how often it has changed. When two copies of this file are merged,
+    /// the value with the higher count is kept.
     revisions: Vec<(String, u32)>,
     /// The servers, the aggregator, its standbys in order of preference, and the relays.
     nodes: Vec<NodeEntry>,
     /// The peer ids of the clients that may take part.
     members: Vec<Id>,
-    /// The nodes and members that were removed. An entry here overrides one above.
+    /// The nodes and members that were removed. An id whose `changes` is odd is removed, even if `nodes` or
+    /// `members` lists it.
     removed: Vec<RemovalEntry>,
     /// Each operator's newest published statement, as JSON.
     operators: Vec<String>,
-    /// The statements that are signed but not published, as JSON.
+    /// The statements that operators have signed, but that are not published in the descriptor yet, as JSON.
     planned: Vec<String>,
-    /// `max_absent`, `send_delay` and `key_lifetime`, with the values of the flags of those names.
+    /// `max_absent`, `send_delay`, `key_lifetime` and `round_period`, which take the same values as the corresponding
+    /// flags of `zipnet deployment set`. Without `round_period`, each server keeps its own period.
     settings: BTreeMap<String, Setting>,
     /// The fields of the instance's descriptor, except `format` and `statements`.
     descriptor: BTreeMap<String, Value>,
@@ -74,7 +77,8 @@ enum Setting {
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct NodeEntry {
-    /// It begins with `server-`, `aggregator-` or `relay-`.
+    /// A name such as `server-1`. The part before the first hyphen gives the kind of node: `server`, `aggregator`,
+    /// `standby` (which means the same as `aggregator`) or `relay`.
     name: String,
     /// Its UDP address, as HOST:PORT.
     address: Option<String>,
@@ -82,7 +86,7 @@ struct NodeEntry {
     id: Id,
     /// The public key of its operator.
     operator: Option<Id>,
-    /// The node that is to be removed once this one takes part.
+    /// The peer id of the node that this one replaces, which is to be removed once this one takes part.
     replaces: Option<Id>,
 }
 
@@ -91,9 +95,10 @@ struct NodeEntry {
 struct RemovalEntry {
     /// Its peer id.
     id: Id,
-    /// The name that it had.
+    /// The numbered name that it had, such as `server-2`, so that the number is not used again.
     name: Option<String>,
-    /// How often it was removed or admitted again, by default once. An even number means that it is admitted.
+    /// How often it was removed or admitted again, by default once. While the count is odd, the id is removed. While it
+    /// is even, this entry does not exclude the id.
     changes: Option<u32>,
 }
 

@@ -23,7 +23,7 @@ const FLAT_KIB: f64 = 3.0 * 1024.0;
 
 pub(super) fn command() -> Command {
     Command::new("live")
-        .about("Run a committee with many clients on loopback, and measure rounds, memory and open files")
+        .about("Run an instance on loopback, and measure round times and the growth of memory and open files")
         .arg(count_option("servers", 1, "3", "Number of servers"))
         .arg(count_option(
             "clients",
