@@ -66,9 +66,10 @@ enum Command {
     /// Writes DIR/scenarios/restart-a-server.toml and DIR/.github/workflows/zipnet-scenarios.yml. If either exists, nothing is
     /// written.
     Init(init::Flags),
-    /// Rerun a scenario many times, each with a power failure at one point where a server or aggregator syncs its disk.
+    /// Rerun a scenario many times, each with a power failure at one point where a node syncs its disk.
     ///
-    /// Each write of a server or aggregator is tested in three runs: unsynced data is lost, torn and reordered, or kept.
+    /// This covers servers, aggregators, archives and resuming readers. Each point is tested in three runs: unsynced
+    /// data is lost, torn and reordered, or kept.
     ///
     /// Example: zipnet-sim crash --builtin add-server --wall-budget 10m
     Crash(crash::Flags),
