@@ -115,11 +115,12 @@ words! {
 words! {
     /// A change that an operator plans for a server.
     Plan {
-        /// Stop the server temporarily.
+        /// Stop the server, or the aggregator, temporarily.
         Stop = "stop",
         /// Give the server an empty disk.
         ReplaceDisk = "replace-disk",
-        /// Remove the server permanently, with a retirement notice if it is reachable.
+        /// Remove the server permanently. If it is reachable, it announces its retirement. Otherwise, the other servers
+        /// declare it dead.
         Remove = "remove",
         /// Add a server.
         Add = "add",
@@ -129,19 +130,21 @@ words! {
 words! {
     /// The predicted effect of a planned change on rounds.
     Foretold {
-        /// Rounds continue. If the change removes a server, a client still does not take part if it pins that
-        /// server, or if its floor requires more servers than remain.
+        /// Rounds continue. If the change removes a server, a client that pins that server does not take part, and
+        /// neither does a client whose server floor is above the number of servers that remain.
         GoOn = "go-on",
-        /// The servers still open rounds, but each client decides by its own server floor and pinned servers
-        /// whether to take part. A client with neither a server floor nor pins does not take part.
+        /// A server leaves the roster without having announced its retirement. The other servers still open rounds, but
+        /// each client decides by its own server floor and pinned servers whether to take part. A client with neither a
+        /// server floor nor pins does not take part.
         ClientsDecide = "clients-decide",
-        /// Rounds pause, because fewer servers would remain than a floor requires, or because the aggregator is
-        /// stopped.
+        /// Rounds pause, because fewer servers would remain than the largest `ZIPNET_MIN_SERVERS` of the servers, or
+        /// because the change stops the aggregator.
         Pause = "pause",
-        /// Rounds stop, because no majority of the voters is left. A server that is not in a committee yet also gives
-        /// this answer.
+        /// Rounds stop, because fewer than a majority of the voters would be able to vote. A server that is not in a
+        /// committee yet also gives this answer.
         Stop = "stop",
-        /// The change is refused.
+        /// `zipnet plan` refuses the change, for example because replacing a disk would leave too few votes for a
+        /// majority.
         Refused = "refused",
     }
 }
@@ -149,13 +152,13 @@ words! {
 words! {
     /// What happens to the writes that were not yet synced when the power fails.
     DiskFate {
-        /// Each one is kept, lost or torn in the middle, as the seed decides.
+        /// Each write that was not yet synced is kept, lost or only partly written, as the seed decides.
         Torn = "torn",
-        /// In each file, the writes are kept up to a point that the seed decides, and later ones are lost.
+        /// In each file, the unsynced writes are kept up to a point that the seed decides, and later ones are lost.
         Prefix = "prefix",
-        /// All of them are lost.
+        /// All unsynced writes are lost.
         LoseAll = "lose-all",
-        /// All of them are kept.
+        /// All unsynced writes are kept.
         KeepAll = "keep-all",
     }
 }
@@ -167,9 +170,9 @@ words! {
         Sound = "sound",
         /// It does not answer.
         Down = "down",
-        /// It serves one request every two seconds, and answers the others with `Retry-After`.
+        /// It serves at most one request every two seconds, and refuses the others with status 429 and `Retry-After`.
         Throttled = "throttled",
-        /// It keeps serving the files as they were when this state was set.
+        /// It keeps serving the files as they were when this behavior was set.
         Stale = "stale",
         /// It serves only the first half of the records in each record file.
         Truncated = "truncated",
@@ -186,7 +189,7 @@ words! {
         Missigned = "missigned",
         /// It omits every fifth record.
         Gapped = "gapped",
-        /// It flips a bit in the length of every fifth record.
+        /// It flips a bit in the length field of every fifth record.
         Corrupt = "corrupt",
         /// It answers that every fifth record file does not exist.
         Fileless = "fileless",
@@ -196,10 +199,10 @@ words! {
 words! {
     /// What happens to the files of a reader that is down.
     Corruption {
-        /// In an archive, a bit flips in the length of a recent record that has others after it.
+        /// In an archive, a bit flips in the length field of a recent record that is not the last of its file.
         Length = "length",
-        /// In an archive, a recent record that has others after it is damaged so that it cannot be decoded. Its length
-        /// stays intact.
+        /// In an archive, a recent record that is not the last of its file is damaged so that it cannot be decoded. Its
+        /// length field stays intact.
         Record = "record",
         /// A bit flips in the record digest that a resuming reader has saved as part of its position.
         PositionDigest = "position-digest",
@@ -223,8 +226,8 @@ words! {
         Failing = "failing",
         /// All reads and writes fail.
         Dead = "dead",
-        /// The disk acknowledges the syncs of its databases without performing them. A later power failure therefore
-        /// treats all their writes since this condition was set as unsynced.
+        /// The disk acknowledges the syncs of database files without performing them. A later power failure therefore
+        /// treats every write to those files since this condition was set as unsynced.
         Forgetful = "forgetful",
     }
 }
@@ -246,9 +249,10 @@ words! {
         Keep = "keep",
         /// The folder is empty, as after `wipe`.
         Empty = "empty",
-        /// The first such start replaces every node's folder by what a migration from state format 1 would leave: the
-        /// address book and, on a server, what the next log inherits. All nodes must be down then. Later starts with
-        /// this value act like `keep`.
+        /// The first start with this value in a run replaces the folder of every node, not only of the one that starts,
+        /// by what a migration from state format 1 would leave. That is the addresses of known peers and, on a server,
+        /// the data from which the servers found a new log. The old log is gone. All nodes must be down at that first
+        /// start. Later starts with this value act like `keep`.
         Format1 = "format-1",
     }
 }
@@ -258,8 +262,8 @@ words! {
     Apply {
         /// The binary applies log entries like every other binary of its version.
         Same = "same",
-        /// The binary applies them differently, as if a developer had changed the rules and forgotten to raise the
-        /// version.
+        /// The binary applies log entries differently from other binaries of its version, as if a developer had changed
+        /// the rules and forgotten to raise the version.
         Drifted = "drifted",
     }
 }
@@ -276,7 +280,7 @@ words! {
         Debug = "debug",
         /// There is no TDX platform, and the node presents no evidence.
         Absent = "absent",
-        /// There is no TDX platform, and the node presents the newest quote of another node.
+        /// There is no TDX platform, and the node presents the newest quote of another node as its own.
         Stolen = "stolen",
     }
 }
@@ -284,11 +288,12 @@ words! {
 words! {
     /// Which of its two sets of collateral Intel changes.
     Update {
-        /// Intel announces the new patch level: only the early collateral, which Intel publishes months ahead, requires
-        /// it. The collateral in effect still accepts the old level.
+        /// Intel announces a new patch level. Only the early collateral, a second set that Intel publishes months
+        /// before it takes effect, requires that level. The collateral in effect still accepts the old level.
         Early = "early",
-        /// Intel puts a new patch level into effect, so both sets of collateral require it. If an `early` update is
-        /// pending, its level takes effect, and the level is not raised again.
+        /// Intel puts a new patch level into effect, so both the early collateral and the collateral in effect require
+        /// it. If an `early` update is pending, the level that it announced takes effect, and no further level is
+        /// added.
         Standard = "standard",
     }
 }
@@ -298,22 +303,25 @@ words! {
     Deviation {
         /// The node is honest again.
         Honest = "honest",
-        /// In each round, an aggregator folds only the first client's envelope, and lists only that client. A server
-        /// with this deviation does not enforce the participant floor.
+        /// In each round, an aggregator folds only the first envelope that it receives, and lists only that envelope's
+        /// client as a participant. A server with this deviation does not enforce the participant floor.
         SingleParticipant = "single-participant",
-        /// An aggregator folds only one client's envelope, but lists every client as a participant in order to reach
-        /// the floor. A relay lists all clients that are assigned to it. A server with this deviation does not enforce
-        /// the participant floor.
+        /// An aggregator folds only one client's envelope, but lists every registered client as a participant in order
+        /// to reach the floor. A relay claims that its sum has the envelopes of all clients that are assigned to it. A
+        /// server with this deviation does not enforce the participant floor.
         ForgeParticipants = "forge-participants",
-        /// A follower proposes its partial of the previous round again, unchanged, instead of the current one. It names
-        /// the old round, so the committee must reject it.
+        /// A follower proposes its partial of the previous round again, unchanged, instead of the current one. That
+        /// partial names the old round, so the committee must reject it.
         StalePartial = "stale-partial",
-        /// From its next start, a server registers the round key of the first other honest server.
+        /// From its next start, a server registers another server's round key as its own. It takes the key of the first
+        /// other server of its instance that is honest when the deviation is set.
         CopyServerKey = "copy-server-key",
-        /// From its next start, a client registers the round key of the first other honest client.
+        /// From its next start, a client registers another client's round key as its own. It takes the key of the first
+        /// other client of its instance that is honest when the deviation is set.
         CopyClientKey = "copy-client-key",
-        /// A server that never catches up, and so has no vote, claims to be the leader. It sends each voter different
-        /// log entries, as well as snapshots and vote requests.
+        /// A server ignores the log entries that it is sent, so it gets no vote if it joins with this deviation. It
+        /// claims to be the leader without an election, and sends each voter different log entries, as well as forged
+        /// snapshots and vote requests.
         LeadUninvited = "lead-uninvited",
         /// A leader opens every second round with a different header for each follower.
         ForkLog = "fork-log",
@@ -329,19 +337,20 @@ words! {
         /// partials yet. It then finalizes the round in that follower's log with a different record, to make the
         /// follower sign both.
         TakeBackRecord = "take-back-record",
-        /// For each record that a follower signs, it also signs a conflicting one. An aggregator that has this
-        /// deviation too passes the second signature on to clients.
+        /// For each record that a follower signs, it also signs a conflicting record of the same round. The follower
+        /// does not propose that second signature for the log. An aggregator that also has this deviation passes it on
+        /// to clients.
         SignTwoRecords = "sign-two-records",
         /// In every hello, the node claims to have a log with records, although no such log exists.
         ClaimLog = "claim-log",
         /// The node refuses every peer for an arbitrary reason, before or after its own hello, and says goodbye.
         RefuseEverybody = "refuse-everybody",
         /// A server poses as one that has continued the log without the committee. It sends aggregators a header and
-        /// records of rounds far ahead, which only it has signed. It bases them on a real round, which a client with
-        /// this deviation overhears for it, so both nodes need the deviation.
+        /// records of rounds far ahead, which only it has signed. It derives them from a real round that a colluding
+        /// client has received, so both the server and a client need this deviation.
         Usurp = "usurp",
-        /// The node sends messages before its hello. It then keeps announcing nonexistent peers, sending random bytes,
-        /// and requesting pongs, peers, records and the registry.
+        /// The node sends messages before its hello. It then keeps announcing nonexistent peers, sending pings and
+        /// random bytes, and requesting lists of peers, records and the registry.
         Flood = "flood",
         /// The node sends its peers altered, truncated, replayed or random messages. It never acknowledges log entries,
         /// so a server that joins with this deviation never gets a vote.
@@ -352,7 +361,8 @@ words! {
         /// The node presents each peer with that peer's own attestation evidence.
         ReflectEvidence = "reflect-evidence",
         /// An aggregator picks the first client that sends it an envelope, and drops all envelopes of that client. A
-        /// relay falsely reports that the clients that are missing from its sum have declined the round.
+        /// relay does the same, and falsely reports that the assigned clients that are missing from its sum have
+        /// declined the round.
         ExcludeClient = "exclude-client",
         /// Before each real header, an aggregator sends the client a copy that names the aggregator as the round's only
         /// server, and that it has signed itself.
@@ -360,10 +370,10 @@ words! {
         /// The node stays connected, but sends no messages of the round protocol. A server thus still takes part in
         /// consensus, but sends no signatures or partials.
         SayNothing = "say-nothing",
-        /// The node precedes some of its round protocol messages with a copy in which one field is changed. A
-        /// server also proposes invented commands for the log and, as the leader, lets other servers open
-        /// rounds. The node signs all this with its real key, so checking the signature is not enough to
-        /// reject it.
+        /// The node precedes some of its round protocol messages with a copy in which one field is changed. A server
+        /// also proposes invented commands for the log and, as the leader, lets other servers open rounds. The node
+        /// signs all this with real keys, its own or those of colluding nodes, so checking the signature is not enough
+        /// to reject it.
         SignAnything = "sign-anything",
         /// An aggregator sends each client rounds that never took place. It signs them with the keys of the servers
         /// that also have this deviation, or that have leaked their keys.
@@ -393,9 +403,9 @@ words! {
         WithholdRepeats = "withhold-repeats",
         /// In about half of the rounds, an aggregator picks one client and does not send it the record.
         WithholdRecords = "withhold-records",
-        /// A leader proposes repeats with the wrong range, first round or roster, and repeats of a series that has
-        /// ended. In about half of the repeats, an aggregator sends one client a header that lists only the servers
-        /// whose keys it has, such as those with this deviation.
+        /// A leader proposes repeats that name the wrong range of lots, first round or roster, and repeats of a series
+        /// that has ended. In about half of the repeats, an aggregator sends one client a header whose roster has only
+        /// the servers whose keys the aggregator holds, such as those with this deviation.
         AlterRepeats = "alter-repeats",
         /// A client takes part in the first round of each series, and ignores the headers of its repeats.
         MissRepeats = "miss-repeats",
@@ -407,19 +417,21 @@ words! {
         /// The node precedes signed messages with copies in which one signature is invalid, and sometimes withholds the
         /// genuine message. A server also forges Raft messages and snapshots.
         ForgeSignatures = "forge-signatures",
-        /// In its hellos, a server fails to prove that it knows the committee secret. In turn, it sends a wrong proof,
-        /// its proof from an earlier link, the peer's own proof, and none.
+        /// In its hellos, a server fails to prove that it knows the committee secret. Its successive hellos to a peer
+        /// carry, in turn, a wrong proof, its proof from an earlier connection, the peer's own proof, and no proof.
         ForgeGroupProof = "forge-group-proof",
-        /// A client in a TDX guest registers a round key that its boot key has not signed. In every fourth round, an
-        /// aggregator puts such a key into the header as a server's key, and signs the header with leaked identity
-        /// keys.
+        /// A client in a TDX guest registers a round key that its boot key has not signed. An aggregator replaces one
+        /// server's round key in the header of every fourth round by a key that no boot key has signed, and signs that
+        /// header with leaked identity keys.
         ForgeBootSignature = "forge-boot-signature",
-        /// A follower proposes the other servers' earlier approvals of aggregators again.
+        /// A follower takes the approvals of aggregators that other servers have signed earlier, and proposes them for
+        /// the log again.
         ReplayApprovals = "replay-approvals",
-        /// An aggregator keeps telling each client that an earlier bundle of that client supersedes its present one.
+        /// Once a second, an aggregator falsely tells each client that the client's bundle is outdated, and presents
+        /// earlier bundles of that client as the newer ones.
         ReplayBundles = "replay-bundles",
         /// For 100 ms after each genuine header, while clients may be awaiting its countersignatures, an aggregator
-        /// sends them altered copies whose signatures are invalid.
+        /// sends the clients altered copies of that header, whose signatures are invalid.
         SendJunkHeaders = "send-junk-headers",
     }
 }
@@ -472,11 +484,11 @@ words! {
         UnfitServer = "unfit-server",
         /// A header or a record builds on a different previous record or state than the verifying node has.
         WrongPrevious = "wrong-previous",
-        /// The roster has fewer servers than a floor requires, or lacks a server that the client pins. This also
-        /// matches `pin-missing`.
+        /// The roster has fewer servers than a server floor requires. This also matches `pin-missing`, with which a
+        /// client declines a roster that lacks a server that it pins.
         RosterTooSmall = "roster-too-small",
-        /// Fewer clients are registered or have taken part than the round needs, or a header's participant floor is too
-        /// low. This also matches `below-floor`.
+        /// Fewer clients are registered or have taken part than the round needs. This also matches `below-floor`, with
+        /// which a server rejects a header whose participant floor is too low.
         TooFewParticipants = "too-few-participants",
         /// A retirement is refused, because no majority of the voters would be left without that server.
         NoMajority = "no-majority",
@@ -519,41 +531,46 @@ words! {
         BundlesMissing = "bundles-missing",
         /// A round waits for a server's header signature or partial. This matches `unsigned` and `missing-partial`.
         AwaitingServer = "awaiting-server",
-        /// A voter is not connected and has not retired, so its vote still counts. This is a note.
+        /// A voter is not connected to this server, and has neither retired nor announced its retirement, so it still
+        /// counts when a majority is calculated. The status lists this as a note, not as a stall cause.
         VoteStillCounts = "vote-still-counts",
-        /// Clients tell the aggregator that they decline its rounds. The aggregator reports this as a note,
-        /// and only while rounds have not stalled.
+        /// Clients tell the aggregator that they decline its rounds. The aggregator's status lists this as a note, not
+        /// as a stall cause, and only while rounds have not stalled.
         ClientsDecline = "clients-decline",
-        /// `zipnet approve` has selected an aggregator that the server's `ZIPNET_AGGREGATOR` does not list. This is a
-        /// note.
+        /// `zipnet approve` has selected an aggregator that the server's `ZIPNET_AGGREGATOR` does not list. The status
+        /// lists this as a note, not as a stall cause.
         AnotherAggregator = "another-aggregator",
-        /// Peers of this server, aggregator or relay have an allow-list, and it has none. This is a note.
+        /// This server, aggregator or relay has no allow-list of clients, although some of its peers have one. A server
+        /// reports the same for the allow-list of servers. The status lists this as a note, not as a stall cause.
         ListMissing = "list-missing",
-        /// A relay that the aggregator lists is not connected, or the aggregator has not accepted it. This is a note.
+        /// A relay that the aggregator lists is not connected, or the aggregator has not accepted it. The status lists
+        /// this as a note, not as a stall cause.
         RelayNotLinked = "relay-not-linked",
-        /// A server has a new disk, but its vote still belongs to the old one. That server reports it as a cause, and
-        /// the others as a note.
+        /// A server has a new disk, but its vote still belongs to the old one. That server reports this as a stall
+        /// cause, and the other servers list it as a note in their status.
         VoteOfOldDisk = "vote-of-old-disk",
         /// The participant floor in force on a server is 1. Rounds continue, but a round with one participant reveals
         /// its author.
         NoAnonymity = "no-anonymity",
-        /// For 30 s, no aggregator has answered a client or reader, or one answers but no round has included the
-        /// client. A reader reports this only if no server has answered either.
+        /// For 30 s, either no aggregator has answered a client, or one has answered but no round has included the
+        /// client. A reader reports this if neither an aggregator nor a server has answered it for 30 s.
         ConnectTimeout = "connect-timeout",
         /// A server has neither joined a committee nor founded one, so it has no log.
         NotInCommittee = "not-in-committee",
         /// A server reaches fewer than a majority of the voters, counting itself, and either knows no leader
         /// or finds that rounds have stalled. Voters that have lost their disks do not count as reached.
         NoQuorum = "no-quorum",
-        /// A server reaches a majority of the voters, but knows no leader.
+        /// A server reaches a majority of the voters, but knows no leader. If it finds one of its own links cut, it
+        /// reports `link-cut` instead.
         Election = "election",
-        /// Two servers have not reached each other for 11 s, although other servers reach both.
+        /// Two servers have not reached each other for 11 s, although other servers reach both. A server reports this
+        /// only if it is one of the two and knows no leader, or if a stalled round waits for one of the two.
         LinkCut = "link-cut",
         /// A server is receiving the log and has no vote yet.
         CatchingUp = "catching-up",
-        /// A server has announced that it is leaving permanently.
+        /// This server has announced its retirement, and the log does not list it as retired yet.
         Leaving = "leaving",
-        /// A server was retired.
+        /// The log lists this server as retired.
         Retired = "retired",
         /// A server is not registered in the log: its own bundle, which announces its round key, is not there
         /// yet, or the log still lists the server as departed.
@@ -564,21 +581,23 @@ words! {
         NoAggregator = "no-aggregator",
         /// Rounds have stalled, and a server is not linked with the aggregator that the log names.
         AggregatorAway = "aggregator-away",
-        /// A server cannot exclude all unattested and refused clients, because they exceed its quota or too few clients
-        /// would remain.
+        /// Rounds have stalled, and a server cannot exclude all clients that lack accepted attestation evidence or that
+        /// its operator refuses. They exceed its quota of refusals, or too few clients would remain.
         UnfitClients = "unfit-clients",
         /// Fewer servers take part than the largest `ZIPNET_MIN_SERVERS` of the servers.
         TooFewServers = "too-few-servers",
-        /// A round waits for servers to sign its header.
+        /// Rounds have stalled, and a round waits for servers to sign its header.
         Unsigned = "unsigned",
-        /// A round has fewer envelopes than it needs, because registered clients are disconnected or decline it.
+        /// Rounds have stalled, and a round has fewer envelopes than it needs, because registered clients are
+        /// disconnected, decline the round or do not answer in time.
         TooFewEnvelopes = "too-few-envelopes",
-        /// The aggregator is connected to a server, but has sent no aggregate for the round.
+        /// Rounds have stalled, and a server finds that the aggregator is connected, but has sent no aggregate for the
+        /// round.
         NoAggregate = "no-aggregate",
-        /// A round waits for the partials of servers.
+        /// Rounds have stalled, and a round waits for the partial of at least one server.
         MissingPartial = "missing-partial",
-        /// No round is finalized, and a server knows of no obstacle or finds the leader silent. This also matches
-        /// `deadline-too-short`.
+        /// Rounds have stalled, and a server either knows no reason for that or finds that the leader has gone silent.
+        /// This also matches `deadline-too-short`.
         NoRounds = "no-rounds",
         /// An aggregator is linked with no server.
         NoServer = "no-server",
@@ -586,9 +605,10 @@ words! {
         StrangersOnly = "strangers-only",
         /// An aggregator finds that no majority of the servers has approved it.
         NotApproved = "not-approved",
-        /// The aggregator has sent a round's aggregate, but the servers have not put it into the log.
+        /// Rounds have stalled. The aggregator has sent a round's aggregate, but the servers have not put it into the
+        /// log.
         AggregateNotApplied = "aggregate-not-applied",
-        /// An aggregator receives no round headers from the servers.
+        /// Rounds have stalled, and the aggregator finds no other cause: no round is waiting for it.
         NoHeader = "no-header",
         /// A client has not heard of an aggregator.
         NoAggregatorKnown = "no-aggregator-known",
@@ -602,9 +622,9 @@ words! {
         /// round.
         MaybeUnlisted = "maybe-unlisted",
         /// A server takes part in no round, because it cannot exclude all registered clients that are not on its
-        /// allow-list. They exceed its quota, or too few clients would remain.
+        /// allow-list. They exceed its quota of refusals, or too few clients would remain.
         UnlistedClients = "unlisted-clients",
-        /// A client has seen no header that lists it, or the latest header omits it.
+        /// A client has seen no header that lists it as a registered client, or the latest header omits it.
         NotEnrolled = "not-enrolled",
         /// A client declines the rounds that it is offered.
         Declines = "declines",
@@ -624,21 +644,25 @@ words! {
         CoverOnly = "cover-only",
         /// A client requires countersignatures, and lacks those of some servers.
         NotCountersigned = "not-countersigned",
-        /// A relay is not used, because the aggregator is unreachable, does not list it, or requires clients to attest
-        /// while the relay does not.
+        /// A relay is not linked with the aggregator in use, or an aggregator has not accepted the relay. An aggregator
+        /// accepts only the relays in its `ZIPNET_RELAYS` and, if it sets `ZIPNET_GATED_CLIENTS`, only those that set
+        /// it too.
         RelayUnused = "relay-unused",
         /// A client can use none of its relays, and is not linked with the aggregator.
         NoUsableRelay = "no-usable-relay",
         /// An aggregator rejects headers, because too few of the servers that it trusts take part in the rounds.
         UntrustedRoster = "untrusted-roster",
-        /// The rounds that the leader opens keep contradicting a server's state.
+        /// The headers of the rounds that the leader opens keep contradicting the state that this server has computed
+        /// from the log.
         Diverged = "diverged",
-        /// `ZIPNET_ROUND_DEADLINE` is below 1 s, and connected nodes have missed it.
+        /// Rounds are abandoned, and a server's `ZIPNET_ROUND_DEADLINE` is below 1 s, which even healthy nodes can
+        /// miss. The server reports this instead of naming the connected nodes that were late.
         DeadlineTooShort = "deadline-too-short",
-        /// Noise has spoiled at least five of a server's last eight rounds. This is a note.
+        /// Noise has spoiled at least five of a server's last eight rounds. The status lists this as a note, not as a
+        /// stall cause.
         RoundsSpoiled = "rounds-spoiled",
-        /// An aggregator finds that listed clients are not registered, or that registered ones sent no envelope for the
-        /// last round. This is a note.
+        /// An aggregator finds that clients on its allow-list are not registered, or that registered clients sent no
+        /// envelope for the last round. The status lists this as a note, not as a stall cause.
         ClientsAbsent = "clients-absent",
     }
 }
@@ -725,9 +749,9 @@ words! {
         /// The client has sent the message, but has neither a confirmed record of its round nor all servers'
         /// disclaimers. The message may have been read, and may or may not have been published.
         Unknown = "unknown",
-        /// The message was not revealed, and is not sent again. Either the client has used up its attempts in
-        /// rounds that provably left the message unread, or the message was in no envelope that could be read
-        /// when its deadline passed or its client stopped.
+        /// The message was not revealed, and is not sent again. Either the client has used up its attempts in rounds
+        /// that provably left the message unread, or the message's deadline passed, or the client stopped, while the
+        /// message was in no envelope that could still be read.
         Dropped = "dropped",
     }
 }
@@ -820,49 +844,58 @@ words! {
 words! {
     /// Something that a procedure can leave unfinished or inconsistent.
     Leftover {
-        /// A step has stopped a client, the last aggregator or a server that was not retired, and none has started it
-        /// again.
+        /// A step has stopped a node, and no step has started it again. This does not apply to a retired server, or to
+        /// an aggregator if another aggregator of its instance is running.
         StoppedNode = "stopped-node",
         /// A server that has announced its retirement is still running.
         RetiredServer = "retired-server",
         /// A running node has not been restarted since a step changed its settings, binary or platform.
         NotRestarted = "not-restarted",
-        /// Nodes of one role in one instance have different values of a variable. Their secret, message, cadence and
-        /// `RUST_LOG` may differ, and so may the variables that name peers. Relays and readers are compared only with
-        /// their own kind.
+        /// Nodes of one role in one instance have different values of a variable. Their `ZIPNET_SECRET`,
+        /// `ZIPNET_MESSAGE`, `ZIPNET_CADENCE` and `RUST_LOG` may differ, and so may the variables that name bootstrap
+        /// peers, servers, aggregators or relays. Relays are compared only with relays, and readers only with readers.
         DifferingSettings = "differing-settings",
-        /// Steps have upgraded only some servers or aggregators, or have given them different binaries.
+        /// The servers of an instance have different binaries, or its aggregators do, because steps have upgraded only
+        /// some of them or have upgraded them differently. Clients are not compared.
         DifferingBinaries = "differing-binaries",
-        /// A step has set a duration to at least 50 times its default, or to at most a fiftieth. This also applies if
-        /// `ZIPNET_ROUND_DEADLINE` is below 1 s and the last ten rounds were abandoned.
+        /// A step has set a variable that holds a duration to at least 50 times its default, or to at most a fiftieth
+        /// of it. The same name is reported if a node's `ZIPNET_ROUND_DEADLINE` is below 1 s and the last ten rounds
+        /// were abandoned.
         UnusualDuration = "unusual-duration",
-        /// Two nodes have the same identity.
+        /// Two nodes have the same identity (`ZIPNET_SECRET`). A node that a step has stopped does not count.
         SharedIdentity = "shared-identity",
-        /// A server's former identity still has a vote.
+        /// A server was given a new identity, and its former identity still has a vote.
         OldVote = "old-vote",
         /// An operator's latest statement still names a server that has announced its retirement.
         OutdatedStatement = "outdated-statement",
-        /// Steps have approved an aggregator on only some of the running servers, or on a server whose
-        /// `ZIPNET_AGGREGATOR` lists only others, so that a restart would undo the approval.
+        /// Steps have approved an aggregator on only some of the running servers. The same name is reported if they
+        /// have approved it on a server whose `ZIPNET_AGGREGATOR` lists only other aggregators, because a restart of
+        /// that server would undo the approval.
         PartialApproval = "partial-approval",
-        /// A step has made a server refuse a client, and none has withdrawn that refusal, wiped the server or retired
-        /// it.
+        /// A step has made a server refuse a client, and no step has withdrawn that refusal, wiped that server or
+        /// retired that server.
         RefusedClient = "refused-client",
-        /// A guest lacks the newest manifest, or that manifest does not admit its image.
+        /// A TDX guest was not given the newest manifest, or that manifest does not admit the guest's image.
         ManifestMismatch = "manifest-mismatch",
-        /// A host sets a variable that its guest's image measures, so the value is ignored.
+        /// The host of a TDX guest sets a variable whose value is built into the guest's image, so the host's value is
+        /// ignored.
         IgnoredSetting = "ignored-setting",
-        /// A step has broken a disk, and none has repaired it.
+        /// A step has set a disk to a condition other than `sound`, and the disk is still in that condition.
         FaultyDisk = "faulty-disk",
-        /// A step has broken a TDX platform, and none has repaired it.
+        /// A step has set a TDX platform to a condition other than `sound`, and the platform is still in that
+        /// condition.
         FaultyPlatform = "faulty-platform",
-        /// A step has broken an archive's web server, and none has repaired it.
+        /// A step has given an archive's web server a behavior other than `sound`, and the web server still has that
+        /// behavior.
         FaultyWebServer = "faulty-web-server",
-        /// At some time after an archive had first started, none was running.
+        /// After the first archive had started, there was a time in which no archive was running. This applies even if
+        /// one is running again at the end.
         ArchiveOutage = "archive-outage",
-        /// A step's partition between running nodes has not been healed.
+        /// A step has cut the network between two nodes that are both running at the end, and no step has healed that
+        /// partition.
         Partition = "partition",
-        /// At least 20 messages were lost before the final checks, and none landed.
+        /// Before the final checks, clients reported the outcomes of at least 20 messages, and none of those messages
+        /// landed.
         LostMessages = "lost-messages",
     }
 }
@@ -1067,27 +1100,31 @@ words! {
     Metric {
         /// It is 1 on the leader, and 0 elsewhere.
         LeaderIsLocal = "mosaik_groups_leader_is_local",
-        /// It is 1 for each connected server or aggregator, so its sum is the number of those. Clients do not count.
+        /// It has one value for each server or aggregator, which is 1 while this node is connected to that peer. Its
+        /// sum is thus the number of connected servers and aggregators. Clients do not count.
         Bonds = "mosaik_groups_bonds",
         /// It is the index of the last log entry that this server has applied.
         CommittedIndex = "mosaik_groups_committed_index",
-        /// It counts the rounds that this process has finalized.
+        /// It counts the finalized rounds that this server has applied from the log since its process started,
+        /// including those that it applied while catching up.
         RoundsFinalized = "zipnet_rounds_finalized_total",
-        /// It counts the rounds that were opened.
+        /// It counts the openings of rounds that this server has applied from the log since its process started,
+        /// whichever server opened them.
         RoundsOpened = "zipnet_rounds_opened_total",
-        /// It counts the rounds that were abandoned.
+        /// It counts the abandoned rounds that this server has applied from the log since its process started.
         RoundsAbandoned = "zipnet_rounds_abandoned_total",
         /// It counts this server's partials that are in the log.
         PartialsSubmitted = "zipnet_partials_submitted_total",
         /// It is the number of registered clients.
         ClientRegistrySize = "zipnet_client_registry_size",
-        /// It counts the times that a server's refusal of a client has taken effect.
+        /// It counts the refusals of clients, by any server, that this server has applied from the log.
         ClientsRefused = "zipnet_clients_refused_total",
         /// It is the number of registered servers that have not departed.
         ServerRegistrySize = "zipnet_server_registry_size",
         /// It is the number of participants in the last finalized round.
         RoundParticipants = "zipnet_round_participants",
-        /// It is this server's own current participant floor.
+        /// It is this server's own current participant floor. The floor in force is higher if another server requires
+        /// more.
         MinParticipants = "zipnet_min_participants",
         /// It is the number of servers in the roster of the last opened round.
         RosterServers = "zipnet_roster_servers",
@@ -1098,15 +1135,17 @@ words! {
         RoundDuration = "zipnet_round_duration_seconds",
         /// It is the time since the server last finalized a round or, before that, since it started.
         RoundStalled = "zipnet_round_stalled_seconds",
-        /// It is 1 for each stall cause that the node currently reports.
+        /// It has one value for each stall cause, which is 1 while the node reports that cause for a stall. Its sum is
+        /// thus the number of those causes.
         RoundStallCause = "zipnet_round_stall_cause",
-        /// It is the number of clients that are missing from the open round, by reason. It is set only while that round
-        /// has too few envelopes.
+        /// It is the number of clients that were absent or declined, by reason, when a round was last reported to have
+        /// too few envelopes. It returns to 0 when this aggregator sends an aggregate, or this server finalizes a
+        /// round.
         RoundEnvelopesMissing = "zipnet_round_envelopes_missing",
         /// It is the number of nodes whose attestation is accepted now, but will fail within two weeks or under the
         /// early collateral.
         EvidenceEnding = "zipnet_evidence_ending",
-        /// It counts the rounds with noise that load does not explain.
+        /// It counts the spoiled rounds: those whose broadcast has noise that no load of honest clients explains.
         RoundsSpoiled = "zipnet_rounds_spoiled_total",
         /// It counts the finalized rounds that were too full to deliver much, except those that count as spoiled.
         RoundsSaturated = "zipnet_rounds_saturated_total",
@@ -1117,7 +1156,8 @@ words! {
         /// It counts the envelopes, including cover traffic, in the aggregates or sums that this aggregator or relay
         /// has sent.
         EnvelopesFolded = "zipnet_envelopes_folded_total",
-        /// It counts the envelopes that the aggregator has received in sums, by relay.
+        /// It counts the envelopes that the aggregator has received as part of the sums of relays. It has one value for
+        /// each relay.
         RelayedEnvelopes = "zipnet_relayed_envelopes_total",
         /// It counts the clients that the aggregator has left out of a round because they had missed a repeat. A client
         /// counts once for each such round.
@@ -1135,25 +1175,28 @@ words! {
         DeliveryPpm = "delivery_ppm",
         /// It counts the records that a simulated reader has delivered as provisional.
         ReaderProvisional = "reader_provisional",
-        /// It counts the records that a simulated reader has confirmed after a later one.
+        /// It counts the confirmed records that a simulated reader has delivered without advancing its position,
+        /// because it had already delivered a later confirmed record.
         ReaderLateConfirmations = "reader_late_confirmations",
-        /// It counts the reports that did not fit into the queue of a simulated reader.
+        /// It counts the times that a record or another event arrived for a simulated reader while its queue was full.
         ReaderOverflows = "reader_overflows",
         /// It counts a simulated reader's warnings that its saved position does not match the log.
         ReaderWrongPositions = "reader_wrong_positions",
         /// It counts the failures of a simulated reader's disk or power while it saved a record or a position.
         ReaderFailedWrites = "reader_failed_writes",
-        /// It counts the starts of a simulated archive with an incomplete last entry.
+        /// It counts the starts of a simulated archive at which a file ended in a record that a power failure had left
+        /// incomplete.
         ArchiveTornStarts = "archive_torn_starts",
         /// It counts the starts of a simulated archive whose newest record was provisional.
         ArchiveProvisionalStarts = "archive_provisional_starts",
-        /// It counts the files that a simulated archive has sealed.
+        /// It counts the record files that a simulated archive has completed and renamed to their final names.
         ArchiveFilesSealed = "archive_files_sealed",
-        /// It counts the intact files that a simulated archive has deleted.
+        /// It counts the files that a simulated archive has deleted, except those that `corrupt` had damaged.
         ArchiveFilesDeleted = "archive_files_deleted",
         /// It counts the copies that a simulated archive has kept of damaged files.
         ArchiveDamagedCopies = "archive_damaged_copies",
-        /// It counts the requests for which the web server of a simulated archive has denied or altered a file.
+        /// It counts the requests that the web server of a simulated archive has answered with an altered file, or by
+        /// denying that a stored file exists. The behaviors `down`, `throttled` and `stale` add nothing to it.
         ArchiveBadAnswers = "archive_bad_answers",
     }
 }
