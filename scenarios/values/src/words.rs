@@ -1167,8 +1167,8 @@ words! {
         /// It is the number of honest participants among which a finalized round hides a message, if all servers but
         /// one collude. Only thresholds of simulations can use it.
         Anonymity = "anonymity",
-        /// It is the number of messages that clients were given in a run, except those that were still queued when their
-        /// client stopped or crashed. Only thresholds of simulations can use it.
+        /// It is the number of messages that clients were given in a run, except those that were still queued when
+        /// their client stopped or crashed. Only thresholds of simulations can use it.
         DeliveryMessages = "delivery_messages",
         /// It is the share of `delivery_messages` that have landed, in parts per million. Only thresholds of
         /// simulations can use it.
