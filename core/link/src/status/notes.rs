@@ -116,15 +116,19 @@ fn of_server(view: &ServerView, notes: &mut Notes) {
             format!("{voters} servers have a vote: an even number tolerates no more failures than {fewer}");
         notes.add("even-voters", &[], text);
     }
-    if let Some(floor) = view.min_servers
-        && !view.round.roster.is_empty()
-        && view.round.roster.len() < view.servers.len()
-    {
-        let text = format!(
-            "the roster has {} of {} known servers; at least {floor} are required",
-            view.round.roster.len(),
-            view.servers.len()
-        );
+    of_roster(view, notes);
+}
+
+/// Notes that rounds go on without a server that is expected to take part.
+fn of_roster(view: &ServerView, notes: &mut Notes) {
+    let roster = &view.round.roster;
+    let Some(floor) = view.min_servers.filter(|_| !roster.is_empty()) else { return };
+    let expected = view.servers.iter().filter(|(_, state)| **state != ServerState::Retired);
+    let missing = expected.filter(|(server, _)| !roster.contains(server)).count();
+    if missing > 0 {
+        let (present, known) = (roster.len(), roster.len() + missing);
+        let text =
+            format!("the roster has {present} of {known} known servers; at least {floor} are required");
         notes.add("roster-incomplete", &[], text);
     }
 }

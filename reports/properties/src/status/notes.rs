@@ -78,9 +78,10 @@ fn of_server(
             expected.about("standby-not-linked", listed().filter(is_away));
         }
     }
-    let known = status.servers.iter().filter(|row| row.standing != "unknown").count();
-    expected
-        .note("roster-incomplete", status.min_servers.is_some() && (1..known).contains(&view.roster.len()));
+    // A retired server never returns, so no roster lacks it. `fields` compares the rows with the log's events.
+    let mut left_out = status.servers.iter().filter(|row| !row.in_roster && !view.roster.is_empty());
+    let lacks_one = left_out.any(|row| ["registered", "leaving", "departed"].contains(&&*row.standing));
+    expected.note("roster-incomplete", status.min_servers.is_some() && lacks_one);
     let mut missed = own.applied.missed.iter().flatten();
     match (missed.next(), missed.next()) {
         (Some(one), Some(other)) => {
