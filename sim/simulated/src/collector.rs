@@ -18,7 +18,6 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 use zipnet_node::event::Event;
 use zipnet_node::metrics::{BuildInfo, Metrics};
-use zipnet_node::server::members::ServerState;
 use zipnet_node::status;
 use zipnet_properties::history::History;
 use zipnet_properties::{self as properties, Named, Seen, Subject, Watch};
@@ -228,7 +227,6 @@ impl Collector {
     /// Compares a server's gauges with the state that it reports.
     pub(super) fn holds(&self, node: NodeId, now: Time, view: &status::View) {
         self.shows(node, now, view);
-        let serves = |state: &&ServerState| matches!(state, ServerState::Registered | ServerState::Leaving);
         let is_live = |server: &&PeerId| **server == view.me || view.linked.contains(server);
         let mut held = vec![
             ("zipnet_client_registry_size", view.clients.into()),
@@ -238,7 +236,8 @@ impl Collector {
         ];
         // A server leaves an earlier process of its own out of its status.
         if view.servers.contains_key(&view.me) {
-            held.push(("zipnet_server_registry_size", count(view.servers.values().filter(serves).count())));
+            let active = view.servers.values().filter(|state| state.takes_part());
+            held.push(("zipnet_server_registry_size", count(active.count())));
         }
         // Between rounds, the status has the roster of the last record, and not that of the last opening.
         if view.open.is_some() {

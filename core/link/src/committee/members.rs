@@ -21,6 +21,14 @@ pub enum ServerState {
     Retired,
 }
 
+impl ServerState {
+    /// Whether a roster may list the server.
+    #[must_use]
+    pub const fn takes_part(self) -> bool {
+        matches!(self, Self::Registered | Self::Leaving)
+    }
+}
+
 /// The smallest majority of `voters`.
 #[must_use]
 pub const fn majority(voters: usize) -> usize {

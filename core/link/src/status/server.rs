@@ -32,7 +32,7 @@ pub struct ServerView {
     pub diverged_at: Option<Round>,
     /// The state of every server that the log knows.
     pub servers: BTreeMap<PeerId, ServerState>,
-    /// The fewest servers that a roster may have.
+    /// The fewest servers that a roster may have, according to those in `servers`.
     pub roster_floor: usize,
     /// The same floor, if a registered server sets `ZIPNET_MIN_SERVERS`.
     pub min_servers: Option<u32>,

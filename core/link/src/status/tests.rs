@@ -280,7 +280,8 @@ fn what_else_keeps_rounds_from_being_opened_has_a_name() {
     assert_eq!(names(&leaving), Vec::<&str>::new(), "a leaving server takes part until it departs");
     let mut restarted = View { roster_floor: 3, ..healthy() };
     restarted.servers.remove(&restarted.me);
-    assert_eq!(names(&restarted), ["not-registered"], "no floor is set, so none can be missed");
+    assert_eq!(names(&restarted), ["not-registered", "too-few-servers"]);
+    assert_eq!(names(&View { roster_floor: 2, ..restarted }), ["not-registered"]);
     let silent = View { finalized: STALLED, unexplained: Duration::from_secs(3), ..healthy() };
     assert_eq!(names(&silent), ["no-rounds"]);
     let at_once = View { unexplained: Duration::from_secs(2), ..silent };
@@ -411,6 +412,19 @@ fn an_aggregator_that_was_approved_by_hand_is_to_be_configured() {
         Status::of(&View { configured: Some(peer(9)), appointed: Some(peer(9)), ..healthy() }).notes,
         []
     );
+}
+
+#[test]
+fn a_roster_lacks_only_servers_that_are_expected_back() {
+    let with = |third, fourth| {
+        let mut view = View { min_servers: Some(2), ..healthy() };
+        view.servers.extend([(peer(3), third), (peer(4), fourth)]);
+        notes(&view)
+    };
+    let lacks_one = ["the roster has 3 of 4 known servers; at least 2 are required"];
+    assert_eq!(with(ServerState::Registered, ServerState::Departed), lacks_one);
+    assert_eq!(with(ServerState::Retired, ServerState::Departed), lacks_one);
+    assert_eq!(with(ServerState::Registered, ServerState::Retired), Vec::<&str>::new());
 }
 
 #[test]

@@ -48,9 +48,9 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for ServerDriver<W, C> {
         let is_member = |peer: &PeerId| consensus.voters.contains(peer) || round.roster.contains(peer);
         let mut servers = server_states(committee);
         // Until this process has registered, the registry's entry for this server is that of an earlier process.
-        if !server.is_registered() && servers.get(&node.own.peer) == Some(&ServerState::Registered) {
-            servers.remove(&node.own.peer);
-        }
+        let predecessor = Some(node.own.peer)
+            .filter(|me| !server.is_registered() && servers.get(me) == Some(&ServerState::Registered));
+        servers.retain(|peer, _| Some(*peer) != predecessor);
         let mut floors = committee.servers().values().filter_map(|entry| entry.bundle.floors);
         let is_floor_set = floors.any(|floors| floors.servers.is_some());
         let listed =
@@ -67,7 +67,7 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for ServerDriver<W, C> {
             new_log: self.part.new_log,
             diverged_at: server.diverged_at(),
             servers,
-            roster_floor: committee.roster_floor(),
+            roster_floor: committee.roster_floor_without(predecessor),
             min_servers: u32::try_from(committee.roster_floor()).ok().filter(|_| is_floor_set),
             aggregators: AggregatorChoice {
                 configured: self.part.aggregator,

@@ -76,12 +76,20 @@ impl<C: Checks> Committee<C> {
     /// floor requires all active servers.
     #[must_use]
     pub fn roster_floor(&self) -> usize {
-        let all = self.state.servers.values().filter(|server| server.takes_part()).count();
+        self.roster_floor_without(None)
+    }
+
+    /// What [`Self::roster_floor`] would be if this server were not registered.
+    #[must_use]
+    pub fn roster_floor_without(&self, absent: Option<PeerId>) -> usize {
+        let counts = |server: &&Server| server.takes_part() && Some(server.bundle.peer) != absent;
+        let active = self.state.servers.values().filter(counts);
+        let all = active.clone().count();
         let floor = |server: &Server| {
             let set = server.bundle.floors.and_then(|floors| floors.servers);
             set.map_or(all, |floor| usize::try_from(floor).unwrap_or(usize::MAX))
         };
-        self.state.servers.values().filter(|server| server.takes_part()).map(floor).max().unwrap_or(0)
+        active.map(floor).max().unwrap_or(0)
     }
 
     /// The largest participant floor among these servers.

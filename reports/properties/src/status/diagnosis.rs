@@ -101,7 +101,7 @@ fn of_server(view: &View, own: &Process, due: &mut Due) {
     due.each(&[
         ("first-voters", is_first && voters.len() < view.first_voters as usize),
         ("too-few-clients", view.clients < view.min_participants),
-        ("too-few-servers", view.open.is_none() && standing.is_some() && is_below_floor),
+        ("too-few-servers", view.open.is_none() && is_below_floor),
         ("unlisted-clients", view.unlisted_clients.is_some()),
     ]);
     let is_explained = !due.0.is_empty();

@@ -107,11 +107,8 @@ fn add_preconditions(view: &ServerView, causes: &mut Vec<Cause>) {
         (Some(_), _) => {}
     }
     causes.extend(too_few_clients(&view.round));
-    let takes_part = |state: &&ServerState| matches!(state, ServerState::Registered | ServerState::Leaving);
-    let servers = view.servers.values().filter(takes_part).count();
-    // Until this process has registered, the floor may count its predecessor, which the view leaves out.
-    let is_complete = view.servers.contains_key(&common.me);
-    if view.round.open.is_none() && is_complete && servers > 0 && servers < view.roster_floor {
+    let servers = view.servers.values().filter(|state| state.takes_part()).count();
+    if view.round.open.is_none() && servers > 0 && servers < view.roster_floor {
         causes.push(Cause::TooFewServers { servers, floor: view.roster_floor });
     }
     // This applies even without a stall, because other servers may be finishing rounds without this one.

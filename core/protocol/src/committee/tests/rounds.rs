@@ -69,6 +69,7 @@ fn rosters_shrink_down_to_the_largest_floor() {
     stage.machine.set_voters(voters);
     stage.go(Step::Enrolled);
     assert_eq!(stage.machine.roster_floor(), 2);
+    assert_eq!(stage.machine.roster_floor_without(Some(stage.cast.server(2))), 1);
     let mut header = stage.cast.header(&stage.machine);
     header.servers.pop();
     let mut smaller = header.clone();
