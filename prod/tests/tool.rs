@@ -151,6 +151,37 @@ fn tail(server: &Node, instance: &Instance) {
     }
 }
 
+#[test]
+fn a_reader_that_is_stopped_while_connecting_fails_if_it_was_to_read_particular_rounds() {
+    let scratch = tempfile::tempdir().unwrap();
+    let environment = variables([("HOME", &scratch.path().display().to_string())]);
+    let (server, folder) = ("ab".repeat(32), scratch.path().join("archive").display().to_string());
+    let nowhere = format!("{server}@{}", reserved_address());
+    for verb in [&["tail"][..], &["archive", &folder]] {
+        for (start, code) in [(&[][..], 0), (&["--from", "7"], 1)] {
+            let child = command("zipnet", &environment)
+                .args(
+                    [verb, start, &["--instance", NAME, "--bootstrap", &nowhere, "--servers", &server]]
+                        .concat(),
+                )
+                .stdout(Stdio::piped())
+                .stderr(Stdio::piped())
+                .spawn()
+                .unwrap();
+            until("it handles signals", || handles_sigterm(child.id()).then_some(()));
+            send_signal(&child, Signal::SIGTERM);
+            let output = child.wait_with_output().unwrap();
+            let stderr = String::from_utf8_lossy(&output.stderr);
+            assert_eq!(output.status.code(), Some(code), "{verb:?} {start:?}: {stderr}");
+            assert_eq!(
+                stderr.contains("stopped while connecting"),
+                code == 1,
+                "{verb:?} {start:?}: {stderr}"
+            );
+        }
+    }
+}
+
 fn handles_sigterm(process: u32) -> bool {
     let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap();
     let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:")).unwrap();

@@ -26,7 +26,7 @@ mod inspect;
 
 pub(crate) fn command() -> Command {
     let command = Command::new("archive")
-        .about("Store the signed records in a folder, which any web server can serve to readers")
+        .about("Follow an instance and store its signed records in a folder, which any web server can serve to readers")
         .after_help(
             "Exit codes: 0 success or stopped by a signal, 1 failure or stopped while catching up, \
              2 invalid arguments, 78 invalid value.",
@@ -99,12 +99,13 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         terminal::to_stderr(&format!("note: resuming after {round} of log {}", log.short()));
         config = reader::resume(config, &positions);
     }
+    let has_start = positions.current().is_some() || matches.contains_id("from");
     let queued = folder.join(QUEUE);
     let queue = Queue::open(Box::new(Folder::unlocked(&queued)), writer.catalog())
         .path_context("failed to read", &queued)?;
     let mut reader = tokio::select! {
         reader = reader::connect(config.archive_queue(&queued), false) => reader?,
-        () = &mut asked => return Ok(0),
+        () = &mut asked => return reader::stopped_while_connecting(has_start),
     };
     let counters = Arc::new(Counters::default());
     if let Some((address, (handle, feed))) = matches.get_one::<String>("metrics").zip(reader.node()) {

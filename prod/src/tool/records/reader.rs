@@ -15,7 +15,7 @@ use zipnet_facts::variable::{
 };
 use zipnet_reader::Positions;
 
-use crate::error::CliError;
+use crate::error::{CliError, Outcome};
 use crate::{flags, terminal};
 
 /// Variables that have a flag here. The rest of the environment belongs to the nodes of this machine, and is ignored.
@@ -78,6 +78,11 @@ pub(super) const STOPPED_AT_GAP: &str = "stopped at the gap; the next run resume
 
 /// The error of a run that ends while its reader is behind.
 pub(super) const BEHIND: &str = "stopped before catching up: there are rounds that were not read yet";
+
+/// The outcome of a run that a signal ends before any node has answered. It fails if it was to read particular rounds.
+pub(super) fn stopped_while_connecting(wants_rounds: bool) -> Outcome {
+    if wants_rounds { Err("stopped while connecting: no rounds were read".into()) } else { Ok(0) }
+}
 
 /// Makes a reader resume at these positions.
 pub(super) fn resume(config: Config, positions: &Positions) -> Config {

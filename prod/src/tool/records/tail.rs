@@ -26,7 +26,9 @@ const CONNECT: Duration = Duration::from_secs(30);
 
 pub(crate) fn command() -> Command {
     let command = Command::new("tail")
-        .about("Print the messages of each round as they are broadcast, verifying every signature")
+        .about(
+            "Print the messages of recent rounds and then of each new one, verifying the servers' signatures",
+        )
         .after_help(
             "Exit codes: 0 success, 1 a check failed (see standard error), fewer than --count rounds \
              arrived, or a backlog was left unread, 2 invalid arguments, 78 invalid value.",
@@ -85,11 +87,12 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let mut bookmark = bookmark.unwrap_or_default();
     let config = reader::resume(config, &bookmark.positions);
     let count: Option<u64> = matches.get_one("count").copied();
+    let has_start = is_offline || bookmark.positions.current().is_some() || matches.contains_id("from");
     let started = tokio::time::Instant::now();
     let mut asked = pin!(signals::termination()?);
     let mut reader = tokio::select! {
         reader = reader::connect(config, is_offline) => reader?,
-        () = &mut asked => return Ok(u8::from(count.is_some())),
+        () = &mut asked => return reader::stopped_while_connecting(has_start || count.is_some()),
         () = terminal::cut_off() => return Ok(0),
     };
     let folder = |flag| matches.get_one::<String>(flag).map(Path::new);
@@ -101,7 +104,6 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
             None => std::future::pending().await,
         }
     };
-    let has_start = is_offline || bookmark.positions.current().is_some() || matches.contains_id("from");
     // Programs that use neither flag expect every line to be a record.
     let is_opted_in = matches.contains_id("archive") || reader::is_set(matches, environment, DESCRIPTOR);
     let mut tally = Tally { has_start, lists_gaps: has_start && is_opted_in, ..Tally::default() };
