@@ -44,6 +44,7 @@ pub(crate) fn needs_its_params(scenario: &Scenario) -> bool {
                 | Do::Upgrade { layout: Some(_), .. }
                 | Do::Upgrade { tag_len: Some(_), .. }
                 | Do::Upgrade { num_slots: Some(_), .. }
+                | Do::Upgrade { slot_bytes: Some(_), .. }
                 | Do::Upgrade { row_bytes: Some(_), .. }
                 | Do::Upgrade { max_message_bytes: Some(_), .. }
         )
@@ -321,6 +322,18 @@ fn one_of<T: Copy>(random: &mut Random, values: &[T]) -> T {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_swarm_keeps_the_parameters_if_an_upgrade_changes_any_of_them() {
+        let runbook = include_str!("../../../scenarios/runbooks/07-change-round-parameters.toml");
+        for change in ["num_slots = 32", "slot_bytes = 512", "tag_len = 8", "layout = 'coded'"] {
+            let text = runbook.replace("num_slots = 32, slot_bytes = 512", change);
+            let scenario = zipnet_scenarios_format::read("upgrade", &text).unwrap();
+            let shape =
+                |it: &Scenario| (it.deployments[0].params.num_slots, it.deployments[0].params.slot_bytes);
+            assert_eq!(shape(&in_any_size(&scenario, 1)), shape(&scenario), "{change}");
+        }
+    }
 
     #[test]
     fn all_messages_may_collide_only_in_one_slot_or_with_over_two_clients_for_each() {
