@@ -39,7 +39,9 @@ impl<S: Site> Run<'_, S> {
     /// Sets aside what has occurred so far, at the beginning of a step.
     pub(super) fn mark_situations(&mut self) {
         for expect in &self.scenario.expects {
-            if let Expectation::Sometimes { situation, .. } = &expect.what {
+            if let Expectation::Sometimes { situation, during: Some(StepId(id)) } = &expect.what
+                && self.step_id() == Some(id)
+            {
                 self.occurred_before.insert(expect.id.clone(), self.occurred(situation));
             }
         }
