@@ -95,7 +95,7 @@ fn definition(name: &str) -> Value {
             let code = |code: &ExitCode| json!({ "const": code, "description": code.sentence() });
             json!({ "oneOf": ExitCode::ALL.iter().map(code).collect::<Vec<_>>() })
         }
-        "Stall" => object([("cause", of("Name")), ("text", of("String"))]),
+        "Stall" => object([("cause", of("Name")), ("peers", of("Vec<PeerId>")), ("text", of("String"))]),
         "Change" => {
             let member = || object([("peer", of("PeerId")), ("store", of("StoreId"))]);
             let both = object([("old", member()), ("new", member())]);

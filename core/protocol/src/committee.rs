@@ -2,7 +2,7 @@
 //!
 //! Every server applies the same commands in the same order and reaches the same state, without a clock or I/O.
 //! Proposers are untrusted, so each command is validated when it is applied. A refused command changes nothing.
-//! A replayed command is refused, except the approval of an aggregator that lost an election, which counts again.
+//! A replayed command is refused, except an approval of an aggregator that the state has dropped, which counts again.
 //! Section 9 of `docs/protocol.md` specifies the rules.
 //!
 //! This file has the state and dispatches commands to `servers`, `aggregators`, `clients`, `rounds` and `records`.

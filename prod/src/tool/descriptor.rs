@@ -142,7 +142,7 @@ impl<'a> Destination<'a> {
     }
 }
 
-/// The error for two different statements with one sequence number. Nodes keep whichever they receive first.
+/// The error for two different statements with one sequence number.
 fn reused_sequence(statement: &Statement) -> CliError {
     format!(
         "operator {} has signed a different statement with sequence number {}: sign again with a higher --sequence",

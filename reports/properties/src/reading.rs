@@ -409,7 +409,7 @@ impl Property for Reading {
     }
 
     fn sentence(&self) -> &'static str {
-        "A reader delivers every record once and in order, or reports what is missing."
+        "From its position on, a reader delivers each confirmed record once and in order, or reports a gap."
     }
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {

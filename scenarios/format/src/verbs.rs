@@ -820,7 +820,8 @@ verbs! {
 verbs! {
     /// What must hold at every event of every run.
     Always {
-        /// No two honest nodes ever have different results for the same finalized round of a log.
+        /// Honest nodes have the same record for each round of a log, except for a provisional record that was forged with
+        /// the keys of a majority of its roster.
         Agreement = "agreement" {
             /// What they must agree on.
             on: Subject = "'round-output'",
@@ -866,10 +867,10 @@ verbs! {
         /// A node that requires attestation connects to, and runs rounds with, admitted images only.
         AdmittedImages = "admitted-images" {}
         /// A node blames a stall on another node only if that node has started or had a fault less than a minute ago,
-        /// or has taken part in no round since its last fault.
+        /// has taken part in no round since its last fault, or has settings that keep the two from connecting.
         Blame = "blame" {}
-        /// A connected client misses no round unless a fault affects it, and a node that has taken part in rounds does
-        /// so again once its faults are over.
+        /// A connected client misses no round unless it, a server or an aggregator has had a fault or a change. A node
+        /// that has taken part in rounds does so again once its faults are over.
         Participation = "participation" {}
         /// After 45 seconds without a fault, no round is abandoned, the leader does not change, and messages are lost
         /// only to collisions and deadlines. Runs with Byzantine nodes and rounds with too few clients are among the
@@ -888,7 +889,7 @@ verbs! {
         /// Nodes that need a connection and can reach each other get one, and it delivers messages unchanged
         /// and in order.
         Links = "links" {}
-        /// A reader delivers every record once and in order, or reports what is missing.
+        /// From its position on, a reader delivers each confirmed record once and in order, or reports a gap.
         Reading = "reading" {}
         /// An honest node neither adopts nor passes on a forged signature or proof.
         Authenticity = "authenticity" {}
@@ -896,9 +897,10 @@ verbs! {
         Status = "status" {}
         /// Each record contains the digest of the previous record of its log.
         Chain = "chain" {}
-        /// No record combines contributions from nodes with different group ids or logs.
+        /// No record combines contributions from servers with different group ids or logs.
         NoMixedGroups = "no-mixed-groups" {}
-        /// No node ever removes the pads from a vector that has fewer participants than `below`.
+        /// No aggregate with fewer participants than `below` gets a partial from every server of its roster, which would
+        /// reveal its messages.
         NeverUnblinded = "never-unblinded" {
             /// The minimum number of participants.
             below: Int<1, 10000>,

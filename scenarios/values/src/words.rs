@@ -830,7 +830,7 @@ words! {
         Pace = "pace",
         /// A server links with each voter, and a link delivers what is sent.
         Links = "links",
-        /// A reader delivers every record once and in order, or reports what is missing.
+        /// From its position on, a reader delivers each confirmed record once and in order, or reports a gap.
         Reading = "reading",
         /// An honest node neither adopts nor passes on a forged signature or proof.
         Authenticity = "authenticity",

@@ -12,7 +12,7 @@ pub const ROUND_DEADLINE: Duration = Duration::from_secs(15);
 /// The shortest `ZIPNET_KEY_LIFETIME`.
 pub const KEY_LIFETIME_MIN: Duration = Duration::from_secs(120);
 
-/// How far a round key may outlive `rekey_s` if there is no pause between rounds.
+/// How far a round key may outlive `rekey_s` while it waits to be replaced.
 const REKEY_GRACE: Duration = Duration::from_secs(60 * 60);
 
 /// The tuning values of one node.
@@ -40,7 +40,7 @@ pub struct Tuning {
     pub arrivals_max: u64,
     /// The most messages of a client that wait for their round.
     pub messages_max: u64,
-    /// How long a round key is used, until the next pause between rounds, in seconds.
+    /// How long a round key is used before it is due for replacement, in seconds.
     pub rekey_s: u64,
 }
 
@@ -64,7 +64,7 @@ impl Default for Tuning {
 }
 
 impl Tuning {
-    /// How long a round key is used, until the next pause between rounds.
+    /// How long a round key is used before it is due for replacement.
     #[must_use]
     pub const fn rekey(&self) -> Duration {
         Duration::from_secs(self.rekey_s)

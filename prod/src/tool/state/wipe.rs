@@ -17,7 +17,7 @@ pub(crate) fn command() -> Command {
                 .help("The state folder; ZIPNET_STATE_DIR is ignored"),
         )
         .arg(flags::switch("yes").help(
-            "Delete the folder; without this flag, only show what would be deleted and the \
+            "Delete the state; without this flag, only show what would be deleted and the \
              consequences",
         ))
 }

@@ -222,7 +222,7 @@ impl NodeEntry {
         let Self { name, address, id, operator, replaces } = self;
         let Some(kind) = Kind::named(&name).filter(|kind| *kind <= Kind::Relay && node::is_plain(&name))
         else {
-            bail!("node {} needs a name such as server-1, aggregator-1 or relay-1", id.0.short());
+            bail!("node {} needs a name such as server-1, aggregator-1, standby-1 or relay-1", id.0.short());
         };
         let address = address.as_deref().map(node::address).transpose().context(&name)?;
         let [operator, replaces] = [operator, replaces].map(|id| id.map(|id| id.0));
