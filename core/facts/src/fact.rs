@@ -133,9 +133,9 @@ facts! {
         /// The number of clients in the registry.
         clients: u32,
     },
-    /// This server has applied a log entry from before its process registered with the committee, for example while it
-    /// catches up after a restart. The field `again` holds the event that the entry caused, which is not logged
-    /// separately.
+    /// This server has applied a log entry that precedes its process's registration with the committee, or that
+    /// continues a round which was opened before then. This happens, for example, while it catches up after a restart.
+    /// The field `again` holds an event that the entry caused, which is not logged separately.
     ReadAgain = "read-again" {
         /// The replayed event.
         again: Box<Fact>,
@@ -157,7 +157,8 @@ facts! {
         role: Role,
     },
     /// The connection that linked this node with a peer has ended. The field `reason` is the reason that the peer gave
-    /// for closing it, or null if it gave none. The level is debug if the peer is a client.
+    /// for closing it, such as `departing` if the peer is stopping, or null if it gave none. The level is debug if the
+    /// peer is a client. A node does not log this for the links that it closes as it exits.
     Unlinked = "unlinked" {
         peer: PeerId,
         /// The peer's role.
@@ -171,9 +172,9 @@ facts! {
         peer: PeerId,
         reason: Refusal,
     },
-    /// From now on, this node verifies attestation evidence against the release manifest with the number `manifest`,
-    /// and against its collateral for the platform types in `platforms`. The field `releases` lists the manifest's
-    /// releases that are valid at this time. The level is warn if there is none.
+    /// From now on, this node verifies attestation evidence against the release manifest with the number `manifest`.
+    /// The field `platforms` lists the platform types for which the node has collateral, and `releases` the manifest's
+    /// releases that are valid at this time. The level is warn if no release is valid.
     JudgingBy = "judging-by" {
         /// The number of the release manifest.
         manifest: u64,
@@ -183,7 +184,8 @@ facts! {
         platforms: Vec<String>,
     },
     /// This node has accepted a peer's attestation evidence, which shows that the peer runs `release`. The admission
-    /// expires at `until`, in seconds since 1970. The level is debug if the peer is a client.
+    /// expires at `until`, in seconds since 1970, but the node verifies the evidence again if it loads another manifest
+    /// or other collateral. The level is debug if the peer is a client.
     EvidenceAdmitted = "evidence-admitted" {
         /// The attested peer.
         peer: PeerId,
@@ -194,8 +196,9 @@ facts! {
         /// When the admission expires if nothing changes, in seconds since 1970.
         until: u64,
     },
-    /// This node has rejected a peer's attestation evidence, or the peer has presented none. The field `have` says what
-    /// the node found, `need` what it requires, and `remedy` what an operator can do.
+    /// This node has rejected the attestation evidence of `peer`, or that peer has presented none. The peer need not be
+    /// connected to this node, because clients and servers also verify each other through other nodes. The field `have`
+    /// says what this node found, `need` what it requires, and `remedy` what an operator can do.
     EvidenceRejected = "evidence-rejected" {
         /// The rejected peer.
         peer: PeerId,
@@ -231,7 +234,8 @@ facts! {
         /// The contested identity.
         peer: PeerId,
     },
-    /// A peer has sent this server a checkpoint, which is a signed hash of the peer's audit log so far.
+    /// Another server or an aggregator has sent this server a checkpoint, which is a signed hash of that peer's current
+    /// audit log file so far, and this server has verified the signature.
     Witnessed = "witnessed" {
         peer: PeerId,
         /// The checkpoint, as a note signed by the peer.
@@ -254,8 +258,9 @@ facts! {
     GossipDead = "gossip-dead" {
         peer: PeerId,
     },
-    /// This node has stored a new statement, which is an operator's signed list of its servers, and uses it from now
-    /// on. The field `sequence` is the statement's version number.
+    /// This node has accepted a new statement, which is an operator's signed list of its servers, and uses it from now
+    /// on. If the node has a state folder, it has saved the statement there. The field `sequence` is the statement's
+    /// version number.
     StatementAccepted = "statement-accepted" {
         /// The operator's public key.
         operator: PeerId,
@@ -269,9 +274,10 @@ facts! {
         /// The proposed change.
         change: Change,
     },
-    /// This node has seen no round finalized for longer than a round may take, and `causes` says why. The event is
-    /// logged again whenever the list of causes changes. The causes `diverged`, `unlisted-clients` and `cover-only` are
-    /// also logged while rounds are finalized.
+    /// This node has seen no round finalized for too long, and `causes` says why. For a server, the limit is its round
+    /// period plus its round deadline, and for other nodes it is at least 18 s. The event is logged again when the
+    /// names of the causes change. The causes `diverged`, `unlisted-clients` and `cover-only` are also logged while
+    /// rounds are finalized.
     Stalled = "stalled" {
         /// The causes, as far as this node knows them.
         causes: Vec<Stall>,
@@ -285,13 +291,14 @@ facts! {
         voters: Vec<PeerId>,
     },
     /// This server has found that another server of its committee has a different log. It gives up its own log (`own`),
-    /// in which no round was finalized, and joins the other server's log (`other`).
+    /// in which no round was finalized, and joins the other server's log (`other`). The field `store` is the store id
+    /// that it had in its own log.
     LogYielded = "log-yielded" {
         /// The log that it gives up.
         own: LogId,
         /// The log that it joins.
         other: LogId,
-        /// The id of the store with which it joins.
+        /// The store id that it had in the log that it gives up. It joins the other log with a new one.
         store: StoreId,
     },
     /// This node was asked to stop, and has begun to shut down gracefully.
@@ -309,7 +316,8 @@ facts! {
         /// The warning, as a sentence.
         text: String,
     },
-    /// An invariant was violated or the disk failed, so the node stops deliberately.
+    /// The node stops because it cannot continue safely, for example because an invariant was violated, its disk failed
+    /// or its stored data is damaged.
     Fatal = "fatal" {
         /// The error, as a sentence.
         text: String,
@@ -333,8 +341,9 @@ facts! {
         local: bool,
     },
     /// Applied: the set of servers that have a vote (`voters`), or that receive the log without a vote (`learners`),
-    /// has changed. The field `joint` is true in the middle of a change, while decisions need a majority of both the
-    /// old and the new voters. A server also reports these sets when it loads them from a snapshot.
+    /// has changed. The field `stores` gives each voter's store id. The field `joint` is true in the middle of a
+    /// change, while decisions need a majority of the old voters and a majority of the new ones, and `voters` then
+    /// lists both. A server also reports these sets when it loads them from a snapshot.
     MembersChanged = "members-changed" {
         index: u64,
         /// The servers that have a vote.
@@ -387,7 +396,7 @@ facts! {
         /// The index of the last entry that the snapshot covers.
         index: u64,
     },
-    /// Raft has stopped on this server because of an error.
+    /// Raft has stopped on this server because of an error, so the server exits.
     ConsensusFailed = "consensus-failed" {
         /// The reason, as a sentence.
         reason: String,
@@ -412,8 +421,8 @@ facts! {
         aggregator: PeerId,
     },
     /// Applied: every server of the roster has signed the round's header, so clients may send their envelopes. The
-    /// field `refused` counts the registered clients that may not take part, because a server of the roster refuses
-    /// them.
+    /// field `refused` counts the registered clients that a server has excluded from this round in its signature, for
+    /// example because it refuses them or because they are not on its allow-list.
     RoundLive = "round-live" {
         round: Round,
         header: Digest,
@@ -474,9 +483,11 @@ facts! {
         /// How many messages failed their check.
         dropped: u32,
     },
-    /// Applied: a round has ended without a record, so it has published no message. The field `missing` lists the
-    /// servers whose header signature or partial the round was waiting for. It is empty if the round was waiting for
-    /// the aggregate.
+    /// Applied: a round has ended without a record, so it has published no message. The field `reason` says what the
+    /// round was still waiting for: header signatures (`unsigned`), partials (`missing-partial`) or the aggregate
+    /// (`no-aggregate`, or `too-few-envelopes` if the aggregator had told this server that it lacked envelopes). The
+    /// field `missing` lists the servers whose signature or partial was missing, and is empty if the round was waiting
+    /// for the aggregate.
     RoundAbandoned = "round-abandoned" {
         round: Round,
         index: u64,
@@ -498,18 +509,20 @@ facts! {
         /// The epoch of the server's bundle.
         epoch: Epoch,
     },
-    /// Applied: a server has announced that it is stopping gracefully, so rounds run without it until it
-    /// returns. It keeps its vote, unless it had announced that it is leaving permanently.
+    /// Applied: a server has announced that it is stopping gracefully, so rosters omit it until it registers again.
+    /// Rounds continue if the remaining servers meet their own server floors and a majority of the voters is running.
+    /// The server keeps its vote, unless it had announced that it is leaving permanently, in which case it is retired.
     ServerDeparted = "server-departed" {
         server: PeerId,
     },
-    /// Applied: a server has announced that it will leave the committee permanently. It takes part in rounds
-    /// until it stops.
+    /// Applied: a server has announced that it will leave the committee permanently. It takes part in rounds until it
+    /// stops, and a graceful stop retires it (`server-retired`).
     ServerLeaving = "server-leaving" {
         server: PeerId,
     },
-    /// Applied: the voter `witness` has declared that `server` has failed permanently. The failed server is retired
-    /// once more than half of the voters other than itself have declared this.
+    /// Applied: the voter `witness` has declared that `server` has failed permanently. That server is retired when a
+    /// majority of the voters, not counting the server itself, has declared this. If it registers a new round key
+    /// before then, the declarations so far are discarded.
     ServerTestified = "server-testified" {
         /// The server that is reported as dead.
         server: PeerId,
@@ -538,34 +551,38 @@ facts! {
         clients: u32,
     },
     /// Applied: the server `server` has refused a client, which is removed from the registry. The client cannot
-    /// register again while the refusal stands, and normally not for 16 rounds even if it is withdrawn.
+    /// register again while the refusal stands. Even if the refusal ends sooner, the client must wait until 16 rounds
+    /// have opened since this event, unless fewer clients are registered than the participant floor requires.
     ClientRefused = "client-refused" {
         /// The refused client.
         client: PeerId,
         /// The server that refuses it.
         server: PeerId,
     },
-    /// Applied: a server has withdrawn its refusal of a client.
+    /// Applied: the server `server` has withdrawn its refusal of a client. The client may still have to wait, as
+    /// described for `client-refused`. This is not logged for a refusal that lapses because its server departs, is
+    /// retired or registers a new round key.
     RefusalWithdrawn = "refusal-withdrawn" {
         /// The client that was refused.
         client: PeerId,
         /// The server that had refused it.
         server: PeerId,
     },
-    /// This client was told by the peer `from` that it may not register, because a server has refused it or it is not
-    /// on an allow-list.
+    /// This client was told by the peer `from` that it may not register, because a server refuses it or did so
+    /// recently, or because it is not on the allow-list of the aggregator or of its relay. Repeated notices are not
+    /// logged.
     ClientBarred = "client-barred" {
         /// The peer that sent the notice.
         from: PeerId,
     },
     /// This node has ignored a protocol message or a command, because it could not decode it or because it breaks a
-    /// rule of the protocol. The field `from` is the sender, or null for a command that the node has read from the
-    /// committee's log.
+    /// rule of the protocol. The field `from` is the sender. It is null for a command from the committee's log, and for
+    /// the kind `publish`, which is a message that this client was asked to publish.
     Refused = "refused" {
         /// The kind of command or message.
         kind: Name,
         reason: Refused,
-        /// The sender, or null if it came from the log.
+        /// The sender, or null for a command from the log and for the kind `publish`.
         from: Option<PeerId>,
     },
     /// This server has signed a round's header, and thereby promises to give its partial if the round gets a valid
@@ -580,8 +597,8 @@ facts! {
         header: Digest,
         reason: Refused,
     },
-    /// This server has made its partial for a round, and is submitting it to the log. The field `floor` is this
-    /// server's own participant floor.
+    /// This server has made its partial for a round, and submits it to the log if the round is still open. The field
+    /// `floor` is the participant floor that this server itself has applied to the round.
     PartialMade = "partial-made" {
         log: LogId,
         round: Round,
@@ -598,8 +615,8 @@ facts! {
         round: Round,
         header: Digest,
     },
-    /// This aggregator has sent a round's aggregate to the servers. If it sends the aggregate again, that is not
-    /// logged.
+    /// This aggregator has signed a round's aggregate, and begins to send it to the servers. If it has to send the
+    /// aggregate again, that is not logged.
     AggregateForwarded = "aggregate-forwarded" {
         round: Round,
         participants: u32,
@@ -630,9 +647,10 @@ facts! {
         /// The number of envelopes in the sum.
         participants: u32,
     },
-    /// A client has sent no envelope in a repeat of a coded round, so this aggregator marks it to be left out of the
-    /// next 16 series. If that would bring the marked clients to more than about an eighth of all clients, the
-    /// aggregator marks no further client and does not log this event.
+    /// A client has neither sent an envelope nor declined by the fold deadline of a repeat, so this aggregator marks it
+    /// to be left out of the next 16 series. If the clients that missed this repeat, together with those already
+    /// marked, are more than about an eighth of the series' participants, the aggregator marks none of them anew and
+    /// does not log this event.
     RepeatMissed = "repeat-missed" {
         client: PeerId,
         round: Round,
@@ -649,9 +667,9 @@ facts! {
     },
     /// The fold deadline has passed, and the aggregator has fewer envelopes (`envelopes`) than the round needs
     /// (`floor`). A round needs the participant floor, or in a repeat one envelope from each participant of the series.
-    /// The field `absent` counts the missing clients that have no link with the aggregator, and `declined` counts, by
-    /// reason, the clients that declined to take part. The aggregator and the servers log this, and log it again when
-    /// the counts change.
+    /// The field `absent` counts the missing clients that are connected to the aggregator neither directly nor through
+    /// a relay, and `declined` counts, by reason, the clients that declined to take part. The aggregator logs this, and
+    /// logs it again if a later count differs. Servers log the counts that it sends them, which they cannot verify.
     TurnoutLow = "turnout-low" {
         round: Round,
         header: Digest,
@@ -665,19 +683,21 @@ facts! {
         declined: BTreeMap<Refused, u32>,
     },
     /// A client has sent this aggregator a round key that the registry does not hold yet, for example because the
-    /// client is new or has replaced its key. The aggregator will ask the committee to register the key.
+    /// client is new or has replaced its key. The aggregator will ask the committee to register the key, unless it is a
+    /// standby or has an allow-list that omits the client.
     ClientSeen = "client-seen" {
         client: PeerId,
     },
-    /// This aggregator has updated the set of servers that it trusts, from the roster of a header that it accepted. The
-    /// field `servers` lists the servers that it has learned of in this way. It also trusts those that its operator has
-    /// configured.
+    /// This aggregator has updated the set of servers that it trusts, after it accepted a header. The field `servers`
+    /// lists the servers in the rosters of the headers that it has accepted recently. It also trusts those that its
+    /// operator has configured.
     ServersBelieved = "servers-believed" {
         /// The trusted servers, in ascending order.
         servers: Vec<PeerId>,
     },
-    /// For the first time, this client has accepted a header that lists it with its current round key, so it can take
-    /// part in rounds. The field `version` is the version of the registry that the header names.
+    /// This client has accepted a header that lists it with its current round key, which it needs in order to take part
+    /// in rounds. The event is logged again for each new key, and if the client is listed again after a header has
+    /// omitted it. The field `version` is the version of the registry that the header names.
     Enrolled = "enrolled" {
         /// The version of the client registry.
         version: RegistryVersion,
@@ -689,13 +709,17 @@ facts! {
         header: Digest,
         servers: Vec<PeerId>,
     },
-    /// This client declines to take part in a round, because the round's header fails one of its checks.
+    /// This client declines to take part in a round, because the round's header fails one of its checks. For example,
+    /// the reason `not-in-registry` means that the client has no proof that the header lists it with its current round
+    /// key, which is normal until a new client is registered.
     HeaderUntrusted = "header-untrusted" {
         round: Round,
         reason: Refused,
     },
     /// This client has reported the outcome of one of its messages: `landed`, `collided`, `dropped` or `unknown`. The
-    /// field `request` is the number of the message. The event reveals when the client wrote.
+    /// field `request` is the number that identifies the message within this client's process. The field `round` is 0
+    /// if the outcome concerns no round, as for a message that expired in the queue. The event reveals when the client
+    /// wrote.
     Published = "published" {
         /// The id of the publisher's request.
         request: RequestId,
@@ -705,7 +729,8 @@ facts! {
         round: Round,
     },
     /// This client or reader has received and verified the record of a round. The field `confirmed` is false while the
-    /// record is only provisional. Such a record is logged again if it becomes confirmed.
+    /// record is only provisional, or while a client waits for countersignatures that it requires. Such a record is
+    /// logged again if it becomes confirmed.
     RecordSeen = "record-seen" {
         log: LogId,
         round: Round,
@@ -723,8 +748,10 @@ facts! {
         /// The round of the oldest later record that is available.
         oldest: Round,
     },
-    /// This reader has seen two different signed records of one round, whose digests are `seen` and `other`. The field
-    /// `servers` lists the trusted servers that signed `other`, and `both` those that provably signed both records.
+    /// This reader has seen signatures for two different records of one round. The field `seen` is the digest of the
+    /// record that it holds, and `other` that of the conflicting record. The field `servers` lists servers that signed
+    /// `other` and that the reader trusts: its pins or, without pins, the newest roster. The field `both` lists the
+    /// servers that provably signed both records, and may be empty.
     RecordContradicted = "record-contradicted" {
         log: LogId,
         round: Round,

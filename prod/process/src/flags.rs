@@ -64,7 +64,7 @@ pub fn command(role: Role) -> Command {
         .args_override_self(true)
         .subcommand(
             Command::new("check")
-                .about("Check the configuration and report what a start would do, without changing anything"),
+                .about("Check the settings, ports and state folder for problems, without starting the node or changing its state"),
         )
         .subcommand(
             Command::new("config")
@@ -85,7 +85,7 @@ pub fn command(role: Role) -> Command {
                 .arg_required_else_help(true)
                 .subcommand(
                     Command::new("id")
-                        .about("Print the peer id derived from the secret and the instance name; needs the same secrets as a start"),
+                        .about("Print the peer id that the node derives from ZIPNET_SECRET; needs all settings that the node requires to start"),
                 ),
         )
         // It takes its format from the flag that sets the log format.
@@ -127,7 +127,7 @@ pub fn command(role: Role) -> Command {
 }
 
 /// The help text of `build-info`, which every binary has.
-const ABOUT_BUILD: &str = "Print the versions and parameters of this binary";
+const ABOUT_BUILD: &str = "Print this binary's version, commit, format versions and default round parameters";
 
 /// `build-info` for a program that has no global `--format`.
 #[must_use]

@@ -18,8 +18,8 @@ mod fetch;
 pub(super) fn command() -> Command {
     Command::new("collateral")
         .about(
-            "Verify collateral files and show when each part expires; the exit code is that of the worst part: \
-             0 OK, 1 SOON, 2 EXPIRED")
+            "Verify collateral files and show when each part expires; for genuine files, the exit code is 2 if a \
+             part has expired or is not valid yet, else 1 if one expires soon, else 0")
         .subcommand(fetch::command())
         .args_conflicts_with_subcommands(true)
         .subcommand_negates_reqs(true)

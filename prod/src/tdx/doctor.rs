@@ -28,12 +28,12 @@ pub(super) fn command() -> Command {
             .help("Root folder that contains dev and sys")
     };
     Command::new("doctor")
-        .about("Check that a guest or host can produce quotes; exit code 1 if something is missing")
+        .about("Check this machine's prerequisites for producing quotes; exit code 1 if a required one is missing")
         .subcommand_required(true)
         .arg_required_else_help(true)
         .subcommand(
             Command::new("guest")
-                .about("Check a TDX guest: device, configfs, quote service, and a test quote")
+                .about("Check, from inside a TDX guest, the TDX device, configfs and the host's quote service, and request a test quote")
                 .arg(root())
                 .arg(
                     quote_service::argument()
@@ -52,7 +52,7 @@ pub(super) fn command() -> Command {
         )
         .subcommand(
             Command::new("host")
-                .about("Check a TDX host: kernel, quoting enclaves, and quote service")
+                .about("Check on a host that KVM has TDX enabled, that the SGX devices exist, and that the quote service is listening")
                 .arg(root())
                 .arg(quote_service::argument())
                 .arg(flags::format_argument()),

@@ -12,7 +12,7 @@ use crate::{flags, terminal};
 
 pub(super) fn command() -> Command {
     Command::new("measure")
-        .about("Compute the launch measurement (MR_TD) of firmware, for both orders in which a host may add its pages")
+        .about("Compute a firmware file's two possible launch measurements (MR_TD); the host's kernel decides which one a guest gets")
         .arg(file_argument("firmware", "FIRMWARE", "Firmware image, such as OVMF.inteltdx.fd").required(true))
         .arg(flags::format_argument())
 }

@@ -22,9 +22,14 @@ use crate::{flags, terminal};
 pub(super) fn command() -> Command {
     Command::new("tcb-status")
         .about(
-            "Show the patch level (TCB status) of each quote's platform under Intel's current collateral, and \
-             optionally under its upcoming (early) collateral and a manifest; exit code 0 good, 1 action is \
-             needed soon, 2 refused today",
+            "Show the patch level (TCB status) of each quote's platform according to the collateral files that \
+             you pass, and with --manifest whether that manifest accepts the platform",
+        )
+        .after_help(
+            "A platform is refused if its quote fails verification, or if the manifest does not accept it. Without \
+             --manifest, only the status UpToDate is accepted.\n\nExit codes: 2 if a platform is refused under \
+             --collateral; else 1 if one is refused under --early, or a --collateral file has expired or expires \
+             soon; else 0.",
         )
         .arg(
             file_argument("quote", "QUOTE", "Quote files")

@@ -19,7 +19,8 @@ use crate::{flags, terminal};
 
 pub(super) fn command() -> Command {
     Command::new("verify")
-        .about("Verify a quote against Intel's root certificate, collateral, and a signed release manifest")
+        .about("Verify that a quote is genuine, that a signed manifest admits its image and platform, and, without \
+             --any-process, that it belongs to the process that you name")
         .arg(file_argument("quote", "QUOTE", "Quote file: binary, hex, base64 or JSON").required(true))
         .arg(
             file_argument(

@@ -20,8 +20,8 @@ pub(super) fn command() -> Command {
     let file = |name: &'static str| flags::option(name, "FILE").value_parser(value_parser!(PathBuf));
     Command::new("audit")
         .about(
-            "Check that the audit logs of an instance are intact and that no property was violated; works \
-             offline",
+            "Check that the audit logs of an instance are intact and complete, and show no violation of the \
+             protocol; works offline",
         )
         .after_help(
             "Exit codes: 0 all logs are present and nothing is violated, 1 a property is violated, 2 \

@@ -17,8 +17,8 @@ const EXIT_CODES: &str =
 pub(super) fn command() -> Command {
     Command::new("compat")
         .about(
-            "Check whether a rolling upgrade from one build to another works, given their binaries or saved \
-             build-info output",
+            "Check whether the formats of two builds allow a rolling upgrade, given their binaries or their \
+             build-info saved as JSON",
         )
         .after_help(EXIT_CODES)
         .arg(

@@ -7,7 +7,7 @@ use crate::error::Outcome;
 use crate::terminal;
 
 pub(super) fn command() -> Command {
-    Command::new("keys").about("Generate a random secret: 64 hexadecimal digits")
+    Command::new("keys").about("Print a new random secret of 64 hexadecimal digits")
 }
 
 pub(super) fn run() -> Outcome {

@@ -160,23 +160,26 @@ fn written(arguments: Vec<(&str, Option<String>)>) -> Vec<(String, String)> {
 verbs! {
     /// What a step does. Several actions form a list and run in order.
     Do {
-        /// Starts a new process for each of these nodes that is down, and returns at once.
+        /// Starts a new process for each of these nodes that is down, and returns without waiting for it to be ready.
+        /// The other arguments have no effect on a node that is already running.
         Start = "start" {
             /// The nodes.
             node: Nodes,
-            /// Which ZIPNET_SECRET they use. With "same", a node keeps its identity, even after `wipe`. With "fresh",
-            /// it gets a new identity and keeps that from then on. With a node's name, it uses that node's identity.
+            /// Which ZIPNET_SECRET they use. With "same", a node keeps its current identity, even after `wipe`. With
+            /// "fresh", it gets a new identity, and with another node's name, it gets a copy of that node's identity.
+            /// In both cases, it keeps that identity for later starts.
             identity: Identity = "'same'",
             /// What their state folders contain at the start.
             state: State = "'keep'",
             /// Extra environment variables. The nodes keep them for later starts.
             env: Env,
-            /// The peers that they dial first. A list of nodes replaces their ZIPNET_BOOTSTRAP, and "none" unsets it.
-            /// With "default", a node keeps its ZIPNET_BOOTSTRAP. If it has none, a hardened client dials the addresses
-            /// in its descriptor, and any other node dials `server-1` of its instance, unless it is that server.
+            /// The peers that they dial first. A list of nodes overrides their ZIPNET_BOOTSTRAP, and "none" unsets it.
+            /// Either choice also applies to restarts, but not to a later `start`. With "default", a node uses the
+            /// ZIPNET_BOOTSTRAP that the scenario has set for it, or else `server-1` of its instance, unless it is that
+            /// server or a hardened client. A hardened client always dials the addresses in its descriptor.
             bootstrap: Bootstrap = "'default'",
         }
-        /// Stops nodes with a signal and waits until they exit.
+        /// Stops nodes with a signal and waits until they exit. They stay down until a step starts them.
         Stop = "stop" {
             /// The nodes.
             node: Nodes,
@@ -199,19 +202,22 @@ verbs! {
             /// What happens to unsynced writes.
             disk: DiskFate = "'torn'",
         }
-        /// Stops nodes and starts them again after a delay, with the same secrets and state.
+        /// Stops nodes as `stop` does, and starts them again after a delay, without waiting for them to be ready. They
+        /// keep their state folders and variables, including any changes from `set-env`. A named node that was already
+        /// down is started too.
         Restart = "restart" {
             /// The nodes.
             node: Nodes,
             /// The signal that stops them.
             signal: Signal = "'TERM'",
-            /// How long they stay down.
+            /// How long they stay down after the last of them has exited.
             down: Draw<Span> = "'500ms'",
             /// How long the nodes may take to exit after the signal, as in `stop`.
             within: Span = "'5s'",
         }
-        /// Starts nodes that are down, with extra variables for this start only. After the time `for`, it stops them
-        /// and leaves them down. It is not a failure if they refuse to run and exit with code 65, 77 or 78.
+        /// Starts nodes that are down, with extra variables for this start only. The action waits for the time `for`,
+        /// and then stops the nodes and leaves them down. It also stops a named node that was already running. It is
+        /// not a failure if the nodes refuse to run and exit with code 65, 77 or 78.
         TryStart = "try-start" {
             /// The nodes.
             node: Nodes,
@@ -224,7 +230,7 @@ verbs! {
             /// How long the nodes may take to exit after the signal, as in `stop`.
             within: Span = "'5s'",
         }
-        /// Lets time pass, and does nothing else.
+        /// Waits for a fixed or random time. Nodes, workloads and faults continue meanwhile.
         Wait = "wait" {
             /// How long to wait.
             r#for: Draw<Span>,
@@ -237,15 +243,17 @@ verbs! {
             /// How long they are suspended.
             r#for: Draw<Span>,
         }
-        /// Changes the environment variables of nodes. A process reads them at its next start.
+        /// Changes the environment variables of nodes. A node reads them at its next start, but a TDX guest ignores a
+        /// change to a variable that its image measures.
         SetEnv = "set-env" {
             /// The nodes, up or down.
             node: Nodes,
             /// The variables. An empty string unsets one.
             env: Env,
         }
-        /// Deletes the state folders of nodes. The step fails if one of them is running. A node keeps its identity,
-        /// because ZIPNET_SECRET is not part of that folder.
+        /// Gives nodes empty disks. This deletes their state folders, including a server's list of refused clients, and
+        /// an archive's records. The step fails if one of the nodes is running. A node keeps its identity, because
+        /// ZIPNET_SECRET is not part of its state folder.
         Wipe = "wipe" {
             /// The nodes.
             node: Nodes,
@@ -257,53 +265,60 @@ verbs! {
             /// The nodes.
             node: Nodes,
         }
-        /// Removes a server from the committee permanently, as `zipnet retire` does. The action returns when the
-        /// retirement is in the log or, with `refused`, when the command is refused for that reason. After any other
-        /// refusal, it repeats the command for 60s, and then the step fails. A server that announces its own retirement
-        /// keeps its vote until it stops.
+        /// Removes a server from the committee permanently, as `zipnet retire` does, but does not stop it. A server
+        /// that announces its own retirement keeps its vote until it stops gracefully or is declared dead. The action
+        /// returns when the announcement or the removal is in the committee's log or, with `refused`, when the command
+        /// is refused for that reason. After any other refusal, the action tries again, and the step fails if the
+        /// command is still refused after at least 60s.
         Retire = "retire" {
             /// The server that leaves the committee permanently.
             node: NodeRef,
-            /// Whether the other servers declare it dead, instead of the server announcing its own retirement.
+            /// If true, the other running servers declare it dead. If false, the server announces its own retirement,
+            /// so it must be running.
             dead: bool = "false",
             /// The reason for which the command must be refused. If omitted, it must be accepted.
             refused: Option<Reason>,
         }
-        /// Makes servers vote for another aggregator, as `zipnet approve` does. That aggregator replaces the current
-        /// one once a majority of the servers has approved it.
+        /// Makes running servers approve an aggregator, as `zipnet approve` does. That aggregator replaces the current
+        /// one once it is running and a majority of the voters has approved it. The action does not wait for that.
         Approve = "approve" {
             /// The servers.
             node: Nodes,
             /// The aggregator, up or down.
             aggregator: NodeRef,
-            /// If true, the servers must refuse the command, as they do if their TDX image measures ZIPNET_AGGREGATOR.
-            /// If false or omitted, they must accept it.
+            /// If true, the step fails unless each server runs a TDX image that measures ZIPNET_AGGREGATOR, which makes
+            /// a server refuse the command. If false or omitted, each server must accept the command.
             refused: Option<bool>,
         }
-        /// Makes servers exclude clients from rounds, or withdraws that refusal, as `zipnet refuse` does.
+        /// Makes servers exclude clients from rounds, or withdraws that refusal, as `zipnet refuse` does. A server
+        /// keeps its refusals across restarts, and can exclude only as many clients as its quota allows.
         Refuse = "refuse" {
             /// The servers.
             node: Nodes,
-            /// The clients, up or down.
+            /// The clients. A named client may be down, but `client:all` selects only the running ones.
             client: Nodes,
             /// Whether to withdraw the refusal.
             withdraw: bool = "false",
         }
         /// Signs and publishes an operator's next statement, which lists its servers. The statement also gives the
-        /// current addresses of those servers and of the aggregators that `aggregators` selects. The action needs the
-        /// hardened configuration.
+        /// current addresses of those servers and of the aggregators that `aggregators` selects. Without `except`, the
+        /// step fails if no running server or aggregator accepts the statement, but the action does not wait for it to
+        /// reach all nodes. The action needs the hardened configuration.
         PublishStatement = "publish-statement" {
-            /// The operator, named by its first server in the descriptor.
+            /// The operator, named by its first server in the original descriptor, even if a later statement omits that
+            /// server.
             operator: NodeRef,
-            /// The operator's servers from now on. If omitted, the operator resigns.
+            /// The whole new list of the operator's servers, which may be up or down. If omitted, the list is empty,
+            /// which means that the operator resigns.
             servers: Option<Nodes>,
-            /// Makes the operator sign two conflicting statements with the same number. The nodes in this list get a
-            /// statement that leaves the operator's servers unchanged, and the instance's other running nodes get the
-            /// one with `servers`. The action then returns without waiting for a node to accept either.
+            /// Makes the operator sign two conflicting statements with the same sequence number. The running nodes in
+            /// this list get a statement that leaves the operator's servers unchanged, and the instance's other running
+            /// nodes get the one with `servers`. The action then returns without waiting for a node to accept either.
             except: Option<Nodes>,
             /// The aggregators whose addresses appear in this statement and in the operator's later ones. If omitted,
-            /// they are the same as in its last statement. Its first statement has the aggregators that run from the
-            /// beginning, except relays.
+            /// they are the same as in its previous statement. Its statement in the original descriptor has the
+            /// aggregators that the topology does not list as `down` or, if all are `down`, the first `first_voters` of
+            /// them. That statement has no relays.
             aggregators: Option<Nodes>,
         }
         /// Gives nodes a new descriptor, which they read at their next start. It has the floors below, and each
@@ -312,20 +327,25 @@ verbs! {
         SetDescriptor = "set-descriptor" {
             /// The nodes, up or down.
             node: Nodes,
-            /// The descriptor's operator floor: how many operators must remain, not counting those that have resigned.
-            /// If you omit this floor or one of the next two, it has its value from the original descriptor.
+            /// The descriptor's operator floor. Clients and readers accept no round if resignations leave fewer
+            /// operators than this. A value above the number of operators makes the run inconclusive. If you omit
+            /// `min_operators`, `min_servers` or `min_participants`, that floor has its value from the original
+            /// descriptor.
             min_operators: Option<MinOperators>,
-            /// The descriptor's server floor: the fewest servers that a round may have, or 0 for no such floor.
+            /// The descriptor's server floor: the fewest servers that clients accept in a round, or 0 for no such
+            /// floor. Clients require their pinned servers in either case. A server adopts this floor only if its
+            /// ZIPNET_MIN_SERVERS is set to a lower value.
             min_servers: Option<MinServers>,
             /// The descriptor's participant floor, which servers and clients adopt unless their own is higher.
             min_participants: Option<MinParticipants>,
         }
-        /// Makes every operator publish a statement that names the last record of each earlier log, that is, each log
-        /// that the committee has replaced by a new one. Readers learn from it where those logs end. The action needs
-        /// the hardened configuration.
+        /// Makes every operator of the instance of `from` publish a statement that names the last record of each
+        /// earlier log, that is, each log that the committee has replaced by a new one. Readers learn from these
+        /// statements where those logs end. The action needs the hardened configuration.
         EndLogs = "end-logs" {
-            /// The archive or resuming reader whose saved positions give the last record of each log. Every log for
-            /// which it has saved a position, except the newest, counts as an earlier one.
+            /// The archive or resuming reader whose saved positions give the last record of each log. The log of its
+            /// latest position counts as the current one, and the logs of its other positions as earlier ones. It must
+            /// therefore have saved a position in the new log before this action.
             from: NodeRef,
         }
         /// Changes how the web servers of archives answer. A web server also runs while its archive's process is down.
@@ -335,16 +355,19 @@ verbs! {
             /// How they answer from now on.
             state: Hosting,
         }
-        /// Damages the files that archives or resuming readers have stored.
+        /// Damages a record that an archive has stored, or the position that a resuming reader has saved. It has no
+        /// effect on a node that has stored too little.
         Corrupt = "corrupt" {
-            /// The archives or resuming readers, which must be down.
+            /// The archives or resuming readers. The run ends as inconclusive if one of them is running, or is not the
+            /// kind of node to which `what` applies.
             node: Nodes,
             /// What happens to their files.
             what: Corruption,
         }
-        /// Makes a server hold back its signatures of its next records, and returns at once. If such a record still
-        /// lacks the signature after five seconds, readers deliver it as provisional, provided that a majority of its
-        /// roster has signed it.
+        /// Makes a server hold back its signatures of its next records, and returns at once. A reader waits five
+        /// seconds for the missing signature of such a record, and then delivers the record as provisional. This
+        /// requires signatures from a majority of the record's roster, and from a majority of the servers that the
+        /// reader trusts.
         DelaySignatures = "delay-signatures" {
             /// The server. The action has no effect on its signatures while it is the leader.
             node: NodeRef,
@@ -359,11 +382,12 @@ verbs! {
         AllowClients = "allow-clients" {
             /// The servers and aggregators, up or down.
             node: Nodes,
-            /// The whole new list. If omitted, the list is empty.
+            /// The whole new list, which has only the current identity of each of these clients. If omitted, the list
+            /// is empty and admits no client.
             clients: Option<Nodes>,
         }
-        /// Replaces the list of servers that servers admit, without a restart. The action needs the hardened
-        /// configuration.
+        /// Replaces the list of servers that servers admit, without a restart. A voter that is left off the list keeps
+        /// its vote. The action needs the hardened configuration.
         AllowServers = "allow-servers" {
             /// The servers whose lists are replaced, up or down.
             node: Nodes,
@@ -383,10 +407,12 @@ verbs! {
         }
         /// Asks the leader to hand over to another voter, and does not wait for the election.
         TransferLeadership = "transfer-leadership" {
-            /// The next leader. If omitted, the leader chooses.
+            /// The next leader, which must be a voter that is connected to the current leader. Naming the current
+            /// leader has no effect. If omitted, the leader chooses.
             to: Option<NodeRef>,
         }
-        /// Drops all traffic between two sets of nodes, until a `heal`.
+        /// Drops the traffic between two sets of nodes, until a `heal`. Readers can still download from the web servers
+        /// of archives, which only `serve` affects.
         Partition = "partition" {
             /// The nodes on one side.
             node: Nodes,
@@ -399,31 +425,36 @@ verbs! {
         Heal = "heal" {}
         /// Installs another binary on nodes, which they run from their next start. With no argument but `node`, it is a
         /// patch release: a new binary with the original versions and round parameters. Omitted versions and parameters
-        /// are those of the instance's original build, not those of an earlier `upgrade`. If `image` names an existing
-        /// image and no argument contradicts it, guests get the binary of that image.
+        /// are those of the instance's original build, not those of an earlier `upgrade`. The exceptions are
+        /// `row_bytes` and `max_message_bytes`: unless the topology sets them, their defaults are computed from the new
+        /// binary's `num_slots` and `slot_bytes`. If `image` names an existing image and no argument contradicts it,
+        /// guests get the binary of that image instead.
         Upgrade = "upgrade" {
             /// The nodes, up or down.
             node: Nodes,
-            /// The binary's version of the wire format.
+            /// The binary's version of the wire format. Nodes with different versions refuse each other's connections.
             wire_version: Option<Int<1, 255>>,
-            /// The binary's version of the committee's state machine. Nodes compare it when they connect.
+            /// The binary's version of the committee's state machine. Nodes with different versions refuse each other's
+            /// connections, whatever their roles.
             machine_version: Option<Int<1, 255>>,
             /// The binary's layout, which decides how messages share a round's vector.
             layout: Option<Layout>,
-            /// How many slots a round has.
+            /// How many slots a round has in the slot layout.
             num_slots: Option<Int<1, 4096>>,
-            /// How many bytes a slot has.
+            /// How many bytes a slot has in the slot layout, including its tag.
             slot_bytes: Option<Int<32, 65536>>,
-            /// How many bytes a slot's tag has.
+            /// How many bytes a slot's tag has in the slot layout.
             tag_len: Option<Int<8, 31>>,
             /// How many bytes a row of the vector has in the coded layout.
             row_bytes: Option<RowBytes>,
-            /// How many bytes a message may have in the coded layout.
+            /// How many bytes a message may have in the coded layout. If this exceeds 464 × `row_bytes` − 16 in that
+            /// layout, the run ends as inconclusive.
             max_message_bytes: Option<MessageBytes>,
             /// Whether the binary applies log entries like other binaries of its version.
             apply: Apply = "'same'",
-            /// The TDX image that contains the binary. A new name creates an image, which `admit` can then list. If
-            /// omitted, a guest gets an image that no manifest admits.
+            /// The TDX image that contains the binary, for those of the nodes that are guests. A new name creates an
+            /// image, which `admit` can then list. If the name is omitted, or another argument contradicts the existing
+            /// image of that name, a guest gets an image that no manifest admits.
             image: Option<Image>,
         }
         /// Makes the disks of nodes fail in some way, or repairs them.
@@ -433,47 +464,54 @@ verbs! {
             /// The new condition of the disk.
             state: Disk,
         }
-        /// Tells only one server that another server is dead, as `zipnet retire --dead` on that one server does. Unlike
-        /// `retire`, it asks no other server, and does not wait for the retirement. The step fails if that server
-        /// refuses the declaration.
+        /// Tells only one server that another server is dead, as `zipnet retire --dead` on that one server does. If
+        /// that server agrees, the action takes about 14s, because the command checks twice that the retirement is
+        /// allowed. Unlike `retire`, the action asks no other server, does not retry, and does not wait for the
+        /// retirement. The step fails if that server refuses the declaration or does not answer.
         Suspect = "suspect" {
             /// The server that is declared dead.
             node: NodeRef,
             /// The server that receives the declaration.
             by: NodeRef,
         }
-        /// Corrupts random pages in the databases of nodes. If such a node later exits with code 65, which means that
-        /// it has noticed the damage, the engine empties its disk and starts it again, unless a step has stopped it.
+        /// Corrupts random pages in the databases of servers or aggregators. If such a node later exits with code 65,
+        /// the engine assumes that it has noticed the damage, and empties its disk. The engine then starts the node
+        /// again, unless a step has stopped it.
         Damage = "damage" {
             /// The nodes, up or down.
             node: Nodes,
             /// How each page is corrupted.
             how: Damage,
-            /// How many pages are corrupted.
+            /// How many times a random page is picked and corrupted on each node. The same page may be picked more than
+            /// once.
             pages: Draw<Int<1, 1000>> = "1",
         }
         /// Signs a release manifest that admits these TDX images and no others, and gives it to guests. A running guest
         /// gets it without a restart.
         Admit = "admit" {
-            /// The images.
+            /// The images. Each must be the `image` of the topology, of an instance or of an `upgrade` in the file.
             images: Vec<Image>,
             /// The guests that get the manifest, up or down. They verify their peers against it.
             node: Nodes = "'server:all'",
-            /// The manifest's number. If omitted, one more than the highest so far. With a number that was used before,
-            /// the nodes are offered that earlier manifest, and `images` is ignored.
+            /// The manifest's number. If omitted, one more than the highest so far; the run's first manifest has the
+            /// number 1. With a number that was used before, the nodes are offered that earlier manifest, and `images`
+            /// is ignored. A node that has already seen a higher number rejects the manifest: a running node keeps its
+            /// current one, and a starting node exits with code 78.
             number: Option<Int<1, 1000>>,
         }
-        /// Breaks or repairs the TDX platform of guests. The condition "silent" takes effect at once, and so does a
-        /// change from "silent" to "sound". Any other change needs a restart of the guest.
+        /// Breaks or repairs the TDX platform of guests. Setting "silent", or changing it back to "sound", affects a
+        /// guest's next request for a quote; a running guest keeps using the quote that it already has. Any other
+        /// change, including a new patch level, takes full effect only at the guest's next start.
         Platform = "platform" {
             /// The nodes, up or down.
             node: Nodes,
             /// The new condition of the platform.
             state: Platform,
         }
-        /// Simulates Intel announcing a vulnerability and raising the patch level that it requires, so that platforms
-        /// with the earlier level count as out of date. A verifying node applies the new level only after a
-        /// `fetch-collateral` has given it new collateral.
+        /// Simulates Intel announcing a vulnerability and raising the patch level that it requires. A node treats
+        /// platforms with the earlier level as out of date once the new level is in effect and a later
+        /// `fetch-collateral` has given that node new collateral. To patch a platform, set its `platform` to "sound"
+        /// and restart the guest.
         RaiseBar = "raise-bar" {
             /// Whether Intel only announces the new level, or puts it into effect.
             update: Update = "'standard'",
@@ -490,13 +528,16 @@ verbs! {
             /// The guests that get the collateral, up or down. They verify their peers against it from then on.
             node: Nodes = "'server:all'",
         }
-        /// Moves all wall clocks forward by whole days, without simulating those days.
+        /// Moves the wall clocks of all machines forward by whole days, without simulating those days. Use it to let
+        /// attestation data expire: simulated collateral is valid for 30 days, and a manifest admits its images for 365
+        /// days.
         SkipDays = "skip-days" {
             /// The number of days.
             count: Draw<Int<1, 1000>>,
         }
-        /// Makes nodes Byzantine: from now on, they depart from the protocol in one named way. This replaces any
-        /// deviation that they had before, and the value "honest" ends it.
+        /// Makes nodes Byzantine: they depart from the protocol in one named way. The deviation begins at once, unless
+        /// its description says that it begins at the next start. It replaces any deviation that the nodes had before,
+        /// and the value "honest" ends it.
         Lie = "lie" {
             /// The nodes.
             node: Nodes,
@@ -509,9 +550,11 @@ verbs! {
 verbs! {
     /// What a step waits for, or what must eventually become true.
     Condition {
-        /// Each of these servers has finalized at least this many new rounds. If the current step has stopped or
-        /// started one of them, only the rounds since that server's latest start count for it. For a client or reader,
-        /// await the `log-event` "record-seen" instead.
+        /// Each of these servers has finalized at least this many new rounds. In an `until`, rounds count from the end
+        /// of the step's last action other than `wait`, or from the beginning of a step that has no such action. In an
+        /// `eventually`, they count from the start of the timeout. If the current step has stopped or started a server,
+        /// only the rounds since its latest start count for it. For a client or reader, await the `log-event`
+        /// "record-seen" instead.
         RoundsFinalized = "rounds-finalized" {
             /// The number of rounds.
             count: Draw<Int<1, 1000>>,
@@ -529,8 +572,8 @@ verbs! {
             /// When the count starts.
             since: Since = "'step'",
         }
-        /// Exactly one running server reports that it is the leader, and all other running servers name it as their
-        /// leader.
+        /// Exactly one running server of the main instance reports that it is the leader, and all other running servers
+        /// of that instance name it as their leader.
         Leader = "leader" {}
         /// There is a leader, and according to it, exactly this many servers have a vote in the committee. No change of
         /// voters is pending, and no vote belongs to a disk that its server has lost, as after `wipe`.
@@ -542,8 +585,9 @@ verbs! {
             /// Servers that must not be among them.
             excludes: Option<Nodes>,
         }
-        /// At least one server is running, and every running server counts exactly this many registered servers and
-        /// clients. Departed servers do not count. Give one or both of the numbers; an omitted one is not compared.
+        /// At least one server of the main instance is running, and each of its running servers reports exactly these
+        /// numbers of registered servers and clients. Departed servers do not count. Give one or both of the numbers;
+        /// an omitted one is not compared.
         Registered = "registered" {
             /// The number of servers.
             servers: Option<Int<0, 64>>,
@@ -552,14 +596,15 @@ verbs! {
         }
         /// The latest process of each of these nodes has exited with this code, on its own or after TERM. Another code
         /// is a violation. A process that was killed or lost its power has no exit code, so it never meets the
-        /// condition.
+        /// condition. Here `:all` selects only the nodes that are still running when the wait begins.
         Exited = "exited" {
             /// The nodes.
             node: Nodes,
             /// The exit code.
             code: Int<0, 255>,
         }
-        /// No server of any instance has finalized a round for this long. Time before the wait began does not count.
+        /// No honest server of any instance has finalized a new round for the duration `for`. A round is not new if
+        /// another honest server has finalized it before. Time before the wait began does not count.
         Stalled = "stalled" {
             /// The length of the stall.
             r#for: Span,
@@ -574,16 +619,18 @@ verbs! {
             names: Option<NodeRef>,
         }
         /// Each of these nodes has been refused for this reason: a peer has rejected its connection, its attestation
-        /// evidence or one of its messages. It also counts if the node itself has declined a round's header for this
-        /// reason, or if a follower has declined one while the node was its leader.
+        /// evidence or one of its messages. A declined round header also counts as a refusal, both of the node that
+        /// declined it and, if that node is a server, of its leader. In an `until`, refusals count from the beginning
+        /// of the step's last action other than `wait`.
         Refused = "refused" {
             /// The nodes.
             node: Nodes,
             /// The reason. It is enough that either the refusing or the refused node has logged it.
             reason: Reason,
         }
-        /// Each of these clients has reported this outcome for the latest message that a `publish` action gave it. The
-        /// messages of workloads do not count.
+        /// Each of these clients has reported this outcome for the latest message that a `publish` action gave it, in
+        /// this or an earlier step. The messages of workloads do not count. If a client reports another outcome, the
+        /// wait continues until its timeout.
         Outcome = "outcome" {
             /// The clients.
             node: Nodes,
@@ -591,7 +638,8 @@ verbs! {
             equals: Outcome,
         }
         /// On each of these nodes, a metric has the value that `equals` or `at_least` asks for. Give at least one of
-        /// the two. The metric is summed over all its labels, and a time is rounded down to whole seconds.
+        /// the two; if you give both, both must hold. The metric is summed over all its labels, and a duration is
+        /// rounded down to whole seconds.
         Metric = "metric" {
             /// The nodes.
             node: Nodes,
@@ -602,8 +650,9 @@ verbs! {
             /// The lowest accepted value.
             at_least: Option<Int<0, 1000000000>>,
         }
-        /// Each of these readers is running, and is not waiting for missing records. The last record that it has
-        /// delivered as confirmed is one of the two newest records that some running server has.
+        /// Each of these readers is running, is not waiting for missing records, and has delivered a confirmed record
+        /// since its latest start. Its newest confirmed record is one of the last two records of at least one running
+        /// server of its instance.
         CaughtUp = "caught-up" {
             /// The readers or archives.
             node: Nodes,
@@ -625,38 +674,44 @@ verbs! {
 verbs! {
     /// What must be true at the end of a step.
     Check {
-        /// The latest process of each of these nodes has exited with this code. A process that was killed or lost its
-        /// power has no exit code.
+        /// The latest process of each of these nodes has exited with this code. The check does not wait, so it fails
+        /// for a node that is still running. It also fails for a process that was killed or lost its power, which has
+        /// no exit code.
         ExitCode = "exit-code" {
             /// The nodes. If omitted, those that the step's `do` has started, stopped or crashed.
             node: Option<Nodes>,
             /// The exit code.
             equals: Int<0, 255>,
         }
-        /// Each of these nodes has logged `departing` since its latest start, and a peer has learned of its departure
-        /// during this step. The check waits up to 2s for a peer to learn of it.
+        /// Each of these nodes has logged `departing` since its latest start, and during this step at least one node
+        /// has learned of its departure, from its goodbye on a connection or from the committee's log. The check waits
+        /// up to 2s for a node to learn of it.
         AnnouncedDeparture = "announced-departure" {
-            /// The nodes. If omitted, those that the step's `do` has started, stopped or crashed.
+            /// The nodes. Here `:all` includes those that are down. If omitted, the nodes that the step's `do` has
+            /// started, stopped or crashed; if there are none, the check passes.
             node: Option<Nodes>,
         }
-        /// Exactly this many running servers report that they are the leader.
+        /// Exactly this many running servers of the main instance report that they are the leader.
         Leaders = "leaders" {
             /// The number of leaders.
             exactly: Int<0, 64>,
         }
-        /// There is a leader, and according to it, exactly this many servers have a vote in the committee. No change of
-        /// voters is pending, and no vote belongs to a disk that its server has lost, as after `wipe`.
+        /// The main instance has a leader, and according to that leader, exactly this many servers have a vote in the
+        /// committee. The check fails while a change of voters is in progress. It also fails while a vote still belongs
+        /// to a disk that its server has lost, for example through `wipe`.
         Voters = "voters" {
             /// The number of voters.
             exactly: Int<1, 64>,
-            /// Servers that are among them.
+            /// Servers that must have a vote.
             includes: Option<Nodes>,
-            /// Servers that are not among them.
+            /// Servers that must not have a vote.
             excludes: Option<Nodes>,
         }
-        /// No round has been finalized in any instance since the beginning of the step.
+        /// No honest server of any instance has finalized a new round since the beginning of the step. A round is not
+        /// new if another honest server has finalized it before.
         NoRoundFinalized = "no-round-finalized" {}
-        /// Each of these nodes has logged an event at least a number of times.
+        /// Each of these nodes has logged this event at least `at_least` times since the moment that `since` names.
+        /// Events of every level count, whatever the node's `RUST_LOG` selects.
         LogEvent = "log-event" {
             /// The nodes.
             node: Nodes,
@@ -667,7 +722,8 @@ verbs! {
             /// When the count starts.
             since: Since = "'step'",
         }
-        /// None of these nodes has logged this event.
+        /// None of these nodes has logged this event since the moment that `since` names. Events of every level count,
+        /// whatever the node's `RUST_LOG` selects.
         NoLogEvent = "no-log-event" {
             /// The nodes.
             node: Nodes,
@@ -684,7 +740,8 @@ verbs! {
             /// The log events.
             events: Vec<LogEvent>,
         }
-        /// The status of each of these nodes reports this stall cause or note.
+        /// The status of each of these nodes reports this stall cause or note. The check fails for a node that is down
+        /// or does not answer.
         Status = "status" {
             /// The nodes.
             node: Nodes,
@@ -704,51 +761,58 @@ verbs! {
             /// ready, whereas a note does not affect readiness.
             cause: Option<Cause>,
         }
-        /// `zipnet plan` on each of these servers predicts that the change `step` would have the effect `rounds`. The
-        /// check changes nothing. Put it before the action that makes the change, so that later steps test the
-        /// prediction.
+        /// Each of these servers, when asked about a change as `zipnet plan` would ask it, gives the prediction that
+        /// `rounds` names. The check does not make the change. Put it in a step before the one that does, so that later
+        /// steps can test the prediction.
         Plan = "plan" {
             /// The servers that are asked.
             node: Nodes,
             /// The planned change.
             step: Plan,
-            /// The server that the change affects. For "stop", it may also be the aggregator. For "add", it is ignored,
-            /// so name any node.
+            /// The server that the change affects. If `step` is "stop", it may also be the aggregator. If `step` is
+            /// "add", the argument is required but has no effect, so name any node.
             server: NodeRef,
             /// The expected prediction.
             rounds: Foretold,
         }
-        /// Compares the group id of each of these servers with the one that it had at the end of an earlier step. A
-        /// server that had none then is compared with the id that another server of its instance had.
+        /// Compares the group id of each of these servers with the one that it had at the end of an earlier step. If a
+        /// server had none then, the check uses the id that another server of its instance had. The check fails if the
+        /// earlier or the current id is missing. A server that is down keeps the id of its latest process in a
+        /// simulation, but has none in a live run.
         GroupId = "group-id" {
             /// The servers.
             node: Nodes = "'server:all'",
-            /// The step to compare with.
+            /// The earlier step. If `for_each` has repeated it, its latest completed repetition counts.
             since: StepId,
             /// With true, the two ids must differ, and with false, they must be equal.
             changed: bool,
         }
-        /// Compares the log id of each of these servers with the one that it had at the end of an earlier step. A
-        /// server that reported none then is compared with the id that another server of its instance had. A different
-        /// id means that the server is in another log, such as a new one that the committee has started.
+        /// Compares the log id of each of these servers with the one that it had at the end of an earlier step. If a
+        /// server was down or had no log then, the check uses the id that another server of its instance had. The check
+        /// fails if the earlier or the current id is missing. A different id means that the server is in another log,
+        /// such as a new one that the committee has started.
         LogId = "log-id" {
             /// The servers.
             node: Nodes = "'server:all'",
-            /// The step to compare with.
+            /// The earlier step. If `for_each` has repeated it, its latest completed repetition counts.
             since: StepId,
             /// With true, the two ids must differ, and with false, they must be equal.
             changed: bool,
         }
-        /// `zipnet archive --verify` finds neither damage nor a gap in any of these archives.
+        /// Each of these archives passes the verification that `zipnet archive --verify` performs: it has neither
+        /// damage nor a gap, and at least one of its records can be verified. In addition, rebuilding its index must
+        /// give the same index.
         ArchiveIntact = "archive-intact" {
             /// The archives.
             node: Nodes,
-            /// The servers whose signatures the verification requires.
+            /// The servers that the verification pins. It trusts a record that they have signed, and the earlier
+            /// records that the hash chain links to that record.
             pins: Nodes,
-            /// The exact number of logs that each archive must hold.
+            /// The exact number of committee logs of which each archive must hold records.
             logs: Int<1, 1000>,
         }
-        /// These servers all report the same group id and the same log id.
+        /// These servers all report the same group id and the same log id. The check fails if one of them is down, does
+        /// not answer or has no log yet.
         SameLog = "same-log" {
             /// The servers.
             node: Nodes = "'server:all'",
@@ -761,16 +825,18 @@ verbs! {
             /// The reason. It is enough that either the refusing or the refused node has logged it.
             reason: Reason,
         }
-        /// At least one server is running, and every running server counts exactly this many registered servers and
-        /// clients. Departed servers do not count. Give one or both of the numbers; an omitted one is not compared.
+        /// At least one server of the main instance is running, and each of its running servers reports exactly these
+        /// numbers of registered servers and clients. Departed servers do not count. Give one or both of the numbers;
+        /// an omitted one is not compared.
         Registry = "registry" {
             /// The number of servers.
             servers: Option<Int<0, 64>>,
             /// The number of clients.
             clients: Option<Int<0, 10000>>,
         }
-        /// The roster of the latest round whose header all its servers have signed matches these arguments. Give at
-        /// least one of them.
+        /// The roster of the main instance's latest live round matches these arguments, of which you must give at least
+        /// one. A round is live once every server of its roster has signed its header. That round may date from an
+        /// earlier step, and need not have been finalized. Before the first live round, the roster counts as empty.
         Roster = "roster" {
             /// The number of servers in the round.
             count: Option<Int<1, 64>>,
@@ -780,7 +846,8 @@ verbs! {
             excludes: Option<Nodes>,
         }
         /// On each of these nodes, a metric has the value that `equals` or `at_least` asks for. Give at least one of
-        /// the two. The metric is summed over all its labels, and a time is rounded down to whole seconds.
+        /// the two; if you give both, both must hold. The metric is summed over all its labels, and a duration is
+        /// rounded down to whole seconds.
         Metric = "metric" {
             /// The nodes.
             node: Nodes,
@@ -793,23 +860,26 @@ verbs! {
         }
         /// No file is left in the state folders of these nodes.
         Wiped = "wiped" {
-            /// The nodes.
+            /// The nodes. Here `:all` selects only running nodes, so list stopped ones by name.
             node: Nodes,
         }
-        /// None of these nodes has ever had one of its private round keys, or the randomness behind it, on its disk.
-        /// With such a key, a thief could compute the node's pads of past rounds. The check fails for a node that has
-        /// announced no round key.
+        /// None of these nodes has written one of its private round keys, or the randomness from which it derived one,
+        /// to its disk at any time in the run so far. With such a key, a thief could compute the node's pads of past
+        /// rounds. If a node has announced no round key, the check fails in a simulation. A live run searches less, and
+        /// is inconclusive if no log on the node's disk shows one of its round keys.
         OpensNoPastRound = "opens-no-past-round" {
             /// The nodes.
             node: Nodes,
         }
-        /// The number of the first round opened in this step is one more than that of the last round opened before the
-        /// step in the same log. The check fails if either round does not exist.
+        /// The first round opened in this step continues the numbering of its log: its number is one more than that of
+        /// the last round opened in that log before the step. The check fails if either round does not exist, as when
+        /// the first round belongs to a new log.
         RoundNumbersContinue = "round-numbers-continue" {}
         /// From the beginning of the step that `since` names until this check, there was no period longer than `gap` in
         /// which no round was finalized.
         RoundsWentOn = "rounds-went-on" {
-            /// The step at whose beginning the period starts.
+            /// The step at whose beginning the check starts to look for gaps. If a `for_each` repeats the step, its
+            /// first iteration counts.
             since: StepId,
             /// The longest allowed gap between finalized rounds.
             gap: Span,
@@ -826,74 +896,96 @@ verbs! {
             /// What they must agree on.
             on: Subject = "'round-output'",
         }
-        /// Every server in the roster of a finalized round has signed the round's header and given its
-        /// partial, and goes on to sign the round's record.
+        /// Every server in the roster of a finalized round has signed the round's header and given its partial. If no
+        /// server is Byzantine, and none of the roster has a fault, stops or misses log entries, all of them also
+        /// sign the record within eight further rounds.
         CompleteRoster = "complete-roster" {}
-        /// While all nodes are honest, a broadcast contains only what participants submitted. A message is
-        /// lost only if it collides with another, or if the round's vector is too full.
+        /// The broadcast of a finalized round contains only messages that its participants sent. It lacks such a
+        /// message only after a collision or, in the coded layout, if the round has too much data or too many
+        /// messages. This is checked only until a node becomes Byzantine.
         Validity = "validity" {}
         /// No honest node uses a pad twice, either to mask two different vectors or in two partials.
         KeystreamOnce = "keystream-once" {}
         /// No honest server gives its partial in a round with fewer participants than its participant floor.
         /// No honest client sends an envelope in a round with fewer servers than its server floor.
         ParticipantFloor = "participant-floor" {}
-        /// The log entries and votes that a server has acknowledged survive its restart, and a server that loses its
-        /// disk gets a new store id.
+        /// The log entries and votes that a server has acknowledged survive its restart, unless it has lost its disk.
+        /// A server that has lost its disk returns with a new store id.
         Durability = "durability" {}
         /// Within a log, round numbers never repeat or go back.
         RoundNumbers = "round-numbers" {}
-        /// Each Raft term has at most one leader, a server votes at most once in a term, and all servers
-        /// apply the same command at each index of the log.
+        /// Within a log, each Raft term has at most one leader, and all servers apply the same command at each index.
+        /// A server votes for at most one candidate in a term, unless it has lost its disk and so has a new store id.
         OneLeader = "one-leader" {}
-        /// One honest server is enough to hide which honest participant of a round wrote which message.
+        /// One honest server in a round's roster is enough to hide which of the round's honest participants wrote
+        /// which message.
         Anonymity = "anonymity" {}
-        /// A client reports the outcome of each message correctly, once and promptly.
+        /// An honest client reports at most one outcome for each message, and that outcome is true as long as no
+        /// server has been Byzantine. If the message's round has a record, the outcome is due when the client sends a
+        /// later message 40 or more rounds after that round.
         Receipts = "receipts" {}
         /// An honest server never both gives its partial in a round and signs a disclaimer, which states that
         /// it gives no partial in that round.
         Disclaimers = "disclaimers" {}
-        /// Every round key is unique and is replaced on time, and its pads cannot be computed without it.
+        /// No round key is generated twice, and no pad can be computed without the round key. A node whose clock has
+        /// not drifted uses no key more than 5 s beyond the key's maximum age, which is its lifetime plus a grace
+        /// period.
         FreshKeys = "fresh-keys" {}
         /// The slot of a message reveals nothing about its sender. In the coded layout, the same holds for
         /// the message's lot, the random number that a client draws for it.
         Slots = "slots" {}
-        /// A server gets one Raft vote once it is admitted and has the log. It keeps that vote until it
-        /// leaves permanently, or a majority declares it dead.
+        /// A server gets one Raft vote, and only once it is admitted and has nearly caught up with the log. It keeps
+        /// that vote until it leaves permanently, or a majority of the other voters declare it dead. This is checked
+        /// only until a server becomes Byzantine.
         Votes = "votes" {}
-        /// Honest nodes reject each other's messages only for reasons that delays, restarts or an operator's
-        /// mistakes explain. Nodes connect only within their instance, and servers only within their
-        /// committee.
+        /// Honest nodes reject each other's messages only for reasons that delays, restarts or an operator's mistakes
+        /// explain. They connect only within their instance, and two honest servers connect only if they belong to
+        /// the same committee.
         Manners = "manners" {}
-        /// A node that requires attestation connects to, and runs rounds with, admitted images only.
+        /// If a node requires attestation from a peer whose image its manifest does not admit, it does not stay
+        /// connected to that peer for more than 5 s, and does not share pads with it in three consecutive rounds.
         AdmittedImages = "admitted-images" {}
-        /// A node blames a stall on another node only if that node has started or had a fault less than a minute ago,
-        /// has taken part in no round since its last fault, or has settings that keep the two from connecting.
+        /// A node's stall report blames another node only with a reason. The main reasons are that the other node is
+        /// down or has a fault, has started or had a fault less than a minute ago, has taken part in no round since
+        /// its last fault, or has settings that keep the two from connecting. The reasons are not checked if the
+        /// reporting node has a fault itself, or once a node has been Byzantine.
         Blame = "blame" {}
-        /// A connected client misses no round unless it, a server or an aggregator has had a fault or a change. A node
-        /// that has taken part in rounds does so again once its faults are over.
+        /// A connected client misses no round without a reason, such as a refusal, or a recent fault or restart of
+        /// that client, a server or an aggregator. A server, client or reader that has taken part in rounds does so
+        /// again after its faults are over, unless it has a reason to stay out or is excluded. These two rules are
+        /// checked only until a node becomes Byzantine.
         Participation = "participation" {}
-        /// After 45 seconds without a fault, no round is abandoned, the leader does not change, and messages are lost
-        /// only to collisions and deadlines. Runs with Byzantine nodes and rounds with too few clients are among the
-        /// exceptions.
+        /// Once 45 seconds have passed without a fault, start, stop, stall or change such as a new member, no round
+        /// is abandoned and the leader does not change. A message is then lost only if it collides or its own
+        /// deadline passes. Runs with Byzantine nodes and rounds with too few clients are among the exceptions.
         Calm = "calm" {}
-        /// A client sends an envelope only in a round whose servers have all signed the header, and only if it has
-        /// reason to trust them.
+        /// An honest client sends an envelope only if every server of the roster has signed the header, and the
+        /// roster includes the client's pins. A client with neither a server floor nor a descriptor also accepts no
+        /// roster that is smaller than its previous one, not counting servers that have announced their retirement.
         Consent = "consent" {}
-        /// A node's metrics match its state and its log.
+        /// A server's gauges, such as those for its roster and links, do not differ from its state for eight seconds
+        /// or more. Every node's counters match the events that it has logged.
         Gauges = "gauges" {}
-        /// Each node does what the reference model of its role requires, and nothing that the model forbids.
+        /// Each honest node does what the reference model of its role requires, and nothing that the model forbids. A
+        /// reference model is a second implementation of the role's protocol rules, which sees the node's inputs and
+        /// outputs.
         Model = "model" {}
-        /// Rounds follow the configured timing: the leader neither opens nor abandons one too early. A round
-        /// does not keep waiting for a contribution that a server has already made.
+        /// The leader neither opens a round before the round period has passed nor abandons one before its deadline,
+        /// unless it has a reason, such as a repeat. No round is abandoned for lack of a header signature or partial
+        /// that a server made at least nine fault-free seconds earlier. This is checked only until a server becomes
+        /// Byzantine.
         Pace = "pace" {}
-        /// Nodes that need a connection and can reach each other get one, and it delivers messages unchanged
-        /// and in order.
+        /// Nodes that need a connection and can reach each other get one, unless one of them refuses the other. While
+        /// a connection between honest nodes lasts, its messages arrive unchanged and in order. Faults that change or
+        /// drop messages on purpose are among the exceptions.
         Links = "links" {}
         /// From its position on, a reader delivers each confirmed record once and in order, or reports a gap.
         Reading = "reading" {}
-        /// An honest node neither adopts nor passes on a forged signature or proof.
+        /// An honest node neither adopts nor passes on a forged signature or proof. The exceptions are the few kinds
+        /// that only a later recipient verifies, such as the signature on an aggregate.
         Authenticity = "authenticity" {}
-        /// A node's status is true, and it reports a stall when there is one.
+        /// The status that an honest node shows its operator agrees with what has happened to that node. A server,
+        /// client or reader also logs a stall when its rounds are overdue.
         Status = "status" {}
         /// Each record contains the digest of the previous record of its log.
         Chain = "chain" {}
@@ -902,7 +994,7 @@ verbs! {
         /// No aggregate with fewer participants than `below` gets a partial from every server of its roster, which would
         /// reveal its messages.
         NeverUnblinded = "never-unblinded" {
-            /// The minimum number of participants.
+            /// The smallest number of participants whose aggregate may be unmasked.
             below: Int<1, 10000>,
         }
     }
@@ -913,15 +1005,17 @@ verbs! {
     Sometimes {
         /// A round of any instance is abandoned.
         RoundAbandoned = "round-abandoned" {}
-        /// No round of any instance is finalized for this long. The time before the first round counts too.
+        /// The time `for` passes without a finalized round in any of the instances. The time before the first round
+        /// counts too. With `during`, only the time within that step counts.
         RoundStalled = "round-stalled" {
-            /// The length of the stall.
+            /// The minimum length of the stall.
             r#for: Span = "'10s'",
         }
         /// In some instance, a server other than the previous leader becomes the leader. The first election does not
         /// count.
         LeaderChanged = "leader-changed" {}
-        /// A crash loses or tears writes that were not synced.
+        /// A power failure loses or tears a write to a node's database that was not synced. Writes to an archive's
+        /// record files do not count.
         WritesLost = "writes-lost" {}
         /// A node notices what the action `damage` did to its disk, and exits with code 65.
         DamageNoticed = "damage-noticed" {}
@@ -936,9 +1030,10 @@ verbs! {
 verbs! {
     /// What a fault does each time it fires.
     FaultDo {
-        /// Cuts the power of a node, and starts it again after the time `down`. So that the power can fail during a
-        /// write, the injection usually waits for one of the next disk operations, for up to 600ms or, on an archive or
-        /// a resuming reader, 12s.
+        /// Cuts the power of a node, and starts it again after the time `down`. Without `at_operation`, the power
+        /// usually fails at a randomly chosen one of the node's next disk writes and syncs. If the node does not reach
+        /// that operation within 600ms, the power fails then. For a client listed in `archives` or `resuming`, this
+        /// limit is 12s.
         Crash = "crash" {
             /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
             target: NodeRef,
@@ -950,12 +1045,15 @@ verbs! {
             down: Spread<Span>,
             /// What happens to unsynced writes.
             disk: DiskFate = "'torn'",
-            /// If set, the power fails only when the node's disk reaches the write or sync with this number, counted
-            /// from the start of the run. If the disk has already reached it when the injection is due, nothing
-            /// happens.
+            /// If set, the injection waits until the node's disk reaches the write or sync with this number, and the
+            /// power fails then. Writes and syncs are counted together, from the start of the run. Nothing happens if
+            /// the disk has already reached that number when the injection is due, or does not reach it while the fault
+            /// is active.
             at_operation: Option<Int<1, 1_000_000_000>>,
         }
-        /// Drops all traffic between a node and all others.
+        /// Cuts the links between a node and all others. In a simulation, datagrams are lost, whereas other messages
+        /// wait for the end of the cut, and are lost only if their connection breaks. A connection breaks once it has
+        /// been cut for 10s, even in one direction. Readers' requests to archives are not affected.
         Partition = "partition" {
             /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
             target: NodeRef,
@@ -965,7 +1063,7 @@ verbs! {
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
-            /// Whether only what the node sends is lost.
+            /// Whether only the direction from the node to the others is cut.
             one_way: bool = "false",
         }
         /// Changes the latency of all messages that a node sends and receives.
@@ -995,7 +1093,8 @@ verbs! {
             /// The probability that a transmission is lost, which is added to that of the network.
             loss: Share,
         }
-        /// Freezes a node: no timer fires and no message is handled until it wakes.
+        /// Freezes a node: no timer fires and no message is handled until it wakes. In a simulation, its connections
+        /// break once it has been frozen for 10s.
         Pause = "pause" {
             /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
             target: NodeRef,
@@ -1016,11 +1115,14 @@ verbs! {
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
-            /// The maximum duration of a disk operation.
+            /// The longest time that a disk access takes, instead of the usual 2ms. Each access takes a random time up
+            /// to this limit, and may consist of several writes and syncs. Computations on background threads, such as
+            /// the verification of attestation evidence, are delayed in the same way.
             takes: Span,
         }
-        /// Makes a node replay old messages besides sending its normal ones. It replays messages that it has sent or
-        /// received, and log entries. All properties must still hold.
+        /// Makes a node replay old messages besides sending its normal ones. It replays protocol messages that it has
+        /// sent or received, possibly to other peers than their original recipients, and proposes commands from the log
+        /// again. The run must still satisfy all properties.
         Repeat = "repeat" {
             /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
             target: NodeRef,
@@ -1031,9 +1133,10 @@ verbs! {
             /// How long each injection lasts.
             lasts: Spread<Span>,
         }
-        /// Makes a node send slightly altered copies of messages that other nodes have signed, in addition to the real
-        /// ones. Only a disclaimer, a server's signed promise to give no partial in a round, is replaced by its
-        /// forgery. The copies lack valid signatures, so all properties must still hold.
+        /// Makes a node send forgeries before some of its real messages. A forgery is a slightly altered copy of the
+        /// message, or a made-up message, such as one in a server's name. The real message is sent too, unless it
+        /// carries disclaimers, which are servers' signed promises to give no partial in a round. No forgery has the
+        /// valid signatures that it needs, so the run must still satisfy all properties.
         Forge = "forge" {
             /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
             target: NodeRef,
@@ -1044,9 +1147,9 @@ verbs! {
             /// How long each injection lasts.
             lasts: Spread<Span>,
         }
-        /// Makes a node drop randomly chosen kinds of round protocol messages to and from some of its peers. Raft
-        /// traffic is not affected. When the injection ends, the node's connections break. All properties must still
-        /// hold.
+        /// Makes a node drop some of the round protocol messages that it sends and receives. Each injection chooses at
+        /// random which kinds of message are dropped for which peers, and may choose none. Raft traffic is not
+        /// affected. When the injection ends, the node's connections break. The run must still satisfy all properties.
         Omit = "omit" {
             /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
             target: NodeRef,
@@ -1080,7 +1183,8 @@ verbs! {
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
-            /// The bandwidth in KiB per second, in each direction.
+            /// The bandwidth in KiB per second, in each direction. It replaces the network's `bandwidth_kib` on the
+            /// node's links, even if that is lower.
             kib: Int<1, 1_000_000>,
         }
         /// Breaks all connections of a node. Data in flight is lost.
@@ -1092,7 +1196,8 @@ verbs! {
             /// runs: the next one begins when one of these nodes recovers.
             mean_gap: Span,
         }
-        /// Makes a node's monotonic clock, which drives its timers, run faster or slower.
+        /// Makes a node's monotonic clock, which drives its timers, run faster or slower. Afterwards, the clock runs at
+        /// normal speed, and keeps the time that it has gained or lost. The wall clock is not affected.
         Drift = "drift" {
             /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
             target: NodeRef,
@@ -1148,17 +1253,19 @@ impl FaultDo {
 verbs! {
     /// What clients do all the time.
     WorkloadDo {
-        /// Whenever a round of their instance opens, each of these clients that is running is given a random message
-        /// with the probability `permille`. A client that has no message sends cover traffic. In a simulation, no
-        /// messages are given when a repeat of a coded round opens.
+        /// Gives clients random messages to publish. Whenever a round opens in a client's instance, the client, if it
+        /// is running, is given one message with the probability `permille`, even if it still has earlier ones queued.
+        /// A client that has no message sends cover traffic. In a simulation, no messages are given when a repeat of a
+        /// coded round opens.
         Publish = "publish" {
             /// The clients. `client:any` is one client, chosen again for each round.
             node: Nodes = "'client:all'",
             /// The probability, in permille.
             permille: Draw<Permille>,
-            /// The payload length in bytes, chosen again for each message. The scenario is invalid if this length can
-            /// exceed the limit on a message's length in any of its instances. If a client's limit is lower during the
-            /// run, such as after an `upgrade`, the payload is shortened to that limit.
+            /// The payload length in bytes, chosen again for each message. The scenario is invalid if this length, even
+            /// the default, can exceed the longest message that the `params` of any instance allow, including instances
+            /// in which the workload does not publish. If a client's limit is lower during the run, such as after an
+            /// `upgrade`, the payload is shortened to that limit.
             payload_bytes: Spread<Int<1, 65536>> = "{ min = 1, max = 200 }",
             /// How long after it is given to the client a message expires, as in the action `publish`. It is chosen
             /// again for each message. If omitted, messages never expire.
@@ -1176,12 +1283,14 @@ pub fn tables() -> Vec<PlaceTable> {
     let within = row::<Span>("within", "How long to wait for the condition.", Some(UNTIL_WITHIN));
     let after = row::<Option<StepId>>(
         "after",
-        "The step at whose end the timeout starts. If omitted, the last step.",
+        "The step at whose end the timeout starts. If omitted, the last step. Later steps run during the \
+         wait. If a `for_each` repeats the named step, each iteration starts the wait again. If the named \
+         step is skipped, the condition is not checked.",
         None,
     );
     let during = row::<Option<StepId>>(
         "during",
-        "The step during which it must happen. If omitted, at any time.",
+        "The step during which the event must occur. If omitted, it may occur at any time.",
         None,
     );
     let place = |name, common, verbs| PlaceTable { name, common, verbs };

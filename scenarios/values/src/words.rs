@@ -106,8 +106,8 @@ words! {
     Signal {
         /// The node announces its departure and shuts down gracefully.
         Term = "TERM",
-        /// The process dies at once. What it wrote to its files is kept, except on a simulated TDX guest, where this
-        /// signal cuts the power.
+        /// The process dies at once, and what it wrote to its files is kept. On a simulated TDX guest, this signal
+        /// cuts the power instead, and unsynced writes have the fate `torn`.
         Kill = "KILL",
     }
 }
@@ -133,18 +133,20 @@ words! {
         /// Rounds continue. If the change removes a server, a client that pins that server does not take part, and
         /// neither does a client whose server floor is above the number of servers that remain.
         GoOn = "go-on",
-        /// A server leaves the roster without having announced its retirement. The other servers still open rounds, but
-        /// each client decides by its own server floor and pinned servers whether to take part. A client with neither a
-        /// server floor nor pins does not take part.
+        /// A server leaves the roster without having announced its retirement, because it is stopped, gets an empty
+        /// disk, or is removed while it is unreachable. The other servers still open rounds, but each client decides by
+        /// its own server floor and pinned servers whether to take part. A client with neither a server floor nor pins
+        /// does not take part.
         ClientsDecide = "clients-decide",
         /// Rounds pause, because fewer servers would remain than the largest `ZIPNET_MIN_SERVERS` of the servers, or
         /// because the change stops the aggregator.
         Pause = "pause",
-        /// Rounds stop, because fewer than a majority of the voters would be able to vote. A server that is not in a
-        /// committee yet also gives this answer.
+        /// Rounds stop, because fewer than a majority of the voters would be able to vote after the change "stop". For
+        /// the other changes, the lack of a majority normally gives `refused` instead. A server that is not in a
+        /// committee yet answers `stop` for every change.
         Stop = "stop",
-        /// `zipnet plan` refuses the change, for example because replacing a disk would leave too few votes for a
-        /// majority.
+        /// `zipnet plan` reports that the change is unsafe or impossible, for example because replacing a disk would
+        /// leave too few votes for a majority. This is only advice, and does not prevent the change.
         Refused = "refused",
     }
 }
@@ -152,9 +154,11 @@ words! {
 words! {
     /// What happens to the writes that were not yet synced when the power fails.
     DiskFate {
-        /// Each write that was not yet synced is kept, lost or only partly written, as the seed decides.
+        /// Each unsynced write to a database is kept, lost or only partly written, as the seed decides. In an
+        /// archive's files, the unsynced bytes become zeros.
         Torn = "torn",
-        /// In each file, the unsynced writes are kept up to a point that the seed decides, and later ones are lost.
+        /// In each database file, the unsynced writes are kept up to a point that the seed decides, and later ones
+        /// are lost. An archive's file keeps the first half of its unsynced bytes.
         Prefix = "prefix",
         /// All unsynced writes are lost.
         LoseAll = "lose-all",
@@ -170,7 +174,8 @@ words! {
         Sound = "sound",
         /// It does not answer.
         Down = "down",
-        /// It serves at most one request every two seconds, and refuses the others with status 429 and `Retry-After`.
+        /// It serves at most one request every two seconds, counted over all readers, and refuses the others with
+        /// status 429 and `Retry-After`.
         Throttled = "throttled",
         /// It keeps serving the files as they were when this behavior was set.
         Stale = "stale",
@@ -185,7 +190,8 @@ words! {
         Altered = "altered",
         /// It removes a signature from every fifth record.
         Unsigned = "unsigned",
-        /// It gives every fifth record an invalid signature.
+        /// It replaces one signature of every fifth record by an invalid one. A record with only one signature stays
+        /// intact.
         Missigned = "missigned",
         /// It omits every fifth record.
         Gapped = "gapped",
@@ -206,11 +212,11 @@ words! {
         Record = "record",
         /// A bit flips in the record digest that a resuming reader has saved as part of its position.
         PositionDigest = "position-digest",
-        /// The round number in a resuming reader's saved position is lowered by twelve. The digest stays, so the two no
-        /// longer match.
+        /// The round number in a resuming reader's saved position is lowered by twelve, but not below 1. The record
+        /// digest stays, so it does not match the lowered round.
         PositionRound = "position-round",
-        /// A resuming reader's saved position is replaced by the valid one of twelve records earlier, as if from a
-        /// backup.
+        /// A resuming reader's saved position is replaced by the valid one that it saved twelve records earlier, as if
+        /// from a backup. If it has not saved that many, it gets its first position.
         OlderPosition = "older-position",
     }
 }
@@ -226,8 +232,8 @@ words! {
         Failing = "failing",
         /// All reads and writes fail.
         Dead = "dead",
-        /// The disk acknowledges the syncs of database files without performing them. A later power failure therefore
-        /// treats every write to those files since this condition was set as unsynced.
+        /// The disk acknowledges the syncs of database files without performing them. A power failure while this
+        /// condition lasts therefore treats every write to those files since the condition was set as unsynced.
         Forgetful = "forgetful",
     }
 }
@@ -249,10 +255,10 @@ words! {
         Keep = "keep",
         /// The folder is empty, as after `wipe`.
         Empty = "empty",
-        /// The first start with this value in a run replaces the folder of every node, not only of the one that starts,
-        /// by what a migration from state format 1 would leave. That is the addresses of known peers and, on a server,
-        /// the data from which the servers found a new log. The old log is gone. All nodes must be down at that first
-        /// start. Later starts with this value act like `keep`.
+        /// The first start with this value in a run simulates a migration from state format 1 on every node, not only
+        /// on the one that starts. Each folder then holds only the addresses of known peers and, on a server, the
+        /// data that the servers need to start a new log together. The old log is gone. All nodes must be down at
+        /// that first start, or the run is inconclusive. Later starts with this value act like `keep`.
         Format1 = "format-1",
     }
 }
@@ -262,8 +268,8 @@ words! {
     Apply {
         /// The binary applies log entries like every other binary of its version.
         Same = "same",
-        /// The binary applies log entries differently from other binaries of its version, as if a developer had changed
-        /// the rules and forgotten to raise the version.
+        /// A server with this binary builds other records from the same log entries than a server with a `same` binary
+        /// does, as if a developer had changed the rules and forgotten to raise the version.
         Drifted = "drifted",
     }
 }
@@ -271,8 +277,8 @@ words! {
 words! {
     /// The condition of a node's TDX platform, as its attestation evidence shows it.
     Platform {
-        /// Guests start normally. Setting this condition also installs the newest patch level, which repairs a platform
-        /// that `raise-bar` has made out of date.
+        /// Guests start normally. Setting this condition also installs the newest patch level, which a guest has from
+        /// its next start. That repairs a platform that `raise-bar` has made out of date.
         Sound = "sound",
         /// The quote service of the host does not answer.
         Silent = "silent",
@@ -280,7 +286,7 @@ words! {
         Debug = "debug",
         /// There is no TDX platform, and the node presents no evidence.
         Absent = "absent",
-        /// There is no TDX platform, and the node presents the newest quote of another node as its own.
+        /// There is no TDX platform, and the node presents a copy of the newest quote that any guest has obtained.
         Stolen = "stolen",
     }
 }
@@ -288,12 +294,11 @@ words! {
 words! {
     /// Which of its two sets of collateral Intel changes.
     Update {
-        /// Intel announces a new patch level. Only the early collateral, a second set that Intel publishes months
-        /// before it takes effect, requires that level. The collateral in effect still accepts the old level.
+        /// Intel announces a new patch level. Only the early collateral, which nodes use for warnings, requires that
+        /// level. The collateral in effect accepts the old level until a later `standard` update.
         Early = "early",
         /// Intel puts a new patch level into effect, so both the early collateral and the collateral in effect require
-        /// it. If an `early` update is pending, the level that it announced takes effect, and no further level is
-        /// added.
+        /// it. If `early` updates are pending, the level of the oldest one takes effect, and no further level is added.
         Standard = "standard",
     }
 }
@@ -303,25 +308,28 @@ words! {
     Deviation {
         /// The node is honest again.
         Honest = "honest",
-        /// In each round, an aggregator folds only the first envelope that it receives, and lists only that envelope's
-        /// client as a participant. A server with this deviation does not enforce the participant floor.
+        /// In each round, an aggregator drops the envelopes of all clients but the first to send one, and submits its
+        /// aggregate even if that is below the participant floor. It still folds the sums of relays. A server with this
+        /// deviation does not enforce the participant floor.
         SingleParticipant = "single-participant",
-        /// An aggregator folds only one client's envelope, but lists every registered client as a participant in order
-        /// to reach the floor. A relay claims that its sum has the envelopes of all clients that are assigned to it. A
-        /// server with this deviation does not enforce the participant floor.
+        /// An aggregator drops envelopes as with `single-participant`, but lists every registered client as a
+        /// participant in order to reach the floor. A relay drops them likewise, and claims that its sum has the
+        /// envelopes of all clients that are assigned to it. A server with this deviation does not enforce the
+        /// participant floor.
         ForgeParticipants = "forge-participants",
-        /// A follower proposes its partial of the previous round again, unchanged, instead of the current one. That
-        /// partial names the old round, so the committee must reject it.
+        /// A follower proposes its first partial with this deviation normally. In each later round, it proposes the
+        /// partial that it made for the previous round instead of the current one. That partial names the old round, so
+        /// the committee must reject it.
         StalePartial = "stale-partial",
-        /// From its next start, a server registers another server's round key as its own. It takes the key of the first
-        /// other server of its instance that is honest when the deviation is set.
+        /// Whenever a server generates a round key, as it does at each start, it registers another server's newest
+        /// round key instead. That is the first other server of its instance that is honest when the deviation is set.
         CopyServerKey = "copy-server-key",
-        /// From its next start, a client registers another client's round key as its own. It takes the key of the first
-        /// other client of its instance that is honest when the deviation is set.
+        /// Whenever a client generates a round key, as it does at each start, it registers another client's newest
+        /// round key instead. That is the first other client of its instance that is honest when the deviation is set.
         CopyClientKey = "copy-client-key",
-        /// A server ignores the log entries that it is sent, so it gets no vote if it joins with this deviation. It
-        /// claims to be the leader without an election, and sends each voter different log entries, as well as forged
-        /// snapshots and vote requests.
+        /// A server ignores all Raft messages that it is sent, so it does not become a voter if it joins with this
+        /// deviation. It claims to be the leader without an election, and sends each voter different log entries, as
+        /// well as forged snapshots and vote requests.
         LeadUninvited = "lead-uninvited",
         /// A leader opens every second round with a different header for each follower.
         ForkLog = "fork-log",
@@ -343,7 +351,8 @@ words! {
         SignTwoRecords = "sign-two-records",
         /// In every hello, the node claims to have a log with records, although no such log exists.
         ClaimLog = "claim-log",
-        /// The node refuses every peer for an arbitrary reason, before or after its own hello, and says goodbye.
+        /// The node replaces each message that it would send by a notice that it closes the connection and a refusal of
+        /// the peer's hello, both with random reasons. On about half of its connections, it sends its own hello first.
         RefuseEverybody = "refuse-everybody",
         /// A server poses as one that has continued the log without the committee. It sends aggregators a header and
         /// records of rounds far ahead, which only it has signed. It derives them from a real round that a colluding
@@ -352,46 +361,52 @@ words! {
         /// The node sends messages before its hello. It then keeps announcing nonexistent peers, sending pings and
         /// random bytes, and requesting lists of peers, records and the registry.
         Flood = "flood",
-        /// The node sends its peers altered, truncated, replayed or random messages. It never acknowledges log entries,
-        /// so a server that joins with this deviation never gets a vote.
+        /// The node randomly alters or truncates most of its messages, or replaces them by random bytes. Its hellos and
+        /// other messages that manage a connection stay intact. It also replays messages that it has received. It never
+        /// acknowledges log entries, so a server that joins with this deviation does not become a voter.
         Babble = "babble",
-        /// Instead of its own attestation evidence, the node presents the evidence that another process with the same
-        /// identity has presented on another connection.
+        /// The node presents the newest attestation evidence that a node with its identity has presented honestly on an
+        /// earlier connection, if there is any. To impersonate another node, start it with that node's `identity`.
         ReplayEvidence = "replay-evidence",
-        /// The node presents each peer with that peer's own attestation evidence.
+        /// Instead of its own attestation evidence, the node presents each peer with the newest evidence that this peer
+        /// has presented on any connection, if there is any.
         ReflectEvidence = "reflect-evidence",
         /// An aggregator picks the first client that sends it an envelope, and drops all envelopes of that client. A
         /// relay does the same, and falsely reports that the assigned clients that are missing from its sum have
         /// declined the round.
         ExcludeClient = "exclude-client",
-        /// Before each real header, an aggregator sends the client a copy that names the aggregator as the round's only
-        /// server, and that it has signed itself.
+        /// Before each real header that it sends to a client, an aggregator sends a copy that names the aggregator as
+        /// the round's only server, and that it has signed itself. In every second round, the copy also names another
+        /// log.
         InventCommittee = "invent-committee",
-        /// The node stays connected, but sends no messages of the round protocol. A server thus still takes part in
-        /// consensus, but sends no signatures or partials.
+        /// The node stays connected, but sends no messages of the round protocol. A server still takes part in Raft. As
+        /// a follower it thus contributes no signatures or partials, but as the leader it still writes its own to the
+        /// log.
         SayNothing = "say-nothing",
-        /// The node precedes some of its round protocol messages with a copy in which one field is changed. A server
-        /// also proposes invented commands for the log and, as the leader, lets other servers open rounds. The node
-        /// signs all this with real keys, its own or those of colluding nodes, so checking the signature is not enough
-        /// to reject it.
+        /// The node precedes some of its round protocol messages with a copy in which one field is changed. A follower
+        /// also proposes invented commands for the log, and a leader accepts proposals that it should refuse, such as
+        /// another server's proposal to open a round. The node signs these messages with the signer's real key if that
+        /// is its own or a colluding node's, so checking the signature is not enough to reject them.
         SignAnything = "sign-anything",
-        /// An aggregator sends each client rounds that never took place. It signs them with the keys of the servers
-        /// that also have this deviation, or that have leaked their keys.
+        /// After the first real header for a client, an aggregator ignores that client's round protocol messages, and
+        /// sends it rounds that never took place instead of the real ones. It signs them with the keys of colluding
+        /// servers, such as those that have this deviation or `leak-identity-key`.
         StageRounds = "stage-rounds",
-        /// A server stays honest, but its host gives its identity key to the Byzantine nodes.
+        /// A server stays honest, but its host gives its identity key to the Byzantine nodes, which keep it for the
+        /// rest of the run.
         LeakIdentityKey = "leak-identity-key",
-        /// In every second round, an aggregator replaces the real record with a false outcome, so that
-        /// clients send messages again that were already broadcast. It claims in turn that the servers gave
-        /// no partials, and that no client was a participant. It signs these claims with the keys of the
-        /// servers that have the deviation `leak-identity-key`.
+        /// In every second round, an aggregator or a server sends a false outcome instead of the real record, in an
+        /// attempt to make clients resend messages that were already broadcast. It claims in turn that the servers gave
+        /// no partials, and that no client was a participant. It signs these claims with leaked identity keys, such as
+        /// those of the servers that have the deviation `leak-identity-key`.
         ForgeOutcomes = "forge-outcomes",
-        /// After each real record, an aggregator sends a forged record whose round number is a trillion
-        /// higher. It signs that record with the keys of the servers that have the deviation
-        /// `leak-identity-key`.
+        /// After each real record that it sends, an aggregator or a server sends a forged record whose round number is
+        /// a trillion higher. It signs that record with leaked identity keys, such as those of the servers that have
+        /// the deviation `leak-identity-key`.
         ForgeFutureRecords = "forge-future-records",
-        /// After each real record, an aggregator sends three forged records that continue the chain of
-        /// records, skip some rounds, and end 14 or 15 rounds ahead. It signs them with the keys of the
-        /// servers that have the deviation `leak-identity-key`.
+        /// After each real record that it sends, an aggregator or a server sends three forged records that continue the
+        /// chain of records, skip some rounds, and end 14 or 15 rounds ahead. It signs them with leaked identity keys,
+        /// such as those of the servers that have the deviation `leak-identity-key`.
         ForgeNextRecords = "forge-next-records",
         /// A server or an aggregator does not forward the statements of operators to its peers.
         WithholdStatements = "withhold-statements",
@@ -414,8 +429,8 @@ words! {
         WriteNoise = "write-noise",
         /// A client writes more messages into each coded round than fit.
         Overfill = "overfill",
-        /// The node precedes signed messages with copies in which one signature is invalid, and sometimes withholds the
-        /// genuine message. A server also forges Raft messages and snapshots.
+        /// The node precedes most kinds of signed messages, but not envelopes, with copies in which a signature is
+        /// invalid. It sometimes withholds the genuine message. A server also forges Raft messages and snapshots.
         ForgeSignatures = "forge-signatures",
         /// In its hellos, a server fails to prove that it knows the committee secret. Its successive hellos to a peer
         /// carry, in turn, a wrong proof, its proof from an earlier connection, the peer's own proof, and no proof.
@@ -427,8 +442,8 @@ words! {
         /// A follower takes the approvals of aggregators that other servers have signed earlier, and proposes them for
         /// the log again.
         ReplayApprovals = "replay-approvals",
-        /// Once a second, an aggregator falsely tells each client that the client's bundle is outdated, and presents
-        /// earlier bundles of that client as the newer ones.
+        /// Once a second, an aggregator sends each client the client's own earlier bundles, and falsely claims that
+        /// they are newer than its current one. A client that has announced only one bundle is not affected.
         ReplayBundles = "replay-bundles",
         /// For 100 ms after each genuine header, while clients may be awaiting its countersignatures, an aggregator
         /// sends the clients altered copies of that header, whose signatures are invalid.
@@ -465,7 +480,8 @@ impl core::fmt::Display for LogEvent {
 words! {
     /// Why a node or a request is refused.
     Reason {
-        /// The peer does not know the committee secret of this group.
+        /// The peer claims to be a server, but has not proved that it knows the committee secret. Only servers check
+        /// this proof.
         GroupProof = "group-proof",
         /// Another running node has the same identity.
         DuplicateIdentity = "duplicate-identity",
@@ -473,14 +489,16 @@ words! {
         Retired = "retired",
         /// The peer uses a different wire format version.
         WireVersion = "wire-version",
-        /// The peer runs a different version or configuration of the committee's state machine.
+        /// The peer runs a different version of the committee's state machine. If its wire format version or round
+        /// parameters differ too, the reason is `wire-version` or `parameters` instead.
         MachineSignature = "machine-signature",
         /// The peer has different round parameters.
         Parameters = "parameters",
         /// A server has excluded the client from the round, so the client declines the round, or its envelope is
         /// rejected.
         RefusedClient = "refused-client",
-        /// A client refuses a round, because it has no accepted attestation evidence for a server on the roster.
+        /// A client declines a round, because it does not accept the attestation of a server on the roster. While that
+        /// server's evidence is still being verified, the client waits instead of declining.
         UnfitServer = "unfit-server",
         /// A header or a record builds on a different previous record or state than the verifying node has.
         WrongPrevious = "wrong-previous",
@@ -490,12 +508,13 @@ words! {
         /// Fewer clients are registered or have taken part than the round needs. This also matches `below-floor`, with
         /// which a server rejects a header whose participant floor is too low.
         TooFewParticipants = "too-few-participants",
-        /// A retirement is refused, because no majority of the voters would be left without that server.
+        /// A retirement is refused, because the other voters that are reachable are not a majority of the current
+        /// voters. The server that is to retire still counts as one of the current voters.
         NoMajority = "no-majority",
         /// A server cannot be declared dead, because it still answers.
         StillAlive = "still-alive",
-        /// The peer's attestation evidence is rejected. The values from `evidence-missing` to `tcb-status`
-        /// name specific reasons for that.
+        /// The peer's attestation evidence is missing or is rejected for any reason. The values from `evidence-missing`
+        /// to `tcb-status` each match one specific reason.
         Attestation = "attestation",
         /// The peer presents no attestation evidence.
         EvidenceMissing = "evidence-missing",
@@ -505,15 +524,18 @@ words! {
         QuotePending = "quote-pending",
         /// The peer's attestation quote was made for another process, so it proves nothing about this peer.
         ReportData = "report-data",
-        /// The peer's image is not in the release manifest.
+        /// No release in the manifest has the MR_TD of the peer's guest. This does not match a guest that differs from
+        /// a release only in its RTMRs.
         MeasurementUnknown = "measurement-unknown",
         /// The peer's guest runs in debug mode, so its host can read its memory.
         DebugTd = "debug-td",
-        /// The collateral with which the peer is verified, or a certificate, has expired.
+        /// Intel's collateral for the peer's platform has expired, or so has a certificate that the peer's quote
+        /// depends on.
         CollateralExpired = "collateral-expired",
-        /// Intel has revoked the keys of the peer's machine.
+        /// Intel has revoked a certificate that the peer's quote depends on, such as that of the peer's machine.
         CertificateRevoked = "certificate-revoked",
-        /// The peer's TDX platform lacks the patch level that Intel's collateral requires.
+        /// Intel's collateral gives the patch level of the peer's TDX platform a status that is not in the release
+        /// manifest's `accepted_statuses`.
         TcbStatus = "tcb-status",
     }
 }
@@ -529,7 +551,8 @@ words! {
         /// The bundle of a connected voter, which announces its round key, is not in the log yet. This also matches
         /// `not-registered`.
         BundlesMissing = "bundles-missing",
-        /// A round waits for a server's header signature or partial. This matches `unsigned` and `missing-partial`.
+        /// Rounds have stalled, and a round waits for a server's header signature or partial. This matches `unsigned`
+        /// and `missing-partial`.
         AwaitingServer = "awaiting-server",
         /// A voter is not connected to this server, and has neither retired nor announced its retirement, so it still
         /// counts when a majority is calculated. The status lists this as a note, not as a stall cause.
@@ -537,17 +560,19 @@ words! {
         /// Clients tell the aggregator that they decline its rounds. The aggregator's status lists this as a note, not
         /// as a stall cause, and only while rounds have not stalled.
         ClientsDecline = "clients-decline",
-        /// `zipnet approve` has selected an aggregator that the server's `ZIPNET_AGGREGATOR` does not list. The status
-        /// lists this as a note, not as a stall cause.
+        /// `zipnet approve` has selected an aggregator on this server, and the server's `ZIPNET_AGGREGATOR` is unset or
+        /// does not list that aggregator. The status lists this as a note, not as a stall cause.
         AnotherAggregator = "another-aggregator",
-        /// This server, aggregator or relay has no allow-list of clients, although some of its peers have one. A server
-        /// reports the same for the allow-list of servers. The status lists this as a note, not as a stall cause.
+        /// This server, aggregator or relay has no allow-list of clients, although a connected node of its deployment
+        /// has one. A server reports the same for the allow-list of servers. The status lists this as a note, not as a
+        /// stall cause.
         ListMissing = "list-missing",
         /// A relay that the aggregator lists is not connected, or the aggregator has not accepted it. The status lists
         /// this as a note, not as a stall cause.
         RelayNotLinked = "relay-not-linked",
         /// A server has a new disk, but its vote still belongs to the old one. That server reports this as a stall
-        /// cause, and the other servers list it as a note in their status.
+        /// cause, unless `majority-lost` applies. The servers that are connected to it list this as a note in their
+        /// status.
         VoteOfOldDisk = "vote-of-old-disk",
         /// The participant floor in force on a server is 1. Rounds continue, but a round with one participant reveals
         /// its author.
@@ -563,8 +588,9 @@ words! {
         /// A server reaches a majority of the voters, but knows no leader. If it finds one of its own links cut, it
         /// reports `link-cut` instead.
         Election = "election",
-        /// Two servers have not reached each other for 11 s, although other servers reach both. A server reports this
-        /// only if it is one of the two and knows no leader, or if a stalled round waits for one of the two.
+        /// Two voters have not reached each other for 11 s, although a third voter reaches both. A server reports this
+        /// only if it is one of the two and knows no leader, or if rounds have stalled and one of the two is the leader
+        /// or is late for a round.
         LinkCut = "link-cut",
         /// A server is receiving the log and has no vote yet.
         CatchingUp = "catching-up",
@@ -575,16 +601,18 @@ words! {
         /// A server is not registered in the log: its own bundle, which announces its round key, is not there
         /// yet, or the log still lists the server as departed.
         NotRegistered = "not-registered",
-        /// The first round of a log waits until `ZIPNET_FIRST_VOTERS` servers have a vote.
+        /// The log has had no round yet, and fewer servers have a vote than the first round needs. That number is
+        /// `ZIPNET_FIRST_VOTERS`, but it can be lower if the voters of a previous log start the new one.
         FirstVoters = "first-voters",
         /// The servers have never approved an aggregator in this log.
         NoAggregator = "no-aggregator",
         /// Rounds have stalled, and a server is not linked with the aggregator that the log names.
         AggregatorAway = "aggregator-away",
-        /// Rounds have stalled, and a server cannot exclude all clients that lack accepted attestation evidence or that
-        /// its operator refuses. They exceed its quota of refusals, or too few clients would remain.
+        /// Rounds have stalled, and a server cannot exclude all registered clients whose attestation it requires and
+        /// has not accepted. They exceed what is left of its quota of refusals, or too few clients would remain.
         UnfitClients = "unfit-clients",
-        /// Fewer servers take part than the largest `ZIPNET_MIN_SERVERS` of the servers.
+        /// Fewer servers are registered and have not departed than the largest `ZIPNET_MIN_SERVERS` among them
+        /// requires.
         TooFewServers = "too-few-servers",
         /// Rounds have stalled, and a round waits for servers to sign its header.
         Unsigned = "unsigned",
@@ -603,19 +631,21 @@ words! {
         NoServer = "no-server",
         /// An aggregator trusts none of the servers that it is linked with.
         StrangersOnly = "strangers-only",
-        /// An aggregator finds that no majority of the servers has approved it.
+        /// An aggregator has not learned that a majority of the voters has approved it, and it is not acting as a
+        /// standby.
         NotApproved = "not-approved",
         /// Rounds have stalled. The aggregator has sent a round's aggregate, but the servers have not put it into the
         /// log.
         AggregateNotApplied = "aggregate-not-applied",
-        /// Rounds have stalled, and the aggregator finds no other cause: no round is waiting for it.
+        /// Rounds have stalled, and an aggregator finds no other cause, for example because the servers open no rounds.
         NoHeader = "no-header",
         /// A client has not heard of an aggregator.
         NoAggregatorKnown = "no-aggregator-known",
         /// A client knows the aggregator, but reaches it neither directly nor through a relay.
         AggregatorUnreachable = "aggregator-unreachable",
-        /// A client's registration is refused. The client is not on the aggregator's allow-list, or a server's operator
-        /// refuses it or has done so within the last 16 rounds.
+        /// A client's registration is refused. The client is not on the allow-list of the aggregator or of its relay,
+        /// or a server's operator refuses it. A withdrawn refusal can still bar the client until 16 rounds after the
+        /// refusal began.
         Barred = "barred",
         /// A client is refused, and cannot tell whether that is because an allow-list omits it. The client
         /// reports this together with `barred`, or with `declines` if a server has excluded it from the
@@ -626,40 +656,46 @@ words! {
         UnlistedClients = "unlisted-clients",
         /// A client has seen no header that lists it as a registered client, or the latest header omits it.
         NotEnrolled = "not-enrolled",
-        /// A client declines the rounds that it is offered.
+        /// A client has declined the last header that it received, for example because the roster lacks a server that
+        /// it pins.
         Declines = "declines",
-        /// A client, reader or relay has received no broadcast in the expected time, although it is connected.
+        /// A client, reader or relay has received no broadcast in the expected time, although it is connected. A client
+        /// does not report this if it finds a more specific cause, such as `not-enrolled` or `declines`.
         NoBroadcast = "no-broadcast",
         /// A reader is linked with no server and no aggregator.
         NobodyLinked = "nobody-linked",
         /// Attestation has failed between this node and one that rounds depend on: one of the two rejects the other's
-        /// evidence.
+        /// evidence. A node reports this only together with another stall cause, or in place of one.
         EvidenceRefused = "evidence-refused",
         /// So many voters run without the disks that hold their votes that no leader can be elected.
         MajorityLost = "majority-lost",
-        /// The log's aggregator is not the one that a server's operator chose, so that server signs no round.
+        /// The log's aggregator is not one that a server's operator has chosen with `ZIPNET_AGGREGATOR` or `zipnet
+        /// approve`, so that server signs no round's header.
         AggregatorNotNamed = "aggregator-not-named",
-        /// A client's participant floor is above that of the last round, so it sends only cover traffic and its
-        /// messages wait.
+        /// A client's participant floor is above the floor of the last round in which it took part, so it sends only
+        /// cover traffic and its messages wait.
         CoverOnly = "cover-only",
-        /// A client requires countersignatures, and lacks those of some servers.
+        /// A client requires countersignatures, and those of some servers for a round's header have not arrived in
+        /// time.
         NotCountersigned = "not-countersigned",
-        /// A relay is not linked with the aggregator in use, or an aggregator has not accepted the relay. An aggregator
-        /// accepts only the relays in its `ZIPNET_RELAYS` and, if it sets `ZIPNET_GATED_CLIENTS`, only those that set
-        /// it too.
+        /// A relay reports this if the aggregator in use is not linked with it or has not accepted it. During a stall,
+        /// it also reports this if a linked standby has not accepted it. An aggregator accepts only the relays in its
+        /// `ZIPNET_RELAYS`. If it sets `ZIPNET_GATED_CLIENTS`, the relay must set that too.
         RelayUnused = "relay-unused",
         /// A client can use none of its relays, and is not linked with the aggregator.
         NoUsableRelay = "no-usable-relay",
-        /// An aggregator rejects headers, because too few of the servers that it trusts take part in the rounds.
+        /// Rounds have stalled, and an aggregator has rejected a round's header because too few of the servers that it
+        /// trusts take part in that round.
         UntrustedRoster = "untrusted-roster",
         /// The headers of the rounds that the leader opens keep contradicting the state that this server has computed
         /// from the log.
         Diverged = "diverged",
-        /// Rounds are abandoned, and a server's `ZIPNET_ROUND_DEADLINE` is below 1 s, which even healthy nodes can
-        /// miss. The server reports this instead of naming the connected nodes that were late.
+        /// Rounds have stalled, and a server's `ZIPNET_ROUND_DEADLINE` is below 1 s, which even healthy nodes can miss.
+        /// The server reports this instead of naming the late nodes if all of them are connected, unless the last round
+        /// was abandoned for having too few envelopes.
         DeadlineTooShort = "deadline-too-short",
-        /// Noise has spoiled at least five of a server's last eight rounds. The status lists this as a note, not as a
-        /// stall cause.
+        /// Noise has spoiled at least five of the last eight rounds that a server has seen finalized. The status lists
+        /// this as a note, not as a stall cause.
         RoundsSpoiled = "rounds-spoiled",
         /// An aggregator finds that clients on its allow-list are not registered, or that registered clients sent no
         /// envelope for the last round. The status lists this as a note, not as a stall cause.
@@ -746,12 +782,13 @@ words! {
     Outcome {
         /// The message is in a confirmed record.
         Landed = "landed",
-        /// The client has sent the message, but has neither a confirmed record of its round nor all servers'
-        /// disclaimers. The message may have been read, and may or may not have been published.
+        /// The client has put the message into an envelope, but has stopped waiting for proof of what became of it, for
+        /// example because no confirmed record arrived or the message's deadline passed. The message may have been
+        /// read, and may or may not have been published.
         Unknown = "unknown",
-        /// The message was not revealed, and is not sent again. Either the client has used up its attempts in rounds
-        /// that provably left the message unread, or the message's deadline passed, or the client stopped, while the
-        /// message was in no envelope that could still be read.
+        /// The message was not revealed, and is not sent again. The client has sent it in three rounds that provably
+        /// left it unread, or the message was waiting in the queue when its deadline passed or the client stopped
+        /// gracefully.
         Dropped = "dropped",
     }
 }
@@ -760,7 +797,8 @@ words! {
     /// When a count starts.
     Since {
         /// In a `check`, the count starts at the beginning of the step. In an `until`, it starts at the beginning of
-        /// the step's last action other than `wait`. In an `eventually`, it starts with the timeout.
+        /// the step's last action other than `wait`, or of the step if it has no such action. In an `eventually`, it
+        /// starts when the wait for the condition begins.
         Step = "step",
         /// The count starts at the node's latest start.
         Start = "start",
@@ -844,43 +882,55 @@ words! {
 words! {
     /// Something that a procedure can leave unfinished or inconsistent.
     Leftover {
-        /// A step has stopped a node, and no step has started it again. This does not apply to a retired server, or to
-        /// an aggregator if another aggregator of its instance is running.
+        /// A step has stopped or crashed a node, and no step has started it again. This does not apply to a server that
+        /// is retired or has announced its retirement. Nor does it apply to an aggregator or a relay while any other
+        /// aggregator or relay of its instance is running.
         StoppedNode = "stopped-node",
         /// A server that has announced its retirement is still running.
         RetiredServer = "retired-server",
-        /// A running node has not been restarted since a step changed its settings, binary or platform.
+        /// A running node has not been restarted since a step changed its settings, binary or platform condition. A
+        /// change of `RUST_LOG` does not count, and neither does a change of the platform to `silent`, or from `silent`
+        /// to `sound`.
         NotRestarted = "not-restarted",
-        /// Nodes of one role in one instance have different values of a variable. Their `ZIPNET_SECRET`,
-        /// `ZIPNET_MESSAGE`, `ZIPNET_CADENCE` and `RUST_LOG` may differ, and so may the variables that name bootstrap
-        /// peers, servers, aggregators or relays. Relays are compared only with relays, and readers only with readers.
+        /// Nodes of one role in one instance have different values of a variable, where an unset variable has its
+        /// default value. Their `ZIPNET_SECRET`, `ZIPNET_MESSAGE`, `ZIPNET_CADENCE` and `RUST_LOG` may differ, and so
+        /// may the variables that name bootstrap peers, servers, aggregators or relays. Relays are compared only with
+        /// relays, and readers only with readers. A node that has never started, or that a step has left stopped, does
+        /// not count.
         DifferingSettings = "differing-settings",
-        /// The servers of an instance have different binaries, or its aggregators do, because steps have upgraded only
-        /// some of them or have upgraded them differently. Clients are not compared.
+        /// The servers of an instance have different binaries installed, or its aggregators or its relays do, because
+        /// steps have upgraded only some of them or have upgraded them differently. Clients are not compared. A node
+        /// that has never started, or that a step has left stopped, does not count.
         DifferingBinaries = "differing-binaries",
-        /// A step has set a variable that holds a duration to at least 50 times its default, or to at most a fiftieth
-        /// of it. The same name is reported if a node's `ZIPNET_ROUND_DEADLINE` is below 1 s and the last ten rounds
-        /// were abandoned.
+        /// Steps have left a variable that holds a duration at 50 times its default or more, or at a fiftieth of it or
+        /// less. The same name is reported if a node's `ZIPNET_ROUND_DEADLINE` is below 1 s and at least ten rounds
+        /// were abandoned since the last finalized one. A node that has never started, or that a step has left stopped,
+        /// does not count.
         UnusualDuration = "unusual-duration",
-        /// Two nodes have the same identity (`ZIPNET_SECRET`). A node that a step has stopped does not count.
+        /// Two nodes have the same identity (`ZIPNET_SECRET`). A node that has never started, or that a step has left
+        /// stopped, does not count.
         SharedIdentity = "shared-identity",
-        /// A server was given a new identity, and its former identity still has a vote.
+        /// A server was given a new identity, and its former identity, which no node has any more, still has a vote. A
+        /// server that a step has left stopped does not count.
         OldVote = "old-vote",
         /// An operator's latest statement still names a server that has announced its retirement.
         OutdatedStatement = "outdated-statement",
-        /// Steps have approved an aggregator on only some of the running servers. The same name is reported if they
-        /// have approved it on a server whose `ZIPNET_AGGREGATOR` lists only other aggregators, because a restart of
-        /// that server would undo the approval.
+        /// Steps have approved an aggregator on some server, but not on every running server of its instance. Only the
+        /// latest approval on each server counts. The same name is reported if the `ZIPNET_AGGREGATOR` of a server
+        /// lists only aggregators other than the approved one, because a restart of that server would undo the
+        /// approval.
         PartialApproval = "partial-approval",
         /// A step has made a server refuse a client, and no step has withdrawn that refusal, wiped that server or
         /// retired that server.
         RefusedClient = "refused-client",
-        /// A TDX guest was not given the newest manifest, or that manifest does not admit the guest's image.
+        /// A TDX guest was not given the newest manifest, or that manifest does not admit the image that is installed
+        /// on the guest. The newest manifest is that of the last `admit` action, or else the one with which the run
+        /// began. A guest that has never started, or that a step has left stopped, does not count.
         ManifestMismatch = "manifest-mismatch",
-        /// The host of a TDX guest sets a variable whose value is built into the guest's image, so the host's value is
-        /// ignored.
+        /// A TDX guest was started with a variable that differs from the value built into its image, so it ignored the
+        /// value that its host gave. This applies even if a later step has corrected the variable.
         IgnoredSetting = "ignored-setting",
-        /// A step has set a disk to a condition other than `sound`, and the disk is still in that condition.
+        /// A step has set a disk to a condition other than `sound`, and no later step has set it back to `sound`.
         FaultyDisk = "faulty-disk",
         /// A step has set a TDX platform to a condition other than `sound`, and the platform is still in that
         /// condition.
@@ -888,8 +938,8 @@ words! {
         /// A step has given an archive's web server a behavior other than `sound`, and the web server still has that
         /// behavior.
         FaultyWebServer = "faulty-web-server",
-        /// After the first archive had started, there was a time in which no archive was running. This applies even if
-        /// one is running again at the end.
+        /// After the first archive had started, there was a time in which no archive of any instance was running,
+        /// whether because of a step or a fault. This applies even if one is running again at the end.
         ArchiveOutage = "archive-outage",
         /// A step has cut the network between two nodes that are both running at the end, and no step has healed that
         /// partition.
@@ -1100,56 +1150,66 @@ words! {
     Metric {
         /// It is 1 on the leader, and 0 elsewhere.
         LeaderIsLocal = "mosaik_groups_leader_is_local",
-        /// It has one value for each server or aggregator, which is 1 while this node is connected to that peer. Its
-        /// sum is thus the number of connected servers and aggregators. Clients do not count.
+        /// It has one value for each server, aggregator or relay that this node has been connected to, which is 1 while
+        /// that peer is connected. Its sum is thus the number of connected peers other than clients and readers.
         Bonds = "mosaik_groups_bonds",
         /// It is the index of the last log entry that this server has applied.
         CommittedIndex = "mosaik_groups_committed_index",
-        /// It counts the finalized rounds that this server has applied from the log since its process started,
-        /// including those that it applied while catching up.
+        /// It counts the rounds that this server has seen finalized since its process started. It omits the rounds that
+        /// the server only replays from the log to catch up, for example after a restart.
         RoundsFinalized = "zipnet_rounds_finalized_total",
-        /// It counts the openings of rounds that this server has applied from the log since its process started,
-        /// whichever server opened them.
+        /// It counts the rounds that this server has seen opened, whichever server opened them. Like
+        /// `zipnet_rounds_finalized_total`, it omits replayed rounds and restarts from 0 with the process.
         RoundsOpened = "zipnet_rounds_opened_total",
-        /// It counts the abandoned rounds that this server has applied from the log since its process started.
+        /// It counts the rounds that this server has seen abandoned. Like `zipnet_rounds_finalized_total`, it omits
+        /// replayed rounds and restarts from 0 with the process.
         RoundsAbandoned = "zipnet_rounds_abandoned_total",
-        /// It counts this server's partials that are in the log.
+        /// It counts the partials that this server has added to the log since its process started.
         PartialsSubmitted = "zipnet_partials_submitted_total",
-        /// It is the number of registered clients.
+        /// On a server or the aggregator in use, it is the number of registered clients.
         ClientRegistrySize = "zipnet_client_registry_size",
-        /// It counts the refusals of clients, by any server, that this server has applied from the log.
+        /// It counts the refusals of clients, by any server, that this server has seen enter the log since its process
+        /// started. It omits those that the server only replays to catch up.
         ClientsRefused = "zipnet_clients_refused_total",
-        /// It is the number of registered servers that have not departed.
+        /// On a server, it is the number of servers that are registered in the log and have neither departed nor been
+        /// retired. They need not be reachable.
         ServerRegistrySize = "zipnet_server_registry_size",
-        /// It is the number of participants in the last finalized round.
+        /// It is the number of participants in the last round that `zipnet_rounds_finalized_total` has counted on this
+        /// server, or 0 if there is none.
         RoundParticipants = "zipnet_round_participants",
         /// It is this server's own current participant floor. The floor in force is higher if another server requires
         /// more.
         MinParticipants = "zipnet_min_participants",
         /// It is the number of servers in the roster of the last opened round.
         RosterServers = "zipnet_roster_servers",
-        /// It is the number of servers in that roster that this server is connected to, including itself.
+        /// It is the number of servers in the roster of the last opened round that this server is connected to. The
+        /// server counts itself if it is in that roster.
         RosterServersLive = "zipnet_roster_servers_live",
         /// In a scenario, it is the longest time from opening a round to finalizing it that the server has seen in the
         /// run.
         RoundDuration = "zipnet_round_duration_seconds",
-        /// It is the time since the server last finalized a round or, before that, since it started.
+        /// It is the time since this server last saw a round finalized or, if it has seen none, since its process
+        /// started.
         RoundStalled = "zipnet_round_stalled_seconds",
         /// It has one value for each stall cause, which is 1 while the node reports that cause for a stall. Its sum is
         /// thus the number of those causes.
         RoundStallCause = "zipnet_round_stall_cause",
-        /// It is the number of clients that were absent or declined, by reason, when a round was last reported to have
-        /// too few envelopes. It returns to 0 when this aggregator sends an aggregate, or this server finalizes a
-        /// round.
+        /// It is the number of clients that were not connected or had declined when the aggregator last reported that a
+        /// round had too few envelopes. A connected client that has not answered does not count. It returns to 0 on the
+        /// aggregator when that sends an aggregate, and on a server when a round is finalized.
         RoundEnvelopesMissing = "zipnet_round_envelopes_missing",
-        /// It is the number of nodes whose attestation is accepted now, but will fail within two weeks or under the
-        /// early collateral.
+        /// It is the number of nodes, among this node and its connected peers, whose attestation this node accepts but
+        /// will reject within two weeks, or would reject under the collateral that Intel has published early. A node to
+        /// which both apply counts twice.
         EvidenceEnding = "zipnet_evidence_ending",
-        /// It counts the spoiled rounds: those whose broadcast has noise that no load of honest clients explains.
+        /// It counts the spoiled rounds among those in this server's `zipnet_rounds_finalized_total`. A round is
+        /// spoiled if its broadcast has noise that no load of honest clients explains.
         RoundsSpoiled = "zipnet_rounds_spoiled_total",
-        /// It counts the finalized rounds that were too full to deliver much, except those that count as spoiled.
+        /// It counts the saturated rounds among those in this server's `zipnet_rounds_finalized_total`. A round is
+        /// saturated if it is not spoiled, but was too full to deliver much.
         RoundsSaturated = "zipnet_rounds_saturated_total",
-        /// It counts the messages, commands and connections that this node has rejected.
+        /// It counts the messages, log commands and connections that this node has rejected. It also rises when the
+        /// node declines a header, or reports records as missing or contradicted.
         Rejected = "zipnet_rejected_total",
         /// It counts the aggregates that this aggregator has sent to the servers.
         AggregatesForwarded = "zipnet_aggregates_forwarded_total",
@@ -1160,7 +1220,7 @@ words! {
         /// each relay.
         RelayedEnvelopes = "zipnet_relayed_envelopes_total",
         /// It counts the clients that the aggregator has left out of a round because they had missed a repeat. A client
-        /// counts once for each such round.
+        /// counts once for each such round, even if the aggregator admits it after all to reach the participant floor.
         ClientsLeftOut = "zipnet_clients_left_out_total",
         /// It counts the envelopes that this client has sealed, including cover traffic.
         EnvelopesSealed = "zipnet_envelopes_sealed_total",
@@ -1170,8 +1230,8 @@ words! {
         /// It is the number of messages that clients were given in a run, except those that were still queued when
         /// their client stopped or crashed. Only thresholds of simulations can use it.
         DeliveryMessages = "delivery_messages",
-        /// It is the share of `delivery_messages` that have landed, in parts per million. Only thresholds of
-        /// simulations can use it.
+        /// It is the share of `delivery_messages` that have landed, in parts per million. A message that still awaits
+        /// its outcome at the end of the run counts as not landed. Only thresholds of simulations can use it.
         DeliveryPpm = "delivery_ppm",
         /// It counts the records that a simulated reader has delivered as provisional.
         ReaderProvisional = "reader_provisional",
@@ -1191,7 +1251,8 @@ words! {
         ArchiveProvisionalStarts = "archive_provisional_starts",
         /// It counts the record files that a simulated archive has completed and renamed to their final names.
         ArchiveFilesSealed = "archive_files_sealed",
-        /// It counts the files that a simulated archive has deleted, except those that `corrupt` had damaged.
+        /// It counts the files that a simulated archive has deleted, except those that the action `corrupt` had
+        /// damaged.
         ArchiveFilesDeleted = "archive_files_deleted",
         /// It counts the copies that a simulated archive has kept of damaged files.
         ArchiveDamagedCopies = "archive_damaged_copies",

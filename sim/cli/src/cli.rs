@@ -45,7 +45,7 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run scenarios with many seeds.
+    /// Run each selected scenario with a range of seeds, and report the runs that fail.
     ///
     /// Example: zipnet-sim run --builtin --seeds 5
     ///
@@ -53,7 +53,7 @@ enum Command {
     /// control (disks, clocks, other builds, Byzantine nodes) is skipped and listed as "not controlled". A scenario that
     /// depends on it, or on something that cannot be observed from outside, is inconclusive.
     Run(RunFlags),
-    /// Plot how message delivery depends on load, in the slot layout and the coded layout.
+    /// Simulate the slot and coded layouts at several loads, and plot the share of messages that land.
     ///
     /// Simulates 240-byte messages at each load, with all properties checked. Load is the payload offered in a round, in percent
     /// of the 16 KiB vector. Each point is also measured with churn: on average every 1,000 seconds, each client crashes for 5 to
@@ -66,16 +66,14 @@ enum Command {
     /// Writes DIR/scenarios/restart-a-server.toml and DIR/.github/workflows/zipnet-scenarios.yml. If either exists, nothing is
     /// written.
     Init(init::Flags),
-    /// Rerun a scenario many times, each with a power failure at one point where a node syncs its disk.
+    /// Rerun one seed of a scenario many times, each time cutting one node's power at one of its disk syncs.
     ///
     /// This covers servers, aggregators, archives and resuming readers. Each point is tested in three runs: unsynced
     /// data is lost, torn and reordered, or kept.
     ///
     /// Example: zipnet-sim crash --builtin add-server --wall-budget 10m
     Crash(crash::Flags),
-    /// Replay a run up to each of a scenario's rare events, and try many random continuations.
-    ///
-    /// The rare events are its `sometimes` expectations.
+    /// Find a run that reaches each `sometimes` event of a scenario, and try many random continuations from there.
     ///
     /// Example: zipnet-sim branch --builtin soak --branches 100
     Branch(branch::Flags),
@@ -91,11 +89,11 @@ enum Command {
     ///
     /// For example, compare one seed before and after a change to the code. The exit codes are those of replay.
     Diff(trace::DiffFlags),
-    /// Reduce a failing run to a minimal scenario.
+    /// Reduce a failing run, and write the smallest scenario found that still fails in the same way.
     ///
     /// Takes a trace, or a scenario with --seed.
     Shrink(shrink::Flags),
-    /// Find the event that made a failure inevitable.
+    /// Shrink a failing run, and use reruns to estimate at which event, if any, its failure became inevitable.
     ///
     /// Repeats the run many times, identical up to some point and with new random choices after it, and looks for the point
     /// from which the failure always returns. Takes a trace, or a scenario with --seed.
@@ -104,7 +102,7 @@ enum Command {
     ///
     /// Step through events, search, jump to causes, and see messages in flight and the state of nodes.
     Explore(explore::Flags),
-    /// Find the traces that contain an event, and group those runs by how they failed.
+    /// List traces, or with --event only those with a matching event, and group the failed ones by how they failed.
     ///
     /// Example: zipnet-sim query out/traces --event round-abandoned
     Query(query::Flags),
@@ -112,7 +110,7 @@ enum Command {
     ///
     /// Example: zipnet-sim export run.trace --to perfetto --out run.pftrace
     Export(export::Flags),
-    /// Combine the results of a run that was split with --shard into one verdict.
+    /// Combine the JSON results of a sweep that was split with `run --shard` into one verdict.
     ///
     /// Takes the output of `run --shard I/N --format json` for each shard.
     ///
@@ -120,11 +118,11 @@ enum Command {
     Merge(merge::Flags),
     /// Check scenario files for mistakes without running them.
     Check(SelectFlags),
-    /// List scenarios and their titles.
+    /// List the scenarios that you select by path or with --builtin, with their titles.
     List(SelectFlags),
     /// Print the JSON Schema of the scenario format.
     Schema,
-    /// Check that a stopped server's Raft log yields the same records as a reader received.
+    /// Recompute records from a stopped server's Raft log, and compare them with saved JSON output of `zipnet tail`.
     ///
     /// The log is replayed through the protocol core. The server must not be running; its state folder is only read. The
     /// records are JSON lines, as `zipnet tail --format json` prints them.

@@ -26,8 +26,8 @@ mod pcs;
 pub(super) fn command() -> Command {
     Command::new("fetch")
         .about(
-            "Download collateral from Intel's service (PCS) or a cache of it (PCCS), verify it, and replace \
-             the local files atomically",
+            "Download collateral from Intel's service (PCS) or a cache of it (PCCS), verify it, and write each \
+             file atomically, unless the download is older than what the file holds",
         )
         .after_help(
             "A file is replaced only by valid collateral that is not older. Otherwise it is kept, and the exit \

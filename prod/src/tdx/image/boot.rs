@@ -33,7 +33,7 @@ const POWER_OFF_WITHIN: Duration = Duration::from_secs(20);
 pub(super) fn command() -> Command {
     let long = |name, value, help| file_argument(name, value, help).long(name);
     Command::new("boot")
-        .about("Boot an image in QEMU, and exit with its node's exit code")
+        .about("Run an image in QEMU until its node exits, and pass on the node's exit code if the guest reports one")
         .after_help("The first SIGTERM or SIGINT stops the node gracefully. The second cuts the power.")
         .arg(file_argument("image", "FOLDER", "Output folder of `image build`").required(true))
         .arg(

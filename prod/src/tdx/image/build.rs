@@ -39,7 +39,9 @@ Options of the recipe:
 
 pub(super) fn command() -> Command {
     Command::new("build")
-        .about("Build and measure an image; run this in a source checkout")
+        .about(
+            "Build a server or client image and compute its MR_TD; run this at the root of a source checkout",
+        )
         .arg(Arg::new("role").value_name("ROLE").value_parser(["server", "client"]).required(true))
         .arg(file_argument("image", "FOLDER", "Output folder").required(true))
         .arg(

@@ -15,8 +15,8 @@ use crate::terminal;
 pub(super) fn command() -> Command {
     Command::new("check")
         .about(
-            "Check that the release key signed a manifest, and that it admits a release at a given \
-             time",
+            "Check that a manifest is signed by the given release key, and admits at least one image now or \
+             at a given time",
         )
         .arg(manifest_argument())
         .arg(key_argument().required(true))

@@ -12,7 +12,7 @@ use crate::{flags, terminal};
 
 pub(super) fn command() -> Command {
     Command::new("show")
-        .about("Show what a manifest admits at a given time, without requiring a particular signer")
+        .about("Show what a manifest admits now or at a given time, and which key, if any, has signed it")
         .arg(manifest_argument())
         .arg(at_argument())
         .arg(flags::format_argument())

@@ -12,7 +12,8 @@ use crate::tool::node::{self, order};
 
 pub(crate) fn command() -> Command {
     with_node(Command::new("approve").about(
-        "Approve a replacement aggregator on this server; it takes over once a majority of servers approve",
+        "Make this server, until it stops, approve a replacement aggregator, which takes over once a \
+         majority of the voters have approved it",
     ))
     .arg(Arg::new("aggregator").required(true).value_name("PEER").help("Full peer id of the aggregator"))
 }

@@ -25,7 +25,10 @@ const WITHIN: Duration = Duration::from_secs(120);
 
 pub(crate) fn command() -> Command {
     let command = Command::new("publish")
-        .about("Publish a message through a running client, and print whether it was broadcast")
+        .about(
+            "Publish a message through a running client, then wait for its outcome and print it: landed, \
+             collided, dropped or unknown",
+        )
         .after_help(
             "Keep the client running at all times: the participants of a round are public, so a client \
              that joins for one message is identified as its author.\n\nExit codes: 0 every message \

@@ -30,7 +30,8 @@ struct Listed {
 
 pub(crate) fn command() -> Command {
     with_format(Command::new("refuse").about(
-        "Make this server exclude a client from rounds, withdraw such a refusal, or list refused clients",
+        "Make this server exclude a client from rounds, withdraw such a refusal, or list this server's \
+         refusals",
     ))
     .arg(
         Arg::new("client")

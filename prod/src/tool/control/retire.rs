@@ -16,8 +16,8 @@ use crate::{flags, terminal};
 
 pub(crate) fn command() -> Command {
     with_node(Command::new("retire").about(
-        "Announce that this server leaves permanently, without stopping it, or with --dead that \
-         another server is permanently down",
+        "Announce that this server leaves the committee permanently, but keep it running; with --dead, \
+         instead report that another server is permanently down",
     ))
     .arg(peer_argument("With --dead: peer id or id prefix of the dead server"))
     .arg(

@@ -19,16 +19,20 @@ use crate::error::{CliError, Context as _, bail};
 use crate::flags;
 
 pub(super) fn command() -> Command {
-    subcommand("add", "Add a server, client, standby aggregator, relay or archive to deployment.toml")
-        .arg(kind_argument(&["server", "client", "standby", "relay", "archive"]))
-        .arg(address_argument("Its UDP address as HOST:PORT, or an archive's URL. A client has none"))
-        .arg(key_flag())
-        .arg(request_flag().num_args(1..).action(ArgAction::Append).conflicts_with("id"))
-        .arg(
-            flags::option("id", "PEER")
-                .value_parser(|text: &str| parse_peer(text.trim()).ok_or("expected 64 hexadecimal digits"))
-                .help("Only list the node with this peer id, whose folder and secret are elsewhere"),
-        )
+    subcommand(
+        "add",
+        "Add a server, client, standby aggregator, relay or archive to deployment.toml, update the nodes' \
+         files, and print the remaining steps",
+    )
+    .arg(kind_argument(&["server", "client", "standby", "relay", "archive"]))
+    .arg(address_argument("Its UDP address as HOST:PORT, or an archive's URL. A client has none"))
+    .arg(key_flag())
+    .arg(request_flag().num_args(1..).action(ArgAction::Append).conflicts_with("id"))
+    .arg(
+        flags::option("id", "PEER")
+            .value_parser(|text: &str| parse_peer(text.trim()).ok_or("expected 64 hexadecimal digits"))
+            .help("Only list the node with this peer id, whose folder and secret are elsewhere"),
+    )
 }
 
 pub(super) fn kind_argument(kinds: &'static [&'static str]) -> Arg {

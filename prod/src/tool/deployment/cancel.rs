@@ -16,7 +16,8 @@ use crate::flags;
 use crate::tool::descriptor;
 
 pub(super) fn command() -> Command {
-    subcommand("cancel", "Take back an operator's unpublished changes to its list of servers")
+    subcommand("cancel", "Take back an operator's unpublished changes to its list of servers, by signing a \
+         newer statement with its key")
         .after_help("A signature cannot be withdrawn, so this signs a newer statement that names the published servers.")
         .arg(key_flag())
         .arg(flags::switch("edits").conflicts_with("key").help(

@@ -15,7 +15,8 @@ use crate::terminal;
 pub(super) fn command() -> Command {
     subcommand(
         "check",
-        "Show where the nodes' files differ from deployment.toml, and which steps remain; changes nothing",
+        "Show where the nodes' files differ from deployment.toml, and which steps remain; writes only to \
+         complete or undo an interrupted change",
     )
     .after_help(
         "Run it as root to include the nodes that are installed on this machine.\n\n\

@@ -15,7 +15,7 @@ use crate::error::{CliError, Context as _, bail};
 use crate::tool::secret::fresh_secret;
 
 pub(super) fn command() -> Command {
-    subcommand("create", "Write the deployment.toml of a new instance from the files that deployment request made")
+    subcommand("create", "Write the deployment.toml of a new instance from the public files of zipnet deployment request")
         .after_help("Run it in the folder of one server's request. That server gets a new committee secret, and starts the log.")
         .arg(
             Arg::new("request")

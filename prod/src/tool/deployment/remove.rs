@@ -10,7 +10,8 @@ use super::{node_argument, subcommand};
 use crate::error::{CliError, bail};
 
 pub(super) fn command() -> Command {
-    subcommand("remove", "Remove a server, client, aggregator, relay or archive from deployment.toml")
+    subcommand("remove", "Remove a server, client, aggregator, relay or archive from deployment.toml, update the nodes' \
+         files, and print the remaining steps; stops no node")
         .after_help("An archive can also be named by its URL. The node's folder is marked as removed, and is not deleted.")
         .arg(node_argument())
         .arg(key_flag())

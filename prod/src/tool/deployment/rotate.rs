@@ -11,13 +11,17 @@ use super::{node_argument, select, subcommand};
 use crate::error::CliError;
 
 pub(super) fn command() -> Command {
-    subcommand("rotate", "Start replacing a node's key: add a successor with a new key and the same settings")
-        .arg(node_argument())
-        .arg(address_argument(
-            "The successor's UDP address as HOST:PORT. Both run for a while, so it must be a new one",
-        ))
-        .arg(key_flag())
-        .arg(request_flag())
+    subcommand(
+        "rotate",
+        "Start replacing a node's key: add a successor with a new key, and leave the old node for you \
+         to remove later",
+    )
+    .arg(node_argument())
+    .arg(address_argument(
+        "The successor's UDP address as HOST:PORT. Both run for a while, so it must be a new one",
+    ))
+    .arg(key_flag())
+    .arg(request_flag())
 }
 
 /// Returns a client's last step. The planner cannot know it, because the description does not link a member's keys.

@@ -13,7 +13,8 @@ use crate::tool::descriptor::create::{floor_arguments, set_floors};
 use crate::tool::parameters;
 
 pub(super) fn command() -> Command {
-    subcommand("set", "Change the shared round parameters, round period, floors, send delay or key lifetime")
+    subcommand("set", "Change the round parameters, round period, floors, send delay or key lifetime in \
+         deployment.toml, update the nodes' files, and print the remaining steps")
         .after_help(
             "What no flag names stays as it is. Without flags, this gives the nodes a descriptor.json that you have \
              edited with zipnet descriptor create --refresh.",

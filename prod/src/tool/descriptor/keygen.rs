@@ -13,7 +13,7 @@ use crate::{files, terminal};
 
 pub(super) fn command() -> Command {
     Command::new("keygen")
-        .about("Generate an operator's offline key, and print its public key")
+        .about("Generate an operator's offline key, write it to a new file, and print its public key")
         .arg(file_option("to").required(true).help("Key file to create; it must not exist"))
 }
 

@@ -16,7 +16,10 @@ use crate::{flags, terminal};
 
 pub(super) fn command() -> Command {
     Command::new("verify")
-        .about("Check that clients can use a descriptor and any statements given with it; works offline")
+        .about(
+            "Check that a descriptor and any statements given with it are valid, and that enough operators \
+             name servers; works offline",
+        )
         .after_help(
             "Exit codes: 0 clients can use the files, 1 they cannot, 2 invalid arguments, 78 invalid value.",
         )

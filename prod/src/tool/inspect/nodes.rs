@@ -11,10 +11,10 @@ use crate::tool::node::Target;
 use crate::tool::node::arguments::with_watch;
 
 pub(crate) fn command() -> Command {
-    with_watch(
-        Command::new("nodes")
-            .about("List the servers and the aggregator with address, build, log index, lag and uptime"),
-    )
+    with_watch(Command::new("nodes").about(
+        "List the servers and the aggregator with address, build, log index, lag and uptime; run this on a \
+         server or an aggregator",
+    ))
 }
 
 pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {

@@ -14,10 +14,10 @@ use crate::tool::node::status::{members_of, server};
 use crate::{flags, terminal};
 
 pub(crate) fn command() -> Command {
-    with_endpoint(
-        Command::new("plan")
-            .about("Predict the effect of stopping, removing or adding a server, or of replacing its disk"),
-    )
+    with_endpoint(Command::new("plan").about(
+        "Predict how stopping, removing or adding a server, or replacing its disk, would affect rounds and \
+         the committee's majority; run this on a server",
+    ))
     .arg(
         Arg::new("step")
             .required(true)

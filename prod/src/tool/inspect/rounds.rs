@@ -16,7 +16,7 @@ use crate::tool::node::{self, Target};
 mod legacy;
 
 pub(crate) fn command() -> Command {
-    with_watch(Command::new("rounds").about("List the most recent rounds that this node holds")).arg(
+    with_watch(Command::new("rounds").about("List this node's newest records, without their messages")).arg(
         flags::switch("legacy").conflicts_with_all(["endpoint", "watch"]).help(
             "Print the rounds and messages stored by release d345382, unverified; works while the \
              server is stopped",

@@ -15,8 +15,8 @@ use crate::tool::node::{self, NotFound};
 
 pub(crate) fn command() -> Command {
     with_endpoint(Command::new("wait").about(
-        "Wait for the condition that you name: a node is ready, knows a leader, has a vote, or has \
-         finalized more rounds",
+        "Wait, by default for up to 60 s, for the condition that you name: this node is ready, knows a \
+         leader, has a vote, or has seen more rounds finalized",
     ))
     .arg(
         Arg::new("for")

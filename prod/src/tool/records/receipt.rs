@@ -22,7 +22,7 @@ pub(crate) fn command() -> Command {
         .subcommand_required(true)
         .subcommand(
             Command::new("verify")
-                .about("Check whether a file proves that a message was broadcast, and print the message; works offline")
+                .about("Check that all servers that you name have signed each receipt, and if so print its message; works offline")
                 .after_help("Exit codes: 0 the receipts are valid, 1 a receipt is not, 2 invalid arguments, \
                      78 invalid value.")
                 .arg(Arg::new("file").required(true).action(ArgAction::Append).value_name("FILE").help("Files written by zipnet tail --receipts"))
@@ -31,7 +31,7 @@ pub(crate) fn command() -> Command {
         )
         .subcommand(
             Command::new("keys")
-                .about("Print the servers' public keys in the format that other signed-note verifiers accept")
+                .about("Print the public keys of the servers that you name in the signed-note format, for other tools that verify receipts")
                 .arg(servers.help("Peer ids of the servers, separated by commas"))
                 .arg(descriptor),
         )

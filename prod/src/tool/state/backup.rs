@@ -17,7 +17,7 @@ use crate::{files, flags, terminal};
 pub(crate) fn command() -> Command {
     with_node(
         Command::new("backup")
-            .about("Back up the state that is safe to restore: a node's port and its peers' addresses"),
+            .about("Back up a node's own address and those of its peers, but not its secrets, log or vote"),
     )
     .arg(flags::option("to", "FILE").help("Output file [default: standard output]"))
 }

@@ -37,7 +37,10 @@ const SYNTHETIC_MAX: i64 = 250_000;
 
 pub(super) fn command() -> Command {
     Command::new("load")
-        .about("Measure CPU time and memory per client on loopback, and compare them with QUIC alone")
+        .about(
+            "Run an instance on loopback, and measure the CPU time and memory that each client costs it, \
+             compared with QUIC alone",
+        )
         .args(arguments())
         .arg(
             flags::option("synthetic-clients", "N")

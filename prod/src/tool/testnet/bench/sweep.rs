@@ -24,7 +24,10 @@ pub(super) fn command() -> Command {
         count_option(name, least, default, help).value_name("N,...").value_delimiter(',')
     };
     Command::new("sweep")
-        .about("Repeat bench load, varying clients, servers and vector size one at a time, and plot the cost")
+        .about(
+            "Repeat zipnet bench load, varying the numbers of clients, servers and slots one at a time, and \
+             plot the CPU time per client and round",
+        )
         .arg(
             flags::option("out", "FILE")
                 .required(true)
