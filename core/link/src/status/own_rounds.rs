@@ -24,8 +24,12 @@ const _: () = assert!(KEPT >= RECORDS_KEPT, "a record that servers still show is
 /// How many rounds a record may lag behind what the aggregator or a client has done since.
 const KEPT: usize = 16;
 
-/// How many records a client remembers. An outcome comes at the end of a series, and may name its first round.
-const REMEMBERED: usize = RECORDS_KEPT + REPEATS_MAX as usize;
+/// For how many of its own rounds a client remembers the number of participants. An outcome comes at the end of a series,
+/// and may name its first round. The series' last record may itself be many rounds late.
+const SIZES_KEPT: usize = 64;
+
+const _: () =
+    assert!(SIZES_KEPT > KEPT + REPEATS_MAX as usize, "a series' first round is forgotten too soon");
 
 /// The most recent rounds of this process.
 #[derive(Clone, Debug, Default)]
@@ -44,6 +48,8 @@ pub struct OwnRounds {
     gaps: [Duration; 2],
     /// The newest records that a client has seen, oldest first.
     records: VecDeque<RecordView>,
+    /// The newest rounds that it contributed to, each with its number of participants once its record has arrived.
+    sizes: VecDeque<(Round, Option<u32>)>,
     /// The number of records counted.
     pub(crate) finalized: u64,
 }
@@ -55,12 +61,13 @@ impl OwnRounds {
 
     /// Notes that the process contributed to a round.
     pub(crate) fn takes_part(&mut self, round: Round) {
-        remember(&mut self.taken, round);
+        remember(&mut self.taken, round, KEPT);
+        remember(&mut self.sizes, (round, None), SIZES_KEPT);
     }
 
     /// Notes that the process declined a round's header.
     pub(crate) fn declines(&mut self, round: Round) {
-        remember(&mut self.declined, round);
+        remember(&mut self.declined, round, KEPT);
     }
 
     /// Counts a record as progress if this process contributed to its round or declined it.
@@ -108,20 +115,20 @@ impl OwnRounds {
     /// Lists a record that a client has seen, or updates its signatures.
     pub(crate) fn list(&mut self, record: RecordView) {
         self.records.retain(|listed| listed.digest != record.digest);
-        self.records.push_back(record);
-        if self.records.len() > REMEMBERED {
-            self.records.pop_front();
+        if let Some((_, size)) = self.sizes.iter_mut().rfind(|(round, _)| *round == record.round) {
+            *size = Some(record.participants);
         }
+        remember(&mut self.records, record, RECORDS_KEPT);
     }
 
     /// As many of the newest records as a server shows.
     pub(crate) fn records(&self) -> impl Iterator<Item = &RecordView> {
-        self.records.iter().skip(self.records.len().saturating_sub(RECORDS_KEPT))
+        self.records.iter()
     }
 
-    /// The number of participants in a recent record.
+    /// The number of participants in a round that the process contributed to.
     pub(crate) fn participants(&self, round: Round) -> Option<u32> {
-        self.records.iter().rfind(|record| record.round == round).map(|record| record.participants)
+        self.sizes.iter().rev().find_map(|(own, size)| size.filter(|_| *own == round))
     }
 
     /// The round of the last record counted.
@@ -164,11 +171,11 @@ impl OwnRounds {
     }
 }
 
-/// Appends a round, dropping the oldest beyond [`KEPT`].
-fn remember(rounds: &mut VecDeque<Round>, round: Round) {
-    rounds.push_back(round);
-    if rounds.len() > KEPT {
-        rounds.pop_front();
+/// Appends an item, dropping the oldest beyond the limit.
+fn remember<T>(items: &mut VecDeque<T>, item: T, limit: usize) {
+    items.push_back(item);
+    if items.len() > limit {
+        items.pop_front();
     }
 }
 
@@ -229,11 +236,22 @@ mod tests {
     fn the_first_record_of_the_longest_series_is_remembered() {
         let mut rounds = OwnRounds::default();
         for round in 1..=REPEATS_MAX + 1 {
+            rounds.takes_part(Round(round.into()));
             rounds.list(RecordView::of(&record(round.into(), round > 1), Digest([round; 32]), true));
         }
         assert_eq!(rounds.participants(Round(1)), Some(3));
         assert_eq!(rounds.records().count(), RECORDS_KEPT);
         assert_eq!(rounds.records().last().map(|record| record.round), Some(Round(17)));
+    }
+
+    #[test]
+    fn rounds_that_a_client_is_left_out_of_do_not_displace_the_size_of_its_own() {
+        let mut rounds = OwnRounds::default();
+        rounds.takes_part(Round(1));
+        for round in 1..=200 {
+            rounds.list(RecordView::of(&record(round.into(), false), Digest([round; 32]), true));
+        }
+        assert_eq!(rounds.participants(Round(1)), Some(3));
     }
 
     #[test]
