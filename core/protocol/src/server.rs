@@ -680,8 +680,8 @@ impl<C: Checks> Server<C> {
         let open = self.committee.open().map(|open| &open.clients);
         let clients = open.unwrap_or_else(|| self.committee.clients());
         let count = u32::try_from(count(clients)).unwrap_or(u32::MAX);
-        let floor = self.committee.participant_floor(self.committee.servers().keys());
-        let goes_on = |left_out: Bitmap| clients.len().saturating_sub(left_out.count_ones()) >= floor;
+        let goes_on =
+            |left_out: Bitmap| clients.len().saturating_sub(left_out.count_ones()) >= self.round_floor();
         (count > 0 && !self.leaves_out(clients).is_some_and(goes_on)).then_some(count)
     }
 

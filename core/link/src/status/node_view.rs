@@ -85,6 +85,7 @@ impl From<NodeView> for View {
                     servers: server.servers,
                     roster_floor: server.roster_floor,
                     min_servers: server.min_servers,
+                    server_floors: server.server_floors,
                     configured: aggregators.configured,
                     listed: aggregators.listed,
                     standbys: aggregators.standbys,
@@ -294,6 +295,7 @@ fn server_of(view: &View, common: CommonView) -> ServerView {
         servers: view.servers.clone(),
         roster_floor: view.roster_floor,
         min_servers: view.min_servers,
+        server_floors: view.server_floors.clone(),
         aggregators: AggregatorChoice {
             configured: view.configured,
             listed: view.listed.clone(),

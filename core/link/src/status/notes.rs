@@ -288,7 +288,7 @@ pub(crate) fn no_participant_floor(floors: Option<Floors>) -> Option<Diagnostic>
     is_unsafe.then(|| Diagnostic::new("no-participant-floor", &[], text))
 }
 
-/// The note for a reader whose first round is far ahead of the log. The reader also logs it.
+/// The note for a reader whose first round is two or more rounds ahead of the log. The reader also logs it.
 pub(crate) fn start_ahead_of_log(behind_start: Option<(Round, LogId, Round)>) -> Option<Diagnostic> {
     let (from, log, newest) = behind_start?;
     let text = format!(

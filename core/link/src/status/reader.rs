@@ -20,6 +20,6 @@ pub struct ReaderView {
     pub disconnected_for: Duration,
     /// The log that the reader follows.
     pub log: Option<LogId>,
-    /// The reader's first round, then the log and its newest round, if that log is far from reaching the first round.
+    /// The reader's first round, then the log and its newest round, if that is two or more rounds before the first.
     pub behind_start: Option<(Round, LogId, Round)>,
 }

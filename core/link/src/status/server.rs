@@ -36,6 +36,8 @@ pub struct ServerView {
     pub roster_floor: usize,
     /// The same floor, if a registered server sets `ZIPNET_MIN_SERVERS`.
     pub min_servers: Option<u32>,
+    /// The `ZIPNET_MIN_SERVERS` of each active server that sets it.
+    pub server_floors: BTreeMap<PeerId, u32>,
     /// The aggregators that the operator has chosen.
     pub aggregators: AggregatorChoice,
     /// The participant floor that this server enforces, whatever the others do.

@@ -697,6 +697,7 @@ fn the_flat_and_the_typed_form_agree_for_each_role() {
         servers: healthy().servers,
         roster_floor: 6,
         min_servers: Some(7),
+        server_floors: [(peer(61), 7)].into(),
         configured: Some(peer(35)),
         listed: vec![peer(36)],
         standbys: vec![peer(37)],

@@ -108,7 +108,7 @@ pub struct View {
     pub max_absent: Option<u32>,
     /// The round that a client is skipping for lack of countersignatures, and the servers that lack one.
     pub uncountersigned: Option<(Round, Vec<PeerId>)>,
-    /// A reader's first round, and the log with its newest round if that is far from reaching it.
+    /// A reader's first round, and the log with its newest round if that is two or more rounds before it.
     pub behind_start: Option<(Round, LogId, Round)>,
     /// What the current round waits for, if one is open.
     pub open: Option<OpenRound>,
@@ -132,10 +132,13 @@ pub struct View {
     pub diverged_at: Option<Round>,
     /// How many clients one server may exclude.
     pub refused_max: usize,
-    /// The participant floor: a server takes the largest among the servers, other roles that of a header.
+    /// The participant floor: for a server that of the open or next round, but at least its own; for other roles that of a
+    /// header.
     pub min_participants: u32,
     /// The roster floor, if a registered server sets `ZIPNET_MIN_SERVERS`.
     pub min_servers: Option<u32>,
+    /// The `ZIPNET_MIN_SERVERS` of each active server that sets it.
+    pub server_floors: BTreeMap<PeerId, u32>,
     /// The fewest servers that a roster may have.
     pub roster_floor: usize,
     /// The voters whose latency to this server is too high for either of the two to lead.
@@ -263,6 +266,7 @@ impl View {
             refused_max: 0,
             min_participants: 1,
             min_servers: None,
+            server_floors: BTreeMap::new(),
             roster_floor: 0,
             far: BTreeSet::new(),
             new_voters: BTreeSet::new(),

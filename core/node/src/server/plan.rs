@@ -117,9 +117,11 @@ const fn spare(alive: usize, voters: usize) -> usize {
     alive.saturating_sub(majority(voters))
 }
 
-/// The effect on rounds when `remaining` servers are left in the roster.
-fn rounds(view: &View, remaining: usize, going: Going, consequences: &mut Vec<String>) -> Rounds {
-    if let Some(floor) = view.min_servers.and_then(|floor| usize::try_from(floor).ok())
+/// The effect on rounds when `server` has gone. Its own floor goes with it.
+fn rounds(view: &View, server: PeerId, going: Going, consequences: &mut Vec<String>) -> Rounds {
+    let remaining = view.roster.iter().filter(|listed| **listed != server).count();
+    let floors = view.server_floors.iter().filter(|(other, _)| **other != server);
+    if let Some(floor) = floors.filter_map(|(_, floor)| usize::try_from(*floor).ok()).max()
         && remaining < floor
     {
         consequences.push(format!("rounds pause: {remaining} servers remain and {floor} are required"));
@@ -150,7 +152,7 @@ fn rounds(view: &View, remaining: usize, going: Going, consequences: &mut Vec<St
 /// The effect on rounds until a server is back.
 fn without(view: &View, server: PeerId, consequences: &mut Vec<String>) -> Rounds {
     if view.roster.contains(&server) {
-        rounds(view, view.roster.len().saturating_sub(1), Going::Departs, consequences)
+        rounds(view, server, Going::Departs, consequences)
     } else {
         Rounds::GoOn
     }
@@ -272,9 +274,8 @@ fn remove(view: &View, server: PeerId) -> Plan {
                     server.short()
                 ));
             }
-            let staying = view.roster.iter().filter(|listed| **listed != server).count();
             let going = if dead { Going::Dead } else { Going::Leaves };
-            let rounds = rounds(view, staying, going, &mut consequences);
+            let rounds = rounds(view, server, going, &mut consequences);
             consequences.push(
                 "its identity is barred permanently; after a removal for cause, rotate the committee secret"
                     .to_owned(),
@@ -410,9 +411,9 @@ mod tests {
     #[test]
     fn floors_decide_whether_rounds_go_on() {
         let mut view = committee(4);
-        view.min_servers = Some(3);
+        view.server_floors = [(peer(1), 3), (peer(2), 4)].into();
         assert_eq!(Plan::of(&view, Step::Stop(peer(2))).rounds, Rounds::ClientsDecide);
-        view.min_servers = Some(4);
+        view.server_floors.insert(peer(3), 4);
         let plan = Plan::of(&view, Step::Stop(peer(2)));
         assert_eq!(plan.rounds, Rounds::Pause);
         assert!(plan.to_string().contains("rounds pause"), "{plan}");

@@ -69,6 +69,7 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for ServerDriver<W, C> {
             servers,
             roster_floor: committee.roster_floor_without(predecessor),
             min_servers: u32::try_from(committee.roster_floor()).ok().filter(|_| is_floor_set),
+            server_floors: server_floors(committee),
             aggregators: AggregatorChoice {
                 configured: self.part.aggregator,
                 listed: self.part.aggregators().filter(|_| !self.part.standbys.is_empty()).collect(),
@@ -183,13 +184,16 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
                 (None, None) => Vec::new(),
             },
             clients: committee.clients().len(),
-            min_participants: committee
-                .participant_floor(committee.servers().keys())
-                .max(server.participant_floor()),
+            min_participants: server.round_floor().max(server.participant_floor()),
             turnout: server.turnout().filter(is_shown).cloned(),
             repeat: newest.and_then(|kept| announced_repeat(&node.own.params, &kept.record)),
         }
     }
+}
+
+fn server_floors<C: Checks>(committee: &committee::Committee<C>) -> BTreeMap<PeerId, u32> {
+    let active = committee.servers().iter().filter(|(_, entry)| entry.takes_part());
+    active.filter_map(|(peer, entry)| Some((*peer, entry.bundle.floors?.servers?))).collect()
 }
 
 fn exclusions<C: Checks>(server: &Server<C>) -> Exclusions {

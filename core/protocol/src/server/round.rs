@@ -330,6 +330,15 @@ impl<C: Checks> Server<C> {
         (left < floor && self.checks.enforce(Check::ParticipantFloor)).then_some("clients")
     }
 
+    /// The participant floor of the open round, or else that of the next roster. A server outside it does not count.
+    #[must_use]
+    pub fn round_floor(&self) -> u32 {
+        match self.committee.open() {
+            Some(open) => open.header.min_participants,
+            None => self.committee.participant_floor(self.next_roster().iter().map(|server| &server.peer)),
+        }
+    }
+
     /// The next roster: all active servers except the unlinked and the late ones, as far as the roster floor allows.
     pub(super) fn next_roster(&self) -> Vec<RosterServer> {
         let all = self.committee.roster();

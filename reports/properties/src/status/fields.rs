@@ -136,6 +136,9 @@ fn check_log(Reading { view, status, own, all, .. }: &Reading<'_>, part: &Server
         same("the number of clients", &status.clients, &clients)?;
     }
     let is_registered = view.servers.get(&own.peer) == Some(&ServerState::Registered);
+    if is_registered {
+        same("its own roster floor", &view.server_floors.get(&own.peer).copied(), &part.floors.servers)?;
+    }
     match part.floors.servers.filter(|_| is_registered) {
         Some(floor) => same("the roster floor", &status.min_servers, &status.min_servers.max(Some(floor)))?,
         None if !all.has_roster_floor && !all.faults.byzantine => {
@@ -153,6 +156,7 @@ fn check_log(Reading { view, status, own, all, .. }: &Reading<'_>, part: &Server
     same("the open round and what it waits for", &shown, &truth)?;
     let Some(open) = &view.open else { return Ok(()) };
     same("the roster", &view.roster, &opening.roster)?;
+    same("the participant floor", &view.min_participants, &opening.floor.max(view.own_floor))?;
     match &open.awaits {
         Awaits::Partials(missing) => {
             same("the missing partials", &missing.iter().copied().collect(), &opening.lacking())

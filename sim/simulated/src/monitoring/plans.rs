@@ -71,7 +71,8 @@ fn promise(view: &View, servers: &[ServerStatus], step: Step) -> Promise {
     let without = Votes { all, able: others().filter(|row| row.vote == "voter" && row.linked).count() };
     let (is_voter, has_majority) = (row.is_some_and(has_vote), without.spare().is_some());
     let staying = others().filter(|row| row.in_roster).count();
-    let pauses = view.min_servers.is_some_and(|floor| staying < floor as usize);
+    let pauses =
+        view.server_floors.iter().any(|(peer, floor)| Some(*peer) != target && staying < *floor as usize);
     let while_away = match row {
         Some(row) if row.in_roster && pauses => Rounds::Pause,
         Some(row) if row.in_roster => Rounds::ClientsDecide,
