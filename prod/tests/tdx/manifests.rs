@@ -147,6 +147,15 @@ fn predicted_registers_are_pinned_only_on_request() {
 }
 
 #[test]
+fn a_pinned_image_keeps_its_pins_when_it_gets_a_new_date() {
+    let images = Images::new(["a", "b"]);
+    images.keep(&images.next(&["--releases", &images.file("new"), "--pin-registers"]));
+    let draft = images.next(&["--releases", &images.file("new"), "--not-after", "2026-03-01"]);
+    assert_eq!(column(&draft, "rtmr1"), json!([null, null, digits(5), digits(5)]));
+    assert_eq!(column(&draft, "not_after")[3], "2026-03-01T00:00:00Z");
+}
+
+#[test]
 fn a_grace_period_gets_an_end_date() {
     let draft = tool(&["manifest", "new", "--grace-until", "2026-06-01"]).json();
     assert_eq!(draft["grace_until"], "2026-06-01T00:00:00Z");

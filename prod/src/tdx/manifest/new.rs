@@ -144,10 +144,16 @@ fn added(matches: &ArgMatches) -> Result<Vec<Release>, CliError> {
     Ok(added)
 }
 
-/// Appends releases. One that is already listed gets the new label and dates, and keeps its RTMR0 values.
+/// Appends releases. One that is already listed gets the new label and dates, and keeps its pinned registers.
 fn add(releases: &mut Vec<Release>, mut added: Vec<Release>, pins_registers: bool) {
     for new in added.iter_mut().filter(|new| new.rtmr0.is_none()) {
         new.rtmr0 = releases.iter().filter(|old| old.mr_td == new.mr_td).find_map(|old| old.rtmr0.clone());
+    }
+    for new in added.iter_mut().filter(|new| (new.rtmr1, new.rtmr2) == (None, None)) {
+        let listed = releases.iter().filter(|old| old.mr_td == new.mr_td);
+        // An entry without pins, if there is one, is the one that is replaced.
+        let least_pinned = listed.min_by_key(|old| (old.rtmr1.is_some(), old.rtmr2.is_some()));
+        (new.rtmr1, new.rtmr2) = least_pinned.map_or((None, None), |old| (old.rtmr1, old.rtmr2));
     }
     // An entry without pins would keep admitting what the new pins exclude.
     let replaces = |new: &Release, old: &Release| {
