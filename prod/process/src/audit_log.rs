@@ -56,7 +56,7 @@ struct Next {
 
 impl AuditLog {
     /// Starts a log in a folder, which is created if necessary. `node` has the log's checkpoints witnessed, and `warn`
-    /// is called when the disk fails.
+    /// is called when the disk fails or falls behind.
     pub(crate) fn start(
         folder: &Path,
         header: Header,
@@ -146,8 +146,10 @@ struct Open {
 impl Keeper {
     fn write(mut self, waiting: &Receiver<Entry>, warn: &dyn Fn(String)) {
         let mut failed: Option<Instant> = None;
+        let mut expected = 0;
         loop {
-            let entry = match waiting.recv_timeout(FLUSH_AFTER) {
+            let since_flush = self.open.as_ref().map_or(Duration::ZERO, |open| open.flushed.elapsed());
+            let entry = match waiting.recv_timeout(FLUSH_AFTER.saturating_sub(since_flush)) {
                 Ok(entry) => Some(entry),
                 Err(RecvTimeoutError::Timeout) => None,
                 Err(RecvTimeoutError::Disconnected) => {
@@ -155,6 +157,15 @@ impl Keeper {
                     return;
                 }
             };
+            if let Some(seq) = entry.as_ref().map(|entry| entry.account.seq) {
+                if seq > expected {
+                    let (folder, lost) = (self.folder.display(), seq - expected);
+                    warn(format!(
+                        "the disk is too slow for the audit log in {folder}, which lacks {lost} entries"
+                    ));
+                }
+                expected = seq.saturating_add(1);
+            }
             if failed.is_some_and(|at| at.elapsed() < RETRY_AFTER) {
                 continue;
             }
@@ -323,6 +334,20 @@ mod tests {
         let entries = read.entries().unwrap();
         assert_eq!((entries.len(), read.damage()), (100, None));
         assert!(entries.iter().zip(0..).all(|(entry, seq)| entry.account.seq == seq));
+    }
+
+    #[test]
+    fn entries_that_did_not_fit_in_the_queue_cause_a_warning() {
+        let folder = tempfile::tempdir().unwrap();
+        let (warnings, warned) = channel();
+        let warn = move |warning| warnings.send(warning).unwrap();
+        let log = AuditLog::start(folder.path(), header(), identity(), control().0, warn);
+        log.tell(&Fact::Departing);
+        log.next.lock().unwrap().seq += 3;
+        log.tell(&Fact::Departing);
+        close(&log);
+        let [warning] = &Vec::from_iter(warned.try_iter())[..] else { panic!("expected one warning") };
+        assert!(warning.ends_with("which lacks 3 entries"), "{warning}");
     }
 
     #[test]
