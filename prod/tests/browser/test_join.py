@@ -288,9 +288,27 @@ class Join(unittest.TestCase):
         self.publish(page, "hello from the page")
         expect(page.locator("#entries .text").first).to_have_text("hello from the page")
         local.printed("(hello from the page)")
+        self.check_repeat(page)
         page.get_by_role("button", name="Clear finished ones").click()
         expect(page.locator("#own-section")).to_be_hidden()
         self.assertEqual(local.stop(), 0)
+
+    def check_repeat(self, page):
+        """A collision cannot be arranged, so the page is told of one."""
+
+        def collide(route):
+            state = route.fetch().json()
+            route.fulfill(json=state | {"own": [it | {"outcome": "collided", "state": "Lost"} for it in state["own"]]})
+
+        text, box = "a soft\u00adhyphen", page.get_by_role("textbox", name="Write a message")
+        self.publish(page, text)
+        page.route("**/api/state/*", collide)
+        expect(page.locator("#own li").first).to_contain_text("Lost")
+        box.fill(text)
+        page.get_by_role("button", name="Send").click()
+        expect(page.locator("#refusal")).to_contain_text("You have sent this text before")
+        expect(box).to_have_value(text)
+        page.unroute_all(behavior="wait")
 
     def test_a_member_keeps_its_identity_and_refuses_another_descriptor(self):
         folder = OUT / "carol/.local/state/zipnet/readers.club/member"

@@ -68,12 +68,20 @@ function ask(method, path, body) {
   return fetch(`/api/${path}`, { method, body, headers, cache: "no-store", signal: AbortSignal.timeout(TIMEOUT_MS) });
 }
 
+/**
+ * A text without spaces and hidden characters. In the list of own messages, U+FFFD stands for the latter.
+ * @type {(text: string) => string}
+ */
+function visible(text) {
+  return text.replace(/[\p{C}\p{Z}\p{Default_Ignorable_Code_Point}\uFFFD]/gu, "");
+}
+
 /** @type {(event: Event) => Promise<void>} */
 async function send(event) {
   event.preventDefault();
   if (isSending) return;
   const revealed = own.filter(({ outcome }) => outcome === "collided" || outcome === "unknown");
-  const isRepeat = revealed.some(({ text }) => text.trim() === box.value.trim());
+  const isRepeat = revealed.some(({ text }) => visible(text) === visible(box.value));
   if (isRepeat && byId("refusal").textContent !== REPEATED) {
     setText(byId("refusal"), REPEATED);
     return;
