@@ -104,6 +104,8 @@ fn a_hostile_trace_is_only_ever_text() {
     let mut writer = Writer::new(File::create(folder().0.join("hostile")).unwrap(), &header).unwrap();
     write!(writer, "{0} {0} {evil} note kill #\n{events}0 0  {evil} #\n{0} 0 - fault cut #\n", u64::MAX)
         .unwrap();
+    writeln!(writer, "0 0 n0 effect {} #00", serde_json::json!({ "event": "warning", "text": evil }))
+        .unwrap();
     writer.finish(&result).unwrap();
     folder().exits("export hostile --to perfetto --out hostile.pftrace", 0);
     for arguments in [

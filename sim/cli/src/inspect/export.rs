@@ -143,8 +143,8 @@ fn places(flags: &Flags, events: &Events<'_>) -> Result<Range<usize>, String> {
 
 fn ndjson(events: &Events<'_>, places: Range<usize>, to: &mut impl Write) -> io::Result<()> {
     for place in places {
-        serde_json::to_writer(&mut *to, &Exported::of(events, place))?;
-        writeln!(to)?;
+        // JSON escapes only some control characters, and `fields` may hold any.
+        writeln!(to, "{}", printable(&serde_json::to_string(&Exported::of(events, place))?))?;
     }
     Ok(())
 }
