@@ -193,10 +193,7 @@ impl Liar {
     /// Switches to this deviation. `other` is the node whose round key it copies, if it copies one.
     pub fn deviate(&self, deviation: Deviation, other: Option<&Self>, random: &Random) {
         self.with(|shared| {
-            let ring = || {
-                self.ring.join(shared.secret);
-                self.ring.clone()
-            };
+            let ring = || self.ring.clone();
             let own = shared.identity.as_ref().map(Identity::peer).unwrap_or_default();
             let mutator = Mutator::new(shared.spares_broadcasts);
             shared.signed_mutator = (deviation == Deviation::SignAnything)
@@ -214,13 +211,8 @@ impl Liar {
             if shared.script.is_some() {
                 self.ring.begin_forgeries();
             }
-            if matches!(
-                deviation,
-                Deviation::LeakIdentityKey | Deviation::AlterRepeats | Deviation::ForgeBootSignature
-            ) {
-                self.ring.join(shared.secret);
-            }
             shared.deviation = deviation;
+            self.share_key(shared);
         });
         let left_out = match deviation {
             Deviation::SingleParticipant | Deviation::ForgeParticipants => {
@@ -291,7 +283,26 @@ impl Liar {
             shared.byzantine_leader = ByzantineLeader::default();
             shared.stranger.is_called(identity(), &secret);
             shared.replayer.is_called(&secret);
+            self.share_key(shared);
         });
+    }
+
+    /// Gives the node's identity key to the colluding nodes, if its deviation calls for that.
+    fn share_key(&self, shared: &mut Shared) {
+        let Some(own) = shared.identity.as_ref().map(Identity::peer) else { return };
+        if let Some(mutator) = &mut shared.signed_mutator {
+            mutator.own = own;
+        }
+        if matches!(
+            shared.deviation,
+            Deviation::SignAnything
+                | Deviation::StageRounds
+                | Deviation::LeakIdentityKey
+                | Deviation::AlterRepeats
+                | Deviation::ForgeBootSignature
+        ) {
+            self.ring.join(shared.secret);
+        }
     }
 
     /// Registers the start of a server of this committee.
@@ -498,7 +509,7 @@ impl Shared {
     /// Drops the envelopes of all clients but one.
     fn lets_in(&mut self, from: PeerId, message: &[u8]) -> bool {
         let Ok(Message::Envelope(envelope)) = wire::decode(message) else { return true };
-        while self.chosen.len() >= HEADERS_MAX {
+        if self.chosen.len() >= HEADERS_MAX && !self.chosen.contains_key(&envelope.header) {
             self.chosen.pop_first();
         }
         *self.chosen.entry(envelope.header).or_insert(from) == from

@@ -26,7 +26,7 @@ const INVENTED_PERMILLE: u32 = 400;
 
 pub(super) struct SignedMutator {
     random: Random,
-    own: PeerId,
+    pub(super) own: PeerId,
     ring: Ring,
     mutator: Mutator,
     /// From the log: the newest header, the newest bundle and counter of each peer, and the counter of the client registry.
