@@ -319,9 +319,11 @@ impl Play {
 
 /// The context around the first difference between two texts.
 fn difference<'a>(one: &'a str, other: &'a str) -> Option<(&'a str, &'a str)> {
-    let at = one.bytes().zip(other.bytes()).position(|(one, other)| one != other)?;
-    let around = at.saturating_sub(100)..at + 100;
-    Some((one.get(around.clone())?, other.get(around)?))
+    let at = one.bytes().zip(other.bytes()).take_while(|(one, other)| one == other).count();
+    let around = |text: &'a str| {
+        &text[text.floor_char_boundary(at.saturating_sub(100))..text.floor_char_boundary(at + 100)]
+    };
+    (one != other).then(|| (around(one), around(other)))
 }
 
 fn reconcile_live(live: &mut LiveHeader) {
