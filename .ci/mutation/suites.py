@@ -135,7 +135,7 @@ def recorded(build: Build, arguments: list[str], reuse: bool) -> Sweep:
     path = WORK / "records" / digest(build.layout, scenario_text(arguments), *arguments)
     if path.exists():
         saved = json.loads(path.read_text())
-        if saved["binary"] == build.binary and saved["passed"] or reuse:
+        if saved["passed"] and (saved["binary"] == build.binary or reuse):
             return Sweep(**saved | {"runs": [Run(**run | {"slots": int(run["slots"], 16)}) for run in saved["runs"]]})
     sweep = record(build, arguments)
     runs = [asdict(run) | {"slots": f"{run.slots:x}"} for run in sweep.runs]
