@@ -219,3 +219,22 @@ fn the_final_message_may_wait_behind_messages_that_all_collide() {
     let backlog = "{ publish = { node = 'client:all', payload = 'queued' } }, ".repeat(50);
     run("crowded", &format!("do = [{backlog}]\n[topology.params]\nnum_slots = 1\n"), &["--strict"]).exits(0);
 }
+
+#[test]
+fn a_check_without_nodes_is_about_those_of_its_step_and_needs_one() {
+    for check in ["exit-code = { equals = 77 }", "announced-departure = {}"] {
+        has(&run("nobody", &format!("check.{check}\n"), &[]).exits(1).out, "there is no node to check");
+    }
+    let refused = "do = [{ stop = { node = 'server-3' } }, \
+                   { start = { node = 'server-3', state = 'empty', env = { ZIPNET_COMMITTEE_SECRET = 'secret:wrong' } } }, \
+                   { wait = { for = '90s' } }]\ncheck.exit-code = { equals = 77 }\n";
+    run("expected-exit", refused, &[]).exits(0);
+}
+
+#[test]
+fn a_wipe_replaces_a_faulty_disk() {
+    let step = "do = [{ disk = { node = 'client-3', state = 'full' } }, { wait = { for = '1s' } }, \
+                { stop = { node = 'client-3' } }, { wipe = { node = 'client-3' } }, { start = { node = 'client-3' } }]\n";
+    let out = run("wiped", step, &[]).exits(0).out;
+    assert!(!out.contains("faulty-disk"), "{out}");
+}

@@ -678,7 +678,8 @@ verbs! {
         /// for a node that is still running. It also fails for a process that was killed or lost its power, which has
         /// no exit code.
         ExitCode = "exit-code" {
-            /// The nodes. If omitted, those that the step's `do` has started, stopped or crashed.
+            /// The nodes. If omitted, those that the step's `do` has started, stopped or crashed; if there are none, the
+            /// check fails.
             node: Option<Nodes>,
             /// The exit code.
             equals: Int<0, 255>,
@@ -688,7 +689,7 @@ verbs! {
         /// up to 2s for a node to learn of it.
         AnnouncedDeparture = "announced-departure" {
             /// The nodes. Here `:all` includes those that are down. If omitted, the nodes that the step's `do` has
-            /// started, stopped or crashed; if there are none, the check passes.
+            /// started, stopped or crashed; if there are none, the check fails.
             node: Option<Nodes>,
         }
         /// Exactly this many running servers of the main instance report that they are the leader.

@@ -138,7 +138,7 @@ words! {
         /// its own server floor and pinned servers whether to take part. A client with neither a server floor nor pins
         /// does not take part.
         ClientsDecide = "clients-decide",
-        /// Rounds pause, because fewer servers would remain than the largest `ZIPNET_MIN_SERVERS` of the servers, or
+        /// Rounds pause, because fewer servers would remain than the `ZIPNET_MIN_SERVERS` of one of them, or
         /// because the change stops the aggregator.
         Pause = "pause",
         /// Rounds stop, because fewer than a majority of the voters would be able to vote after the change "stop". For
@@ -883,8 +883,8 @@ words! {
     /// Something that a procedure can leave unfinished or inconsistent.
     Leftover {
         /// A step has stopped or crashed a node, and no step has started it again. This does not apply to a server that
-        /// is retired or has announced its retirement. Nor does it apply to an aggregator or a relay while any other
-        /// aggregator or relay of its instance is running.
+        /// is retired or has announced its retirement. Nor does it apply to an aggregator or a relay while an
+        /// aggregator of its instance is running.
         StoppedNode = "stopped-node",
         /// A server that has announced its retirement is still running.
         RetiredServer = "retired-server",

@@ -65,10 +65,13 @@ impl<S: Site> Run<'_, S> {
             }
             Do::TryStart { node, env, r#for, signal, within } => {
                 let nodes = self.choose(node, Purpose::Start).await?;
+                let hints =
+                    Vec::from_iter(nodes.iter().filter_map(|it| Some((*it, self.hints.get(it)?.clone()))));
                 self.try_start(&nodes, env)?;
                 self.pass_for(r#for.get().duration()).await?;
                 self.stop(&nodes, *signal, *within, line).await?;
                 self.on_trial.clear();
+                self.hints.extend(hints);
                 nodes.iter().for_each(|node| self.site.cast_mut().end_trial(*node));
                 Ok(())
             }
@@ -599,6 +602,7 @@ impl<S: Site> Run<'_, S> {
         self.site.empty_disk(node).map_err(|stop| self.stopped(stop))?;
         self.witness.disk_lost(node);
         self.damaged.remove(&node);
+        self.machines.disks.remove(&node);
         self.machines.refusals.retain(|(_, server)| *server != node);
         Ok(())
     }

@@ -30,6 +30,12 @@ impl<S: Site> Run<'_, S> {
     /// Evaluates one check against the current state.
     pub(super) async fn examine(&mut self, check: &Check) -> Going<Judged> {
         Ok(match check {
+            Check::ExitCode { node: None, .. } | Check::AnnouncedDeparture { node: None }
+                if self.acted.is_empty() =>
+            {
+                let how = "there is no node to check, because the step has started, stopped or crashed none: give `node`";
+                Judged::Fails { node: None, how: how.to_owned() }
+            }
             Check::ExitCode { node, equals } => {
                 let nodes = self.those_or_acted(node.as_ref()).await?;
                 self.each_of(&nodes, |node| match self.site.exit(node) {

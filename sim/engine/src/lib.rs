@@ -497,6 +497,7 @@ impl<'a, S: Site> Run<'a, S> {
             || self.has_noticed_damage(node)
             || is_retired
             || allowed.any(|(other, code)| *other == node && ended.is(*code))
+            || self.exits_of_acted(node).any(|code| ended.is(code))
         {
             return Ok(());
         }

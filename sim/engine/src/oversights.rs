@@ -141,7 +141,9 @@ impl<S: Site> Run<'_, S> {
     /// The nodes that steps have left down, or running with outdated settings.
     pub(super) fn left_undone(&self) -> Vec<Note> {
         let cast = self.site.cast();
-        let has_aggregator = |home| cast.of_role(home, Role::Aggregator).any(|node| self.site.is_up(node));
+        let has_aggregator = |home| {
+            cast.of_role(home, Role::Aggregator).any(|node| self.site.is_up(node) && !cast.is_relay(node))
+        };
         let is_missed = |node: NodeId| match cast.get(node).role {
             Role::Server => !self.witness.is_retired(node),
             Role::Aggregator => !has_aggregator(cast.get(node).home),

@@ -237,6 +237,15 @@ impl<S: Site> Run<'_, S> {
         exits
     }
 
+    /// The exit codes that the current step expects from this node without naming it.
+    pub(super) fn exits_of_acted(&self, node: NodeId) -> impl Iterator<Item = u64> {
+        let step = self.current_step().filter(|_| self.acted.contains(&node));
+        step.into_iter().flat_map(|step| &step.checks).filter_map(|check| match &check.verb {
+            Examined::ExitCode { node: None, equals } => Some(equals.get()),
+            _ => None,
+        })
+    }
+
     /// Ends the run with a failure of the current step, on the current node of a `for_each`, if any.
     pub(super) fn failed(&self, verdict: Verdict, line: u32, detail: String) -> End {
         self.failed_on(verdict, line, None, detail)

@@ -702,7 +702,8 @@ pub fn named(scenario: &Scenario) -> Named {
         match &expect.what {
             Expectation::Always(Always::NoMixedGroups {}) => named.no_mixed_groups = true,
             Expectation::Always(Always::NeverUnblinded { below }) => {
-                named.never_unblinded_below = u32::try_from(below.get()).ok();
+                named.never_unblinded_below =
+                    named.never_unblinded_below.max(u32::try_from(below.get()).ok());
             }
             _ => {}
         }

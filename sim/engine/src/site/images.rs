@@ -50,6 +50,7 @@ impl Upgrade {
         let params = self.params(params);
         let (row_bytes, max_message_bytes) = params.code();
         Self {
+            layout: Some(params.layout),
             num_slots: Some(params.num_slots),
             slot_bytes: Some(params.slot_bytes),
             tag_len: Some(params.tag_len),
