@@ -303,7 +303,7 @@ impl Fact {
                 list("voters", voters)
             ),
             Self::LogYielded { own, other, store } => format!(
-                "this server's log={} has no records and yields to log={}; joining as store={:x}",
+                "this server's log={} has no records and yields to log={}; giving up store={:x}",
                 own.short(),
                 other.short(),
                 store.0

@@ -216,7 +216,7 @@ impl Handle {
     }
 
     /// Retires this server, or removes the permanently `dead` one from the committee, if that is safe. A retiring server
-    /// stops one gossip cycle later. `None` if the node has ended.
+    /// keeps running until it is stopped. `None` if the node has ended.
     ///
     /// A link outlives a dead server for a while, so safety is checked twice. `pause` runs in between and must outlast such
     /// a link.

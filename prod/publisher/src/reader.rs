@@ -246,7 +246,8 @@ impl Message {
 }
 
 impl Broadcast {
-    /// The position to save in order to [resume](Config::resume_after) after this broadcast.
+    /// The position to save in order to [resume](Config::resume_after) after this broadcast. Save it only if the broadcast
+    /// is confirmed.
     #[must_use]
     pub const fn position(&self) -> Position {
         Position::new(self.log, self.round, self.digest)

@@ -56,8 +56,7 @@ impl Ledger {
                 |round: &u64| self.broadcasts.get(round).is_some_and(|messages| messages.contains(payload));
             let fate = match self.fates.get(sent) {
                 None => {
-                    failures
-                        .push(format!("the outcome of message {} of client {} is unknown", sent.1.0, sent.0));
+                    failures.push(format!("message {} of client {} has no outcome", sent.1.0, sent.0));
                     "pending"
                 }
                 Some((Outcome::Landed, round)) => {
@@ -104,7 +103,7 @@ mod tests {
         assert_eq!(ledger.settle(), (BTreeMap::from([("landed", 1)]), Vec::new()));
         ledger.messages.insert((1, RequestId(1)), lost);
         assert_eq!(ledger.pending(), 1);
-        assert_eq!(ledger.settle().1, ["the outcome of message 1 of client 1 is unknown"]);
+        assert_eq!(ledger.settle().1, ["message 1 of client 1 has no outcome"]);
         ledger.fates.insert((1, RequestId(1)), (Outcome::Landed, 7));
         assert_eq!(ledger.settle().1, ["a message of client 1 landed in round 7, which does not hold it"]);
         ledger.fates.insert((0, RequestId(1)), (Outcome::Collided, 7));
