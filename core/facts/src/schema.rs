@@ -95,7 +95,12 @@ fn definition(name: &str) -> Value {
             let code = |code: &ExitCode| json!({ "const": code, "description": code.sentence() });
             json!({ "oneOf": ExitCode::ALL.iter().map(code).collect::<Vec<_>>() })
         }
-        "Stall" => object([("cause", of("Name")), ("peers", of("Vec<PeerId>")), ("text", of("String"))]),
+        "Stall" => {
+            // Within a version of the schema, a new field must be optional.
+            let mut stall = object([("cause", of("Name")), ("text", of("String"))]);
+            stall["properties"]["peers"] = of("Vec<PeerId>");
+            stall
+        }
         "Change" => {
             let member = || object([("peer", of("PeerId")), ("store", of("StoreId"))]);
             let both = object([("old", member()), ("new", member())]);
