@@ -1,4 +1,4 @@
-"""The script in the repository's README."""
+"""The first script in the package's README."""
 
 import asyncio
 import re
@@ -7,11 +7,11 @@ from pathlib import Path
 
 import zipnet
 
-README = Path(__file__).parents[3] / "README.md"
+README = Path(__file__).parents[1] / "README.md"
 
 
 async def test_the_script_of_the_readme_publishes_a_message(coded_config, tmp_path):
-    [script] = re.findall(r"```python\n(.*?)```", README.read_text(encoding="utf-8"), re.DOTALL)
+    script, *_ = re.findall(r"```python\n(.*?)```", README.read_text(encoding="utf-8"), re.DOTALL)
     # The instance of `coded_config`, in which messages cannot collide.
     descriptor = tmp_path / "run/descriptor.json"
     async with zipnet.Reader(coded_config) as reader:
