@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs a sweep on Kubernetes, and exits with its verdict; see docs/testing/clusters.md.
+# Runs a sweep on Kubernetes, and exits with its verdict; see docs/testing/ci.md.
 set -euo pipefail
 
 manifest=${MANIFEST:-$(dirname "$0")/kubernetes.yaml}

@@ -1,5 +1,5 @@
 # A sweep on Kubernetes 1.33 or later: an Indexed Job runs the shards, and a second Job merges them.
-# `kubernetes.sh` submits it and waits for the verdict; see docs/testing/clusters.md.
+# `kubernetes.sh` submits it and waits for the verdict; see docs/testing/ci.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:

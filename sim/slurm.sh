@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs a sweep as a Slurm job array with a dependent merge, and exits with its verdict; see docs/testing/clusters.md.
+# Runs a sweep as a Slurm job array with a dependent merge, and exits with its verdict; see docs/testing/ci.md.
 set -euo pipefail
 
 fail() {

@@ -1,4 +1,4 @@
-"""A fault test on a cluster of containers. See docs/testing/containers.md."""
+"""A fault test on a cluster of containers. See docs/internals/testing.md."""
 
 import subprocess
 import time

@@ -118,7 +118,7 @@ has_ended() { ! pgrep --full "^[^ ]*zipnet-sim run .*--shard $1"; }
 
 check_verdicts() {
   local commands
-  commands=$(block docs/testing/clusters.md "${engine^}")
+  commands=$(block docs/testing/ci.md "${engine^}")
   begin "four shards" bash -ec "$commands"
   expect_results_of_one_machine
 

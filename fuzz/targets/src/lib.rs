@@ -2,7 +2,7 @@
 //! it and asserts what must hold.
 //!
 //! They are plain functions, so that the fuzzer on nightly (`fuzz/fuzz_targets`) and the replay of the corpus on stable
-//! (`tests/corpus.rs`) run the same code. `docs/internals/fuzzing.md` says how to run them and what each one asserts.
+//! (`tests/corpus.rs`) run the same code. `docs/internals/testing.md` says how to run them.
 //!
 //! Start at [`TARGETS`].
 //!

@@ -140,7 +140,7 @@ fn the_corpus_is_small() {
     let bytes: usize = bytes.sum();
     assert!(
         bytes < CORPUS_BYTES_MAX,
-        "the corpus has {bytes} bytes; see docs/internals/fuzzing.md on how to make it smaller"
+        "the corpus has {bytes} bytes; see docs/internals/testing.md on how to make it smaller"
     );
 }
 

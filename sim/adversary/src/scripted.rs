@@ -1,5 +1,5 @@
 //! Scripted forgeries, one for each verification in a node. Each is right in every respect but one, so no other check
-//! stops it. `docs/internals/forgeries.md` lists them.
+//! stops it. See `docs/internals/testing.md`.
 //!
 //! - `messages`, `frames`, `snapshots`: copies of what the node sends, with one invalid signature
 //! - `raft`: requests and replies of the replicated log

@@ -57,7 +57,7 @@ pub(in crate::tool) const SHARED: [Shared; 4] = [
         flag: "key-lifetime",
         kinds: &[Kind::Server, Kind::Client],
         // The shortest round figure at which key changes cost every role under 5 % of its CPU time, with 1,000 clients.
-        // See `docs/internals/profiles.md`.
+        // See `docs/reference/performance.md`.
         default: "15m",
         parse: |text| duration(text, KEY_LIFETIME_MIN..=Tuning::default().rekey(), "from 2m to 24h"),
         value_name: "TIME",
