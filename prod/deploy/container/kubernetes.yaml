@@ -1,4 +1,4 @@
-# Three servers, an aggregator and two clients. Make the Secret and the ConfigMap `zipnet` first; see docs/operating/kubernetes.md.
+# Three servers, an aggregator and two clients. Make the Secret and the ConfigMap `zipnet` first; see docs/operating/containers.md.
 #
 # Round keys must not reach a disk. `prlimit` forbids core dumps, and a container gets no swap if its memory request equals
 # its limit.

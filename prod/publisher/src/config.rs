@@ -270,7 +270,7 @@ impl Config {
     }
 
     /// Presents quotes of the TDX guest that this program runs in, like `ZIPNET_ATTESTATION=tdx`. An instance that gates
-    /// its clients requires them; see `docs/operating/own-image.md`.
+    /// its clients requires them; see `docs/operating/attestation.md`.
     #[must_use]
     pub const fn tdx_attestation(mut self) -> Self {
         self.node.wanted.quotes = true;

@@ -13,7 +13,7 @@ use super::node::Kind;
 
 const DAY_S: f64 = 86_400.0;
 
-// A client's IP bytes, fitted to the measurements in `docs/operating/sizing.md`.
+// A client's IP bytes, fitted to the measurements in `docs/reference/performance.md`.
 /// For each byte of a vector, with its share of packet headers and acknowledgements.
 const PER_VECTOR_BYTE: f64 = 1.045;
 const PER_ROUND: f64 = 1_010.0;
