@@ -533,6 +533,9 @@ const_fn!(Config::archive_wait: fn(config: Config, wait: Duration) -> Config);
 const _: fn(Config) -> Result<Reader, ConnectError> = Reader::offline;
 const _: fn(&Reader) -> bool = Reader::is_behind;
 
+// Release 9ac9bf62.
+const _: fn(&Publisher) = |publisher| resolves_to::<()>(publisher.linger());
+
 #[test]
 fn verdicts_keep_their_names() {
     let all: [Verdict; 4] = Verdict::ALL;
