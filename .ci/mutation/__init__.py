@@ -1,4 +1,4 @@
-"""Mutation tests and coverage of `core`, both with one instrumented simulator; see docs/internals/mutants.md."""
+"""Mutation tests and coverage of `core`, both with one instrumented simulator; see docs/internals/testing.md."""
 
 import hashlib
 import textwrap

@@ -8,7 +8,7 @@ import tomllib
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from . import FOLDERS, ROOT, Failure, coverage, say, score, suites
+from . import FOLDERS, ROOT, Failure, coverage, say, score, suites, units
 from .build import Build, build
 from .trial import Tests
 
@@ -26,7 +26,7 @@ def folder(text: str) -> str:
 
 
 def arguments() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog=".ci/mutants", description="See docs/internals/mutants.md.")
+    parser = argparse.ArgumentParser(prog=".ci/mutants", description="See docs/internals/testing.md.")
     commands = parser.add_subparsers(dest="command", required=True)
     commands.add_parser("build", help="only build the instrumented simulator")
     sample = commands.add_parser("score", help="try a random sample of mutants")
@@ -52,11 +52,12 @@ def arguments() -> argparse.Namespace:
 def check_score(built: Build, options: argparse.Namespace, pool: ThreadPoolExecutor) -> list[str]:
     mutants = score.mutants_of(built.sites)
     excused, sample = score.harmless(mutants), score.named(mutants, options.only or [])
+    targets = units.prepare(pool)
     sweeps = suites.record_all(built, options.suites.resolve(), pool, options.reuse)
     if not sample:
         chosen = [mutant for mutant in mutants if mutant.site.file.startswith(tuple(options.path))]
         sample = score.draw(chosen, sweeps, excused, options.seed, options.count)
-    found = score.measure(sample, Tests.of(built, sweeps), pool, options.runs, options.reuse)
+    found = score.measure(sample, Tests.of(built, sweeps, targets), pool, options.runs, options.reuse)
     return failed(sweeps) + [f"expected at least {options.at_least} to be found"] * (found < options.at_least)
 
 

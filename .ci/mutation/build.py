@@ -18,7 +18,7 @@ LOG = WORK / "errors.txt"
 # The size of `SLOTS` in probe.rs.
 SLOTS_MAX = 1 << 16
 # A test target makes cargo choose the features of `cargo test`, with which target/debug has the dependencies.
-CARGO = ["cargo", "build", "--locked", "--workspace", "--bin", "zipnet-sim", "--test", "verdicts"]
+SIMULATOR = ["build", "--workspace", "--bin", "zipnet-sim", "--test", "verdicts"]
 OWNERSHIP_ERRORS = ("E0381", "E0382", "E0499", "E050", "E0597", "E0713", "E0716")
 
 Spans = dict[str, list[tuple[range, Site]]]
@@ -49,7 +49,7 @@ def build() -> Build:
     while True:
         kept = {name: [site for site in file if key(site) not in dropped] for name, file in found.items()}
         spans = write_copy(files, kept)
-        errors = compile_copy()
+        _, errors = cargo(SIMULATOR)
         if not errors:
             break
         causes = {key(site) for error in errors for site in causes_of(error, spans)}
@@ -122,17 +122,18 @@ def write_copy(originals: dict[str, bytes], kept: dict[str, list[Site]]) -> Span
     return spans
 
 
-def compile_copy() -> list[Any]:
-    """The compiler's errors."""
-    command = [*CARGO, "--target-dir", str(WORK), "--message-format", "json"]
+def cargo(arguments: list[str]) -> tuple[list[Any], list[Any]]:
+    """Compiles in the copy. Returns all that cargo reports, and the compiler's errors."""
+    command = ["cargo", *arguments, "--locked", "--target-dir", str(WORK), "--message-format", "json"]
     # Without a commit in the binary, results stay valid across commits that do not change it.
     environment = os.environ | {"SOURCE_COMMIT": ""}
     done = subprocess.run(command, cwd=COPY, env=environment, stdout=subprocess.PIPE, text=True)
-    messages = [line["message"] for line in map(json.loads, done.stdout.splitlines()) if "message" in line]
+    lines = [json.loads(line) for line in done.stdout.splitlines()]
+    messages = [line["message"] for line in lines if "message" in line]
     errors = [message for message in messages if message["level"] == "error"]
     if done.returncode != 0 and not errors:
         raise Failure(f"cargo ended with exit code {done.returncode}")
-    return errors
+    return lines, errors
 
 
 def causes_of(error: Any, spans: Spans) -> list[Site]:

@@ -8,9 +8,8 @@ fn main() -> std::process::ExitCode {
     use zipnet_core::probe::{ACTIVE, SLOTS};
 
     let binary = std::env::current_exe().expect("the binary has a path");
-    if let Ok(slot) = std::fs::read_to_string(binary.with_file_name("mutant")) {
-        ACTIVE.store(slot.parse().expect("the file has a number"), Relaxed);
-    }
+    let slot = std::fs::read_to_string(binary.with_file_name("mutant"));
+    ACTIVE.store(slot.map_or(usize::MAX, |slot| slot.parse().expect("the file has a number")), Relaxed);
     let code = plain_main();
     let runs = binary.with_file_name("runs");
     if runs.is_dir() {

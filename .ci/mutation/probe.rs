@@ -1,13 +1,16 @@
 //! The probes of the instrumented copy, in which this is a module of `zipnet-core`. sites.py inserts the calls.
 
+extern crate std;
+
 use core::cmp::Ordering;
 use core::sync::atomic::Ordering::Relaxed;
 use core::sync::atomic::{AtomicBool, AtomicUsize};
 
 /// Which slots this process has set. The size is fixed, so that other probes do not change this crate.
 pub static SLOTS: [AtomicBool; 1 << 16] = [const { AtomicBool::new(false) }; 1 << 16];
-/// The slot of the mutant that is switched on.
-pub static ACTIVE: AtomicUsize = AtomicUsize::new(usize::MAX);
+/// The slot of the mutant that is switched on, or `usize::MAX` for none.
+pub static ACTIVE: AtomicUsize = AtomicUsize::new(UNSET);
+const UNSET: usize = usize::MAX - 1;
 
 /// Sets a slot.
 #[inline(always)]
@@ -18,7 +21,16 @@ pub fn hit(slot: usize) {
 /// Whether the mutant of a slot is switched on.
 #[inline(always)]
 pub fn is_active(slot: usize) -> bool {
-    ACTIVE.load(Relaxed) == slot
+    let active = ACTIVE.load(Relaxed);
+    active == slot || active == UNSET && read_active() == slot
+}
+
+/// A test binary has no `main` of its own that could set [`ACTIVE`], so its first probe does.
+#[cold]
+fn read_active() -> usize {
+    let slot = std::env::var("MUTANT_SLOT").map_or(usize::MAX, |slot| slot.parse().expect("it is a number"));
+    ACTIVE.store(slot, Relaxed);
+    slot
 }
 
 /// Whether to execute a statement.

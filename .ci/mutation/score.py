@@ -1,4 +1,4 @@
-"""Draws the sample of mutants, and reports how many of them the suites find."""
+"""Draws the sample of mutants, and reports how many of them the suites and the unit tests find."""
 
 import shlex
 import tomllib
@@ -9,7 +9,7 @@ from pathlib import Path
 from . import ROOT, Failure, digest, say
 from .sites import Site, Slot
 from .suites import Sweep
-from .trial import BY_BASELINE, Tests, Verdict, attempt
+from .trial import BY_BASELINE, BY_UNIT_TEST, Tests, Verdict, attempt
 
 HARMLESS = ROOT / ".ci/harmless-mutants.toml"
 
@@ -76,17 +76,21 @@ def measure(sample: list[Mutant], tests: Tests, pool: ThreadPoolExecutor, limit:
         say(f"{mutant.name} {site.file}:{site.line} {mutant.slot.change}")
         if verdict.failure:
             earlier = "" if verdict.tests == tests.identity else " of an earlier build"
-            say(f"found in run {verdict.runs}{earlier} ({verdict.failure}): {verdict.command}", "  ")
+            is_unit = verdict.failure.startswith(BY_UNIT_TEST)
+            when = f"after {verdict.runs} runs" if is_unit else f"in run {verdict.runs}"
+            say(f"found {when}{earlier} ({verdict.failure}): {verdict.command}", "  ")
             failures.append(verdict.failure)
         else:
-            say(f"SURVIVED {verdict.runs} runs", "  ")
+            say(f"SURVIVED {verdict.runs} runs and the unit tests", "  ")
             survivors.append((mutant, verdict))
     for mutant, verdict in survivors:
         describe(mutant, verdict, tests)
     print()
-    say(f"The simulations found {len(failures)} of {len(sample)} mutants.")
+    by_units = sum(failure.startswith(BY_UNIT_TEST) for failure in failures)
+    say(f"{len(failures)} of {len(sample)} mutants were found.")
+    say(f"The simulations found {len(failures) - by_units}, and the unit tests {by_units} of the rest.")
     if by_baseline := sum(failure.startswith(BY_BASELINE) for failure in failures):
-        say(f"The baseline was the first to find {by_baseline} of them.")
+        say(f"The baseline was the first to find {by_baseline}.")
     if limited := sum(verdict.is_limited for _, verdict in survivors):
         say(f"That is a lower bound: {limited} of the survivors stopped at the limit of {limit} runs.")
     return len(failures)

@@ -17,13 +17,16 @@ from typing import Any
 from . import COPY, WORK, Failure, digest, say, write
 from .build import BINARY, Build
 
-# Prints the arguments of each sweep instead of running it. One run of `large` costs as much as a suite.
+# Prints the arguments of each sweep instead of running it. One run of `large` costs as much as a suite, and
+# `sweeps` is a short version of the other stages.
 LIST_SWEEPS = """
 set -eu
 . "$1"
 simulator=true
 sweep() { printf '%q ' "${@:2}"; echo; }
-for stage in $(compgen -A function stage_); do [ "$stage" = stage_large ] || "$stage"; done
+for stage in $(compgen -A function stage_); do
+  case $stage in stage_large | stage_sweeps) ;; *) "$stage" ;; esac
+done
 """
 # A mutant may allocate without end.
 MEMORY_MAX = 8 << 30

@@ -7,9 +7,11 @@ import shlex
 import subprocess
 import tempfile
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from unittest.mock import patch
 
-from . import FOLDERS, ROOT, Failure, build, coverage, score, sites, suites, trial
+from . import FOLDERS, ROOT, Failure, build, coverage, score, sites, suites, trial, units, write
 from .coverage import Place
 from .sites import Site
 from .suites import Run, Sweep
@@ -130,6 +132,12 @@ class Choices(Quiet):
         file.write_text("stage_a() { sweep a scenarios/b; }")
         self.assertRaisesRegex(Failure, "no scenario at scenarios/b", suites.sweeps_of, file, self.folder)
 
+    def test_the_large_and_the_short_stage_are_left_out(self) -> None:
+        (self.folder / "x.toml").touch()
+        file = self.folder / "suites.sh"
+        file.write_text("stage_a() { sweep a x.toml; }; stage_large() { stage_a; }; stage_sweeps() { stage_a; }")
+        self.assertEqual(suites.sweeps_of(file, self.folder), [["x.toml"]])
+
     def test_a_single_run_keeps_only_its_own_flags(self) -> None:
         single = trial.single(shlex.split("a --seeds 3 --hardened --control --baseline b --layout coded"), run(2))
         self.assertEqual(" ".join(single.arguments), "a --hardened --layout coded --seed 2 --check-determinism 0")
@@ -169,6 +177,42 @@ class Choices(Quiet):
         sample = score.draw(mutants, sweeps, {mutants[0].name}, 7, 2)
         self.assertEqual({mutant.site.code for mutant in sample}, {"c();", "d();"})
         self.assertRaises(Failure, score.draw, mutants, sweeps, {mutants[0].name}, 7, 3)
+
+
+class Units(Quiet):
+    def test_the_report_names_the_test_that_finds_a_mutant(self) -> None:
+        source = "pub fn fill(a: &mut [u8; 3]) { a[0] = 1; a[1] = 1; a[2] = 1; }"
+        test = "#[test] fn sets_{0}() {{ let mut a = [0; 3]; fill(&mut a); assert_eq!(a[{0}], 1); }}"
+        found = sites_of(source)
+        library = sites.instrument(source.encode(), found, "crate::probe")[0].decode()
+        for name, text in {
+            "Cargo.toml": '[package]\nname = "a"\nedition = "2024"\n[workspace]',
+            "Cargo.lock": 'version = 4\n[[package]]\nname = "a"\nversion = "0.0.0"',
+            "rust-toolchain.toml": (ROOT / "rust-toolchain.toml").read_text(),
+            "src/lib.rs": f"#![no_std] #![forbid(unsafe_code)] pub mod probe; {library} {test.format(0)}",
+            "src/probe.rs": (build.HERE / "probe.rs").read_text(),
+            "tests/outer.rs": f"use a::fill; {test.format(1)}",
+        }.items():
+            write(self.folder / name, text.encode())
+        self.enterContext(patch.multiple(build, COPY=self.folder, WORK=self.folder / "target"))
+        self.enterContext(patch.multiple(trial, WORK=self.folder, simulator=contextlib.nullcontext))
+        tests = Tests([], [], "", units.build_targets([self.folder]))
+        with ThreadPoolExecutor(1) as pool, contextlib.redirect_stdout(io.StringIO()) as output:
+            self.assertEqual(score.measure(score.mutants_of(found), tests, pool, 1, reuse=False), 2)
+        self.assertIn("(unit test: sets_0): cargo test -p a --lib", output.getvalue())
+        self.assertIn("(unit test: sets_1): cargo test -p a --test outer", output.getvalue())
+        self.assertIn("The simulations found 0, and the unit tests 2 of the rest.", output.getvalue())
+
+    def test_a_failure_counts_only_if_it_repeats_and_needs_the_mutant(self) -> None:
+        def find(script: str, timeout_s: float = 60) -> str:
+            write(self.folder / "tests", f"#!/bin/sh\n{script}".encode())
+            (self.folder / "tests").chmod(0o700)
+            return units.Target("", self.folder / "tests", self.folder, timeout_s).find(0)
+
+        self.assertEqual(find('[ -z "$MUTANT_SLOT" ] || exit 3'), "exit code 3")
+        self.assertEqual(find('[ -z "$MUTANT_SLOT" ] || exec sleep 60', timeout_s=2), "a hang")
+        self.assertEqual(find("! mkdir once"), "")
+        self.assertRaisesRegex(Failure, "fails without a mutant", find, "false")
 
 
 class Coverage(Quiet):

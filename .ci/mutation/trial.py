@@ -1,4 +1,4 @@
-"""Tries one mutant: chooses the runs that it affects, and makes them until one fails."""
+"""Tries one mutant: chooses the runs that it affects, and makes them until one fails. The unit tests follow."""
 
 import json
 import re
@@ -15,10 +15,12 @@ from typing import Any
 from . import WORK, Failure, digest, leads, write
 from .build import Build
 from .suites import Ended, Run, Sweep, simulate, simulator
+from .units import Target
 
 # The flags of a sweep that do not apply to one of its runs, and how many values each has.
 SWEEP_FLAGS = {"--seeds": 1, "--baseline": 1, "--check-determinism": 1, "--control": 0}
 BY_BASELINE = "across seeds: baseline"
+BY_UNIT_TEST = "unit test"
 # The first of the seeds with which a failed baseline is compared again.
 OTHER_SEEDS = 1000
 
@@ -48,9 +50,10 @@ class Tests:
     # Scenarios with all their seeds, which adds the baseline, the controls and the other checks across seeds.
     long: list[Test]
     identity: str
+    units: list[Target] = field(default_factory=list)
 
     @staticmethod
-    def of(build: Build, sweeps: list[Sweep]) -> "Tests":
+    def of(build: Build, sweeps: list[Sweep], units: list[Target]) -> "Tests":
         short, long = [], []
         for sweep in sweeps:
             whole = [Test(sweep.arguments, sweep.runs)] if sweep.passed else []
@@ -60,7 +63,8 @@ class Tests:
             else:
                 short += [single(sweep.arguments, run) for run in sweep.runs if run.held and not run.has_defect]
                 long += whole
-        return Tests(short, long, digest(build.binary, *(shlex.join(test.arguments) for test in short + long)))
+        commands = [shlex.join(test.arguments) for test in short + long]
+        return Tests(short, long, digest(build.binary, *commands, *sorted(unit.identity for unit in units)), units)
 
 
 @dataclass
@@ -189,6 +193,14 @@ def attempt(name: str, slot: int, tests: Tests, limit: int, reuse: bool) -> Verd
             write(path, json.dumps(asdict(verdict)).encode())
             if verdict.failure:
                 break
+    # These come last, so that the report also shows what the simulations find alone.
+    for unit in tests.units:
+        if not verdict.failure and unit.command not in verdict.passed:
+            if failure := unit.find(slot):
+                verdict.failure, verdict.command = f"{BY_UNIT_TEST}: {failure}", unit.command
+            else:
+                verdict.passed.append(unit.command)
+            write(path, json.dumps(asdict(verdict)).encode())
     return verdict
 
 
