@@ -12,7 +12,7 @@
 //! - `audit`, `compat` and `keys` stand alone
 //!
 //! The commands share `node`, which finds and queries a running node, and `parameters`, `secret`, `shell` and
-//! `signals`. `help` lists them by task.
+//! `signals`. `help` lists them by task, and `examples` shows how to use the common ones.
 
 use std::collections::BTreeMap;
 use std::process;
@@ -30,6 +30,7 @@ mod compat;
 mod control;
 mod deployment;
 mod descriptor;
+mod examples;
 mod help;
 mod inspect;
 mod join;
@@ -184,7 +185,7 @@ fn command() -> Command {
             vec![flags::about_command(), flags::completions_command(), flags::man_command()],
         ),
     ];
-    help::grouped(command, groups)
+    examples::add(help::grouped(command, groups), "zipnet")
 }
 
 #[cfg(test)]

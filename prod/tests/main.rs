@@ -6,7 +6,6 @@ mod format_versions;
 mod hostile;
 mod migration;
 mod process;
-mod reference;
 mod secrets;
 mod stored_formats;
 mod support;

@@ -15,7 +15,6 @@ mod layers;
 mod links;
 mod live;
 mod markers;
-mod reference;
 mod rules;
 mod stored_formats;
 mod struck_steps;

@@ -49,6 +49,8 @@ enum Command {
     ///
     /// Example: zipnet-sim run --builtin --seeds 5
     ///
+    /// Example: zipnet-sim run scenarios --seeds 100 --traces out/traces
+    ///
     /// With --live, the same procedures run on real processes on this machine, in real time. What only a simulation can
     /// control (disks, clocks, other builds, Byzantine nodes) is skipped and listed as "not controlled". A scenario that
     /// depends on it, or on something that cannot be observed from outside, is inconclusive.
@@ -60,11 +62,14 @@ enum Command {
     /// 20 seconds, and is restarted for 5.
     ///
     /// Example: zipnet-sim delivery --messages 1000 --out delivery.svg
+    #[command(hide = true)]
     Delivery(delivery::Flags),
     /// Create a starter scenario and a GitHub Actions workflow.
     ///
     /// Writes DIR/scenarios/restart-a-server.toml and DIR/.github/workflows/zipnet-scenarios.yml. If either exists, nothing is
     /// written.
+    ///
+    /// Example: zipnet-sim init demo
     Init(init::Flags),
     /// Rerun one seed of a scenario many times, each time cutting one node's power at one of its disk syncs.
     ///
@@ -80,10 +85,14 @@ enum Command {
     /// Print the result of a recorded run (a trace) and the events that led to it.
     ///
     /// `run --traces DIR` writes a trace for each run that fails.
+    ///
+    /// Example: zipnet-sim show run.trace
     Show(trace::ShowFlags),
     /// Run a trace's scenario again, and check that the events and the result are the same.
     ///
     /// Exit codes: 0 equal, 3 truncated or damaged, 5 different, 78 unreadable.
+    ///
+    /// Example: zipnet-sim replay run.trace
     Replay(trace::ReplayFlags),
     /// Find the first difference between two traces.
     ///
@@ -97,6 +106,8 @@ enum Command {
     ///
     /// Repeats the run many times, identical up to some point and with new random choices after it, and looks for the point
     /// from which the failure always returns. Takes a trace, or a scenario with --seed.
+    ///
+    /// Example: zipnet-sim explain run.trace --out smaller.toml
     Explain(explain::Flags),
     /// Browse a trace interactively in the terminal.
     ///
@@ -117,6 +128,8 @@ enum Command {
     /// Example: zipnet-sim merge 1.jsonl 2.jsonl
     Merge(merge::Flags),
     /// Check scenario files for mistakes without running them.
+    ///
+    /// Example: zipnet-sim check scenarios
     Check(SelectFlags),
     /// List the scenarios that you select by path or with --builtin, with their titles.
     List(SelectFlags),

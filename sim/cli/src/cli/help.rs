@@ -8,7 +8,7 @@ use crate::ui::terminal;
 
 /// The commands in the top-level help. Every command that is not hidden belongs to one group.
 const GROUPS: &[(&str, &[&str])] = &[
-    ("Run scenarios", &["run", "list", "merge", "delivery"]),
+    ("Run scenarios", &["run", "list", "merge"]),
     ("Write scenarios", &["init", "check", "schema"]),
     ("Search for failures", &["crash", "branch"]),
     ("Debug a failure", &["show", "explain", "shrink", "replay", "diff"]),
@@ -109,6 +109,22 @@ mod tests {
         commands.sort_unstable();
         grouped.sort_unstable();
         assert_eq!(grouped, commands, "GROUPS in cli/help.rs must list each command once");
+    }
+
+    #[test]
+    fn examples_parse_and_fit_80_columns() {
+        let command = complete(Cli::command(), &[]);
+        let texts: Vec<_> =
+            command.get_subcommands().filter_map(Command::get_long_about).map(ToString::to_string).collect();
+        let lines = texts.iter().flat_map(|text| text.lines());
+        let examples: Vec<_> = lines.filter(|line| line.starts_with("Example: ")).collect();
+        assert!(!examples.is_empty());
+        for example in examples {
+            assert!(example.len() <= 80, "{example}");
+            if let Err(error) = command.clone().try_get_matches_from(example.split(' ').skip(1)) {
+                panic!("{example}\n{error}");
+            }
+        }
     }
 
     #[test]

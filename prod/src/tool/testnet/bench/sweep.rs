@@ -24,6 +24,7 @@ pub(super) fn command() -> Command {
         count_option(name, least, default, help).value_name("N,...").value_delimiter(',')
     };
     Command::new("sweep")
+        .hide(true)
         .about(
             "Repeat zipnet bench load, varying the numbers of clients, servers and slots one at a time, and \
              plot the CPU time per client and round",
