@@ -1,8 +1,8 @@
 //! The table of facts: every event that a node may log, with its fields.
 //!
-//! The doc comments in the table become the descriptions in `docs/lines.schema.json` and
-//! `docs/reference/log-events.md`. A description that starts with "Applied:" marks a fact that results from applying an
-//! entry of the replicated log.
+//! The doc comments in the table become the descriptions in `docs/lines.schema.json`, and their first paragraphs those
+//! in `docs/reference/log-events.md`. A description that starts with "Applied:" marks a fact that results from applying
+//! an entry of the replicated log.
 
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
@@ -77,18 +77,18 @@ macro_rules! facts {
         pub(crate) const TABLE: &[Row] = &[
             $(Row {
                 event: $event,
-                doc: concat!($($doc),+),
+                doc: &[$($doc),+],
                 fields: &[$($((stringify!($field), stringify!($type), concat!($($meaning),*)),)+)?],
             },)+
         ];
     };
 }
 
-/// One fact: its event name, its description, and the name, type and description of each field.
+/// One fact: its event name, the lines of its description, and the name, type and description of each field.
 #[cfg(test)]
 pub(crate) struct Row {
     pub(crate) event: &'static str,
-    pub(crate) doc: &'static str,
+    pub(crate) doc: &'static [&'static str],
     pub(crate) fields: &'static [(&'static str, &'static str, &'static str)],
 }
 
@@ -98,7 +98,7 @@ facts! {
         role: Role,
         peer: PeerId,
     },
-    /// The node has opened its network socket. The line gives its peer id and its address.
+    /// The node has opened its network socket.
     Up = "up" {
         /// The universe (network namespace), as the operator configured it.
         network: String,
@@ -113,7 +113,7 @@ facts! {
     Booting = "booting" {
         role: Role,
     },
-    /// This server has opened its database, and has read its Raft log and its vote from it.
+    /// This server has read its Raft log and its vote from disk.
     Opened = "opened" {
         /// The id of the store.
         store: StoreId,
@@ -122,9 +122,9 @@ facts! {
         /// The highest term in which it has voted or followed a leader.
         term: u64,
     },
-    /// This server has caught up with the committee's log for the first time since its process started. The fields
-    /// describe the state that it has reached: the last applied entry, the registered servers that have not departed,
-    /// and the number of registered clients. A server that has started with an empty disk logs this too.
+    /// This server has caught up with the committee's log for the first time since it started.
+    ///
+    /// A server that has started with an empty disk logs this too.
     Restored = "restored" {
         /// The index of the last applied entry.
         index: u64,
@@ -133,32 +133,31 @@ facts! {
         /// The number of clients in the registry.
         clients: u32,
     },
-    /// This server has applied a log entry that precedes its process's registration with the committee, or that
-    /// continues a round which was opened before then. This happens, for example, while it catches up after a restart.
-    /// The field `again` holds an event that the entry caused, which is not logged separately.
+    /// This server has applied an older log entry while catching up. The entry's event is in `again`.
+    ///
+    /// The entry precedes this process's registration, or continues a round that was opened before then. Its event is
+    /// not logged separately.
     ReadAgain = "read-again" {
         /// The replayed event.
         again: Box<Fact>,
     },
-    /// This server has proposed the header of the next round as the leader, and that header is now committed in the log
-    /// at `index`.
+    /// The header that this leader proposed for the next round is committed.
     OpeningRound = "opening-round" {
         index: u64,
     },
-    /// This server's partial, which removes its pads from the round's aggregate, is committed in the log at `index`.
+    /// This server's partial is committed.
     PartialSubmitted = "partial-submitted" {
         index: u64,
     },
-    /// This node has a connection with a peer, and each has accepted the other's hello. The field `role` is the peer's
-    /// role. The level is debug if the peer is a client.
+    /// This node and a peer have accepted each other's connection.
     Linked = "linked" {
         peer: PeerId,
         /// The peer's role.
         role: Role,
     },
-    /// The connection that linked this node with a peer has ended. The field `reason` is the reason that the peer gave
-    /// for closing it, such as `departing` if the peer is stopping, or null if it gave none. The level is debug if the
-    /// peer is a client. A node does not log this for the links that it closes as it exits.
+    /// The connection with a peer has ended.
+    ///
+    /// A node does not log this for the links that it closes as it exits.
     Unlinked = "unlinked" {
         peer: PeerId,
         /// The peer's role.
@@ -166,15 +165,14 @@ facts! {
         /// The reason that the peer gave for closing the connection, if any.
         reason: Option<Farewell>,
     },
-    /// This node has refused a peer's connection. The level is debug if the reason is `myself`, which means that the
-    /// node has dialed its own address.
+    /// This node has refused a peer's connection.
     PeerRefused = "peer-refused" {
         peer: PeerId,
         reason: Refusal,
     },
-    /// From now on, this node verifies attestation evidence against the release manifest with the number `manifest`.
-    /// The field `platforms` lists the platform types for which the node has collateral, and `releases` the manifest's
-    /// releases that are valid at this time. The level is warn if no release is valid.
+    /// This node verifies attestation evidence against this release manifest from now on.
+    ///
+    /// The level is warn if none of its releases is valid.
     JudgingBy = "judging-by" {
         /// The number of the release manifest.
         manifest: u64,
@@ -183,9 +181,9 @@ facts! {
         /// The FMSPC of each platform type for which the node has collateral.
         platforms: Vec<String>,
     },
-    /// This node has accepted a peer's attestation evidence, which shows that the peer runs `release`. The admission
-    /// expires at `until`, in seconds since 1970, but the node verifies the evidence again if it loads another manifest
-    /// or other collateral. The level is debug if the peer is a client.
+    /// This node has accepted a peer's attestation evidence.
+    ///
+    /// It verifies the evidence again if it loads another manifest or other collateral.
     EvidenceAdmitted = "evidence-admitted" {
         /// The attested peer.
         peer: PeerId,
@@ -196,9 +194,10 @@ facts! {
         /// When the admission expires if nothing changes, in seconds since 1970.
         until: u64,
     },
-    /// This node has rejected the attestation evidence of `peer`, or that peer has presented none. The peer need not be
-    /// connected to this node, because clients and servers also verify each other through other nodes. The field `have`
-    /// says what this node found, `need` what it requires, and `remedy` what an operator can do.
+    /// A peer's attestation evidence is missing or was rejected.
+    ///
+    /// The peer need not be connected to this node, because clients and servers also verify each other through other
+    /// nodes.
     EvidenceRejected = "evidence-rejected" {
         /// The rejected peer.
         peer: PeerId,
@@ -211,9 +210,10 @@ facts! {
         /// How an operator can fix the problem.
         remedy: String,
     },
-    /// This node has dropped a message or closed a connection of the peer `from`, for example because the peer sent an
-    /// invalid Raft message or exceeded a limit. With the kind `voter`, nothing was dropped: that peer has a vote, but
-    /// is not on this server's allow-list. Messages and commands of the round protocol cause `refused` instead.
+    /// This node has dropped a message or closed a connection.
+    ///
+    /// With the kind `voter`, nothing was dropped: that peer has a vote, but is not on this server's allow-list.
+    /// Messages and commands of the round protocol cause `refused` instead.
     Rejected = "rejected" {
         /// The kind of message, or what else was rejected, such as `link` for a connection.
         kind: Name,
@@ -221,21 +221,20 @@ facts! {
         /// The peer that the event concerns, usually the sender.
         from: PeerId,
     },
-    /// A peer has refused this node's connection. The level is debug if the reason is `myself`, which means that the
-    /// node has dialed its own address.
+    /// A peer has refused this node's connection.
     RefusedByPeer = "refused-by-peer" {
         peer: PeerId,
         reason: Refusal,
     },
-    /// A second process claims the identity of a linked peer without proving that it is a restart of the first, so this
-    /// node pings the first. If the first answers within two seconds, the second is refused. Otherwise the second
-    /// replaces it.
+    /// A second process claims the identity of a connected peer.
+    ///
+    /// It has not proved that it is a restart of the first, so it is refused if the first answers a ping within two
+    /// seconds.
     Challenged = "challenged" {
         /// The contested identity.
         peer: PeerId,
     },
-    /// Another server or an aggregator has sent this server a checkpoint, which is a signed hash of that peer's current
-    /// audit log file so far, and this server has verified the signature.
+    /// This server has verified a peer's signature on a checkpoint of that peer's audit log.
     Witnessed = "witnessed" {
         peer: PeerId,
         /// The checkpoint, as a note signed by the peer.
@@ -248,19 +247,17 @@ facts! {
         /// The host and port. Only servers and aggregators are ever dialed.
         address: String,
     },
-    /// The gossip protocol, with which servers and aggregators probe each other, reports that a peer is
-    /// alive.
+    /// The gossip protocol reports that a peer is alive.
     GossipAlive = "gossip-alive" {
         peer: PeerId,
     },
-    /// The gossip protocol, with which servers and aggregators probe each other, reports that a peer has
-    /// stopped answering or has left. The report is only logged, and removes no server from the committee.
+    /// The gossip protocol reports that a peer is gone. This removes no server from the committee.
     GossipDead = "gossip-dead" {
         peer: PeerId,
     },
-    /// This node has accepted a new statement, which is an operator's signed list of its servers, and uses it from now
-    /// on. If the node has a state folder, it has saved the statement there. The field `sequence` is the statement's
-    /// version number.
+    /// This node has accepted an operator's new list of servers.
+    ///
+    /// If the node has a state folder, it has saved the statement there.
     StatementAccepted = "statement-accepted" {
         /// The operator's public key.
         operator: PeerId,
@@ -269,30 +266,27 @@ facts! {
         /// The servers that it names; none if the operator has resigned.
         servers: Vec<PeerId>,
     },
-    /// This server is the leader, and proposes to change which servers receive the log or have a vote.
+    /// This leader proposes to change the voters or learners.
     MembershipChange = "membership-change" {
         /// The proposed change.
         change: Change,
     },
-    /// This node has seen no round finalized for too long, and `causes` says why. For a server, the limit is its round
-    /// period plus its round deadline, and for other nodes it is at least 18 s. The event is logged again when the
-    /// names of the causes change. The causes `diverged`, `unlisted-clients` and `cover-only` are also logged while
-    /// rounds are finalized.
+    /// No round was finalized for too long, or this node has found another stall cause.
+    ///
+    /// For a server, the limit is its round period plus its round deadline, and for other nodes it is at least 18 s.
+    /// The event is logged again when the names of the causes change.
     Stalled = "stalled" {
         /// The causes, as far as this node knows them.
         causes: Vec<Stall>,
     },
-    /// The stall that this node had reported as `stalled` has ended.
+    /// The stall has ended.
     GoesOn = "goes-on",
-    /// This server, whose previous log was set aside, starts a new log together with the servers that had a
-    /// vote in the previous one.
+    /// This server starts a new log with the voters of its previous one.
     Founding = "founding" {
         /// The founding voters.
         voters: Vec<PeerId>,
     },
-    /// This server has found that another server of its committee has a different log. It gives up its own log (`own`),
-    /// in which no round was finalized, and joins the other server's log (`other`). The field `store` is the store id
-    /// that it had in its own log.
+    /// This server gives up a log that has no finalized round, and joins another server's log.
     LogYielded = "log-yielded" {
         /// The log that it gives up.
         own: LogId,
@@ -301,10 +295,9 @@ facts! {
         /// The store id that it had in the log that it gives up. It joins the other log with a new one.
         store: StoreId,
     },
-    /// This node was asked to stop, and has begun to shut down gracefully.
+    /// This node has begun to shut down gracefully.
     Departing = "departing",
-    /// The node's process is exiting with the exit code `code`. The level is info if the code is 0, and error
-    /// otherwise.
+    /// The process is exiting.
     Exiting = "exiting" {
         /// The exit code of the process.
         code: ExitCode,
@@ -316,8 +309,7 @@ facts! {
         /// The warning, as a sentence.
         text: String,
     },
-    /// The node stops because it cannot continue safely, for example because an invariant was violated, its disk failed
-    /// or its stored data is damaged.
+    /// The node stops because it cannot continue safely, for example after a disk failure.
     Fatal = "fatal" {
         /// The error, as a sentence.
         text: String,
@@ -328,9 +320,9 @@ facts! {
         count: u64,
     },
 
-    /// This server's view of the Raft leader or of the term has changed. It is also logged when the server starts, and
-    /// when it loses contact with the leader. The field `leader` is null if no leader is known, `store` is the leader's
-    /// store id, and `local` says whether this server is the leader.
+    /// This server's view of the Raft leader or term has changed.
+    ///
+    /// It is also logged when the server starts, and when it loses contact with the leader.
     Leader = "leader" {
         /// The leader, if one is known.
         leader: Option<PeerId>,
@@ -340,10 +332,10 @@ facts! {
         /// Whether this node is the leader.
         local: bool,
     },
-    /// Applied: the set of servers that have a vote (`voters`), or that receive the log without a vote (`learners`),
-    /// has changed. The field `stores` gives each voter's store id. The field `joint` is true in the middle of a
-    /// change, while decisions need a majority of the old voters and a majority of the new ones, and `voters` then
-    /// lists both. A server also reports these sets when it loads them from a snapshot.
+    /// Applied: the voters or learners have changed.
+    ///
+    /// In a joint configuration, `voters` lists both the old and the new voters. A server also logs this when it loads
+    /// a snapshot.
     MembersChanged = "members-changed" {
         index: u64,
         /// The servers that have a vote.
@@ -355,8 +347,7 @@ facts! {
         /// Whether this is a joint configuration, in which both the old and the new majority must agree.
         joint: bool,
     },
-    /// This server has written its vote for `candidate` in a leader election to disk, and may now send it. The field
-    /// `store` is the candidate's store id.
+    /// This server has written its vote in an election to disk.
     VoteSynced = "vote-synced" {
         term: u64,
         /// The server that it voted for.
@@ -364,15 +355,13 @@ facts! {
         /// The id of that server's store.
         store: StoreId,
     },
-    /// This server has written the entries of the committee's log up to `index` to disk. If it is a voter, its copy can
-    /// now count toward the majority that commits them.
+    /// This server has written the log entries up to `index` to disk.
     Appended = "appended" {
         /// The index of the last of these entries.
         index: u64,
         term: u64,
     },
-    /// This server has applied a committed log entry to its copy of the committee's state. The field `digest` is a hash
-    /// of that one entry's content, not of the state or of earlier entries.
+    /// This server has applied a committed log entry.
     EntryApplied = "entry-applied" {
         index: u64,
         term: u64,
@@ -380,8 +369,7 @@ facts! {
         /// entry has the hash of the empty string.
         digest: Digest,
     },
-    /// This server has removed the entries of its log that follow the index `after`, because they conflict with the
-    /// leader's log. If `after` is null, it has removed all entries.
+    /// This server has removed log entries that conflict with the leader's.
     Truncated = "truncated" {
         /// The index of the last remaining entry, or null if none remains.
         after: Option<u64>,
@@ -391,7 +379,7 @@ facts! {
         /// The index of the last entry that the snapshot covers.
         index: u64,
     },
-    /// This server has replaced its copy of the committee's state with a snapshot from the leader.
+    /// This server has loaded a snapshot from the leader.
     SnapshotInstalled = "snapshot-installed" {
         /// The index of the last entry that the snapshot covers.
         index: u64,
@@ -402,12 +390,11 @@ facts! {
         reason: String,
     },
 
-    /// Applied: a new log has started, and has received its id.
+    /// Applied: a new log has started.
     LogStarted = "log-started" {
         log: LogId,
     },
-    /// Applied: the leader has opened a round, whose header the servers of the roster (`servers`) must now sign. The
-    /// field `clients` counts the registered clients, and `min_participants` is the round's participant floor.
+    /// Applied: the leader has opened a round.
     RoundOpened = "round-opened" {
         log: LogId,
         round: Round,
@@ -420,16 +407,14 @@ facts! {
         min_participants: u32,
         aggregator: PeerId,
     },
-    /// Applied: every server of the roster has signed the round's header, so clients may send their envelopes. The
-    /// field `refused` counts the registered clients that a server has excluded from this round in its signature, for
-    /// example because it refuses them or because they are not on its allow-list.
+    /// Applied: the whole roster has signed the header, so clients may send their envelopes.
     RoundLive = "round-live" {
         round: Round,
         header: Digest,
         /// The number of clients that at least one server refuses.
         refused: u32,
     },
-    /// Applied: the committee has accepted the aggregate of a round, which is the XOR of its envelopes.
+    /// Applied: the committee has accepted a round's aggregate.
     AggregateApplied = "aggregate-applied" {
         round: Round,
         index: u64,
@@ -446,26 +431,21 @@ facts! {
         aggregate: Digest,
         server: PeerId,
     },
-    /// Applied: the partials of all servers of a round's roster are in the log, so the round has a record. This server
-    /// was in the roster. The field `servers` lists the roster, `signed` the servers that signed the header, and
-    /// `partials` those that gave a partial. The field `previous` is the digest of the previous record.
+    /// Applied: all partials are in the log, so the round has a record. This server was in its roster.
     RoundFinalized = "round-finalized" {
         /// The details of the round.
         #[serde(flatten)]
         end: RoundEnd,
     },
-    /// Applied: a round was finalized, and this server was not in its roster. The fields are those of
-    /// `round-finalized`. Inside `read-again`, every finalized round appears under this name, whatever its roster.
+    /// Applied: a round was finalized, and this server was not in its roster.
+    ///
+    /// Inside `read-again`, every finalized round appears under this name, whatever its roster.
     RoundApplied = "round-applied" {
         /// The details of the round.
         #[serde(flatten)]
         end: RoundEnd,
     },
-    /// Applied: this server has decoded the broadcast of a finalized round in the coded layout. The round has delivered
-    /// `messages` messages of `bytes` bytes in total, and `dropped` more have failed their check. The field `repeat`
-    /// says whether the round is a repeat, `continues` whether a repeat follows, and `gives_up` whether the series ends
-    /// here although messages may be undelivered. The level is warn if `gives_up` is true. Otherwise it is debug for
-    /// the verdict `delivered`, and info for the other verdicts.
+    /// Applied: a finalized round in the coded layout was decoded.
     RoundDecoded = "round-decoded" {
         round: Round,
         /// One of `delivered`, `full`, `unreadable` and `garbled`.
@@ -483,11 +463,10 @@ facts! {
         /// How many messages failed their check.
         dropped: u32,
     },
-    /// Applied: a round has ended without a record, so it has published no message. The field `reason` says what the
-    /// round was still waiting for: header signatures (`unsigned`), partials (`missing-partial`) or the aggregate
-    /// (`no-aggregate`, or `too-few-envelopes` if the aggregator had told this server that it lacked envelopes). The
-    /// field `missing` lists the servers whose signature or partial was missing, and is empty if the round was waiting
-    /// for the aggregate.
+    /// Applied: a round has ended without a record. `missing` names any servers that it was waiting for.
+    ///
+    /// It lacked header signatures (`unsigned`), partials (`missing-partial`) or the aggregate (`no-aggregate`, or
+    /// `too-few-envelopes` if the aggregator had told this server that it lacked envelopes).
     RoundAbandoned = "round-abandoned" {
         round: Round,
         index: u64,
@@ -502,82 +481,81 @@ facts! {
         round: Round,
         record: Digest,
     },
-    /// Applied: a server has announced a round key, from which it derives the pads that it shares with
-    /// clients. It does so to join rounds, or to replace its previous key.
+    /// Applied: a server has announced a round key, to join rounds or to replace its previous key.
     ServerRegistered = "server-registered" {
         server: PeerId,
         /// The epoch of the server's bundle.
         epoch: Epoch,
     },
-    /// Applied: a server has announced that it is stopping gracefully, so rosters omit it until it registers again.
-    /// Rounds continue if the remaining servers meet their own server floors and a majority of the voters is running.
-    /// The server keeps its vote, unless it had announced that it is leaving permanently, in which case it is retired.
+    /// Applied: a server is stopping gracefully, so rosters omit it until it registers again.
+    ///
+    /// It keeps its vote, unless it had announced that it is leaving permanently.
     ServerDeparted = "server-departed" {
         server: PeerId,
     },
-    /// Applied: a server has announced that it will leave the committee permanently. It takes part in rounds until it
-    /// stops, and a graceful stop retires it (`server-retired`).
+    /// Applied: a server has announced that its next graceful stop retires it.
     ServerLeaving = "server-leaving" {
         server: PeerId,
     },
-    /// Applied: the voter `witness` has declared that `server` has failed permanently. That server is retired when a
-    /// majority of the voters, not counting the server itself, has declared this. If it registers a new round key
-    /// before then, the declarations so far are discarded.
+    /// Applied: the voter `witness` has declared that `server` has failed permanently.
+    ///
+    /// That server is retired when a majority of the voters, not counting itself, has declared this. If it registers a
+    /// new round key before then, the declarations are discarded.
     ServerTestified = "server-testified" {
         /// The server that is reported as dead.
         server: PeerId,
         /// The voter that declared it.
         witness: PeerId,
     },
-    /// Applied: a server was removed from the committee permanently, and its identity cannot return. The field `forced`
-    /// is true if the other voters declared it failed and it had not announced that it was leaving.
+    /// Applied: a server was removed permanently, and its identity cannot return.
     ServerRetired = "server-retired" {
         server: PeerId,
         /// Whether other servers' votes retired it, without an announcement of its own.
         forced: bool,
     },
-    /// Applied: a majority of the voters have approved an aggregator, or a newer round key of the current one. That
-    /// aggregator collects the envelopes of the following rounds.
+    /// Applied: a majority of the voters have approved an aggregator, or its new round key.
     AggregatorRegistered = "aggregator-registered" {
         aggregator: PeerId,
     },
-    /// Applied: the registry, which lists the registered clients and their round keys, was updated, and now has
-    /// `clients` clients. An aggregator also logs this when its copy of the registry changes, and with 0 clients when
-    /// it becomes a standby.
+    /// Applied: the registry of clients was updated.
+    ///
+    /// An aggregator also logs this when its copy changes, and with 0 clients when it becomes a standby.
     ClientsChanged = "clients-changed" {
         /// The version of the client registry.
         version: RegistryVersion,
         /// The number of clients in the registry.
         clients: u32,
     },
-    /// Applied: the server `server` has refused a client, which is removed from the registry. The client cannot
-    /// register again while the refusal stands. Even if the refusal ends sooner, the client must wait until 16 rounds
-    /// have opened since this event, unless fewer clients are registered than the participant floor requires.
+    /// Applied: a server has refused a client, which is removed from the registry.
+    ///
+    /// The client cannot register while the refusal stands. It must also wait until 16 rounds have opened since this
+    /// event, unless fewer clients are registered than the participant floor requires.
     ClientRefused = "client-refused" {
         /// The refused client.
         client: PeerId,
         /// The server that refuses it.
         server: PeerId,
     },
-    /// Applied: the server `server` has withdrawn its refusal of a client. The client may still have to wait, as
-    /// described for `client-refused`. This is not logged for a refusal that lapses because its server departs, is
-    /// retired or registers a new round key.
+    /// Applied: a server has withdrawn its refusal of a client.
+    ///
+    /// This is not logged for a refusal that lapses because its server departs, is retired or registers a new round
+    /// key.
     RefusalWithdrawn = "refusal-withdrawn" {
         /// The client that was refused.
         client: PeerId,
         /// The server that had refused it.
         server: PeerId,
     },
-    /// This client was told by the peer `from` that it may not register, because a server refuses it or did so
-    /// recently, or because it is not on the allow-list of the aggregator or of its relay. Repeated notices are not
-    /// logged.
+    /// This client may not register, because a server has refused it or an allow-list omits it.
+    ///
+    /// Repeated notices are not logged.
     ClientBarred = "client-barred" {
         /// The peer that sent the notice.
         from: PeerId,
     },
-    /// This node has ignored a protocol message or a command, because it could not decode it or because it breaks a
-    /// rule of the protocol. The field `from` is the sender. It is null for a command from the committee's log, and for
-    /// the kind `publish`, which is a message that this client was asked to publish.
+    /// This node has ignored a message or command that is malformed or breaks a rule of the protocol.
+    ///
+    /// The kind `publish` is a message that this client was asked to publish.
     Refused = "refused" {
         /// The kind of command or message.
         kind: Name,
@@ -585,20 +563,18 @@ facts! {
         /// The sender, or null for a command from the log and for the kind `publish`.
         from: Option<PeerId>,
     },
-    /// This server has signed a round's header, and thereby promises to give its partial if the round gets a valid
-    /// aggregate.
+    /// This server has signed a round's header.
     HeaderSigned = "header-signed" {
         round: Round,
         header: Digest,
     },
-    /// This server is in a round's roster but declines to sign the round's header, so that round cannot be finalized.
+    /// This server declines to sign a round's header, so the round cannot be finalized.
     HeaderDeclined = "header-declined" {
         round: Round,
         header: Digest,
         reason: Refused,
     },
-    /// This server has made its partial for a round, and submits it to the log if the round is still open. The field
-    /// `floor` is the participant floor that this server itself has applied to the round.
+    /// This server has made its partial for a round.
     PartialMade = "partial-made" {
         log: LogId,
         round: Round,
@@ -609,20 +585,21 @@ facts! {
         /// This server's own participant floor.
         floor: u32,
     },
-    /// This server has signed a statement that it gave no partial in an abandoned round, and never will. If
-    /// every server of the roster does so, clients know that nobody can read that round's messages.
+    /// This server has signed that it gave no partial in an abandoned round, and never will.
+    ///
+    /// If the whole roster does so, clients know that the round's messages cannot be read.
     Disclaimed = "disclaimed" {
         round: Round,
         header: Digest,
     },
-    /// This aggregator has signed a round's aggregate, and begins to send it to the servers. If it has to send the
-    /// aggregate again, that is not logged.
+    /// This aggregator has signed a round's aggregate, and sends it to the servers.
+    ///
+    /// Retransmissions are not logged.
     AggregateForwarded = "aggregate-forwarded" {
         round: Round,
         participants: u32,
     },
-    /// This aggregator has signed a permission for a relay to collect clients' envelopes on its behalf, in
-    /// the rounds from `first` to `last`.
+    /// This aggregator has permitted a relay to collect envelopes in a range of rounds.
     RelayDelegated = "relay-delegated" {
         /// The relay.
         relay: PeerId,
@@ -631,15 +608,15 @@ facts! {
         /// The last round covered.
         last: Round,
     },
-    /// This relay has sent its aggregator the XOR of the envelopes that it has collected so far in a round. The field
-    /// `participants` counts those envelopes.
+    /// This relay has sent its aggregator the XOR of the envelopes collected so far.
     SumForwarded = "sum-forwarded" {
         round: Round,
         /// The number of envelopes in the sum.
         participants: u32,
     },
-    /// This aggregator has added a relay's sum, the XOR of the envelopes that the relay has collected, to a
-    /// round's aggregate. The sum replaces any that the same relay sent earlier in the round.
+    /// This aggregator has added a relay's sum to a round's aggregate.
+    ///
+    /// The sum replaces any that the same relay sent earlier in the round.
     SumFolded = "sum-folded" {
         /// The relay.
         relay: PeerId,
@@ -647,17 +624,16 @@ facts! {
         /// The number of envelopes in the sum.
         participants: u32,
     },
-    /// A client has neither sent an envelope nor declined by the fold deadline of a repeat, so this aggregator marks it
-    /// to be left out of the next 16 series. If the clients that missed this repeat, together with those already
-    /// marked, are more than about an eighth of the series' participants, the aggregator marks none of them anew and
-    /// does not log this event.
+    /// A client has missed a repeat, so this aggregator leaves it out of the next 16 series.
+    ///
+    /// No client is marked if that would leave out more than about an eighth of the series' participants.
     RepeatMissed = "repeat-missed" {
         client: PeerId,
         round: Round,
     },
-    /// This aggregator leaves `count` clients out of the round that begins a series, because each has missed a recent
-    /// repeat. It sends them the round's header only if the round is still below the participant floor at the fold
-    /// deadline. The field `eligible` counts the registered clients that no server refuses, including those left out.
+    /// This aggregator leaves clients out of a series, because they missed a recent repeat.
+    ///
+    /// They get the header only if the round is still below the participant floor at the fold deadline.
     ClientsLeftOut = "clients-left-out" {
         round: Round,
         /// How many clients it leaves out.
@@ -665,11 +641,10 @@ facts! {
         /// How many clients no server refuses, including those.
         eligible: u32,
     },
-    /// The fold deadline has passed, and the aggregator has fewer envelopes (`envelopes`) than the round needs
-    /// (`floor`). A round needs the participant floor, or in a repeat one envelope from each participant of the series.
-    /// The field `absent` counts the missing clients that are connected to the aggregator neither directly nor through
-    /// a relay, and `declined` counts, by reason, the clients that declined to take part. The aggregator logs this, and
-    /// logs it again if a later count differs. Servers log the counts that it sends them, which they cannot verify.
+    /// The fold deadline has passed, and the aggregator has too few envelopes.
+    ///
+    /// The aggregator logs this again if a count changes. Servers log the counts that it sends them, which they cannot
+    /// verify.
     TurnoutLow = "turnout-low" {
         round: Round,
         header: Digest,
@@ -682,44 +657,40 @@ facts! {
         /// The number of clients that declined to take part, by the reason that they gave.
         declined: BTreeMap<Refused, u32>,
     },
-    /// A client has sent this aggregator a round key that the registry does not hold yet, for example because the
-    /// client is new or has replaced its key. The aggregator will ask the committee to register the key, unless it is a
-    /// standby or has an allow-list that omits the client.
+    /// A client has sent this aggregator a round key that is not registered yet.
     ClientSeen = "client-seen" {
         client: PeerId,
     },
-    /// This aggregator has updated the set of servers that it trusts, after it accepted a header. The field `servers`
-    /// lists the servers in the rosters of the headers that it has accepted recently. It also trusts those that its
-    /// operator has configured.
+    /// This aggregator has updated the set of servers that it trusts.
+    ///
+    /// These are the rosters of the headers that it has accepted recently. It also trusts the servers that its operator
+    /// has configured.
     ServersBelieved = "servers-believed" {
         /// The trusted servers, in ascending order.
         servers: Vec<PeerId>,
     },
-    /// This client has accepted a header that lists it with its current round key, which it needs in order to take part
-    /// in rounds. The event is logged again for each new key, and if the client is listed again after a header has
-    /// omitted it. The field `version` is the version of the registry that the header names.
+    /// A header lists this client with its current round key, so the client can take part.
+    ///
+    /// This is logged again for each new key, and when the client returns after a header has omitted it.
     Enrolled = "enrolled" {
         /// The version of the client registry.
         version: RegistryVersion,
     },
-    /// This client has made its envelope for a round. The event does not reveal whether the envelope holds a message.
+    /// This client has made its envelope for a round, with or without a message.
     Sealed = "sealed" {
         log: LogId,
         round: Round,
         header: Digest,
         servers: Vec<PeerId>,
     },
-    /// This client declines to take part in a round, because the round's header fails one of its checks. For example,
-    /// the reason `not-in-registry` means that the client has no proof that the header lists it with its current round
-    /// key, which is normal until a new client is registered.
+    /// This client declines a round. The reason `not-in-registry` is normal for a new client.
     HeaderUntrusted = "header-untrusted" {
         round: Round,
         reason: Refused,
     },
-    /// This client has reported the outcome of one of its messages: `landed`, `collided`, `dropped` or `unknown`. The
-    /// field `request` is the number that identifies the message within this client's process. The field `round` is 0
-    /// if the outcome concerns no round, as for a message that expired in the queue. The event reveals when the client
-    /// wrote.
+    /// One of this client's messages has an outcome. This reveals when the client wrote.
+    ///
+    /// The round is 0 if the outcome concerns no round, as for a message that expired in the queue.
     Published = "published" {
         /// The id of the publisher's request.
         request: RequestId,
@@ -728,9 +699,10 @@ facts! {
         /// The round to which the outcome refers.
         round: Round,
     },
-    /// This client or reader has received and verified the record of a round. The field `confirmed` is false while the
-    /// record is only provisional, or while a client waits for countersignatures that it requires. Such a record is
-    /// logged again if it becomes confirmed.
+    /// This client or reader has verified a round's record.
+    ///
+    /// A record that is provisional, or lacks countersignatures that a client requires, is logged again if it becomes
+    /// confirmed.
     RecordSeen = "record-seen" {
         log: LogId,
         round: Round,
@@ -739,8 +711,7 @@ facts! {
         /// Whether every server of the roster has signed it, rather than only a majority.
         confirmed: bool,
     },
-    /// This reader could not obtain the records that it wanted from the round `from` on. It continues with the record
-    /// of the round `oldest`.
+    /// This reader could not obtain some records, and continues with the round `oldest`.
     RecordsMissing = "records-missing" {
         log: LogId,
         /// The first round that was wanted.
@@ -748,10 +719,7 @@ facts! {
         /// The round of the oldest later record that is available.
         oldest: Round,
     },
-    /// This reader has seen signatures for two different records of one round. The field `seen` is the digest of the
-    /// record that it holds, and `other` that of the conflicting record. The field `servers` lists servers that signed
-    /// `other` and that the reader trusts: its pins or, without pins, the newest roster. The field `both` lists the
-    /// servers that provably signed both records, and may be empty.
+    /// This reader has seen signatures for two different records of one round.
     RecordContradicted = "record-contradicted" {
         log: LogId,
         round: Round,

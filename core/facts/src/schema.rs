@@ -140,7 +140,10 @@ fn schema() -> Value {
                 if meaning.is_empty() { usual(*field).expect("a field says what it is") } else { meaning };
             (*field, described(of(name), meaning))
         });
-        described(object([("event", json!({ "const": row.event }))].into_iter().chain(fields)), row.doc)
+        described(
+            object([("event", json!({ "const": row.event }))].into_iter().chain(fields)),
+            &row.doc.concat(),
+        )
     });
     let levels = [Level::Error, Level::Warn, Level::Info, Level::Debug, Level::Trace].map(Level::name);
     let line = [
@@ -198,9 +201,10 @@ fn the_reference_of_events_is_current() {
     let heading = "| event | level | meaning | fields |\n|---|---|---|---|\n";
     let (mut own, mut applied) = (heading.to_string(), heading.to_string());
     for row in rows {
-        let (table, meaning) = match row.doc.strip_prefix(" Applied: ") {
+        let summary: String = row.doc.iter().copied().take_while(|line| !line.is_empty()).collect();
+        let (table, meaning) = match summary.strip_prefix(" Applied: ") {
             Some(rest) => (&mut applied, rest[..1].to_uppercase() + &rest[1..]),
-            None => (&mut own, row.doc.to_string()),
+            None => (&mut own, summary),
         };
         let levels: Vec<_> = levels(row).iter().map(|level| level.name().to_lowercase()).collect();
         let fields: Vec<_> = fields(row).map(|(field, ..)| format!("`{field}`")).collect();
