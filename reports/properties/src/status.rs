@@ -7,7 +7,7 @@
 //! - `progress`: when it must report a stall, and when it must not
 //! - `fields`: the status agrees with what has happened
 //! - `causes`, `notes`: each cause and each note means what the manual says
-//! - `diagnosis`: no cause is left out or added; `texts`: the details and remedies are right
+//! - `diagnosis`: the causes agree with the true state of the other nodes
 
 mod causes;
 mod diagnosis;
@@ -17,7 +17,6 @@ mod process;
 mod progress;
 #[cfg(test)]
 mod tests;
-mod texts;
 
 use core::fmt::Debug;
 use core::time::Duration;
@@ -84,7 +83,6 @@ impl Statuses {
         causes::check(&reading).map_err(|text| ("causes", text))?;
         diagnosis::check(&reading).map_err(|text| ("diagnosis", text))?;
         notes::check(&reading).map_err(|text| ("notes", text))?;
-        texts::check(&reading).map_err(|text| ("texts", text))?;
         let is_hindered = self.faults.affected_within(node, CONSENSUS_LAG, now);
         let lagging = fields::check_consensus(&reading).and_then(|()| fields::check_lasting(&reading));
         let wrong = lagging.err().filter(|_| !is_hindered);

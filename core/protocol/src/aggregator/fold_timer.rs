@@ -80,3 +80,65 @@ impl FoldTimer {
 fn part(duration: Duration, divisor: u32) -> Duration {
     duration.checked_div(divisor).unwrap_or_default()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_batch_or_a_late_timer_postpones_the_end() {
+        for (eligible, now, folded, end) in [
+            // A batch is 1% of the clients, and at least 4.
+            (50, 3_000, 5, 3_200),
+            (50, 3_000, 6, 4_600),
+            (1_000, 3_000, 11, 3_200),
+            (1_000, 3_000, 12, 4_600),
+            // An early batch does not bring the end forward.
+            (50, 100, 6, 3_200),
+            // A timer is late after an eighth of the deadline, which matters only if a batch is missing.
+            (6, 3_599, 2, 3_200),
+            (6, 3_600, 2, 5_200),
+            (5, 3_600, 2, 3_200),
+            // No fold is extended beyond four deadlines.
+            (50, 12_000, 6, 12_800),
+        ] {
+            let mut timer = timer();
+            timer.update(at(0), 2, eligible);
+            timer.update(at(now), folded, eligible);
+            assert_eq!(timer.ends_at(), at(end), "{folded} of {eligible} at {now} ms");
+        }
+    }
+
+    #[test]
+    fn the_limit_follows_the_previous_round() {
+        for (limit, extension, is_finalized, next) in [
+            (9_600, 4_000, false, 2_000),
+            (2_000, 0, false, 2_000),
+            (2_000, 2_000, true, 2_100),
+            (9_550, 0, true, 9_600),
+        ] {
+            let [limit, extension, next] = [limit, extension, next].map(Duration::from_millis);
+            let (previous, mut timer) = (FoldTimer { limit, extension, ..timer() }, timer());
+            timer.follow(&previous, is_finalized);
+            assert_eq!(timer.limit, next, "{previous:?}");
+        }
+    }
+
+    #[test]
+    fn a_timer_that_was_only_late_has_not_extended_the_fold() {
+        let mut timer = timer();
+        timer.update(at(0), 2, 50);
+        timer.update(at(4_000), 2, 50);
+        assert_eq!(timer.extension, Duration::ZERO);
+        timer.update(at(5_700), 2, 50);
+        assert_eq!(timer.extension, Duration::from_millis(2_400));
+    }
+
+    fn timer() -> FoldTimer {
+        FoldTimer::new(at(0), Duration::from_millis(3_200))
+    }
+
+    fn at(ms: u64) -> Time {
+        Time(0).after(Duration::from_millis(ms))
+    }
+}

@@ -22,7 +22,6 @@ use zipnet_core::wire::registry::ClientRegistry;
 
 use self::batches::Batch;
 use self::common::{Envelopes, Records, is_granted, judge_malformed, judge_sender, place_of};
-use self::extension::Extension;
 use self::outcomes::{Countersigned, Known};
 use self::relays::Relays;
 use self::replica::Replica;
@@ -105,7 +104,8 @@ struct Fold {
     left_out: BTreeSet<PeerId>,
     /// Its deadline has passed.
     is_late: bool,
-    extension: Extension,
+    /// When it reached its floor.
+    floor_at: Option<Time>,
     stage: Stage,
 }
 
@@ -401,7 +401,6 @@ impl Aggregator {
         }
         let refused = live.signatures.iter().flat_map(|one| one.refused.iter_ones()).collect();
         let previous = log.fold.take();
-        let fate = previous.as_ref().map(|it| (&it.extension, header.previous.round >= it.header.round));
         log.fold = is_own.then(|| Fold {
             header: header.clone(),
             digest,
@@ -419,7 +418,7 @@ impl Aggregator {
             floor: header.min_participants.max(1) as usize,
             left_out: BTreeSet::new(),
             is_late: false,
-            extension: Extension::new(turn.now, self.config.fold_deadline, fate),
+            floor_at: None,
             stage: Stage::Folding,
         });
         if let Some(fold) = &mut log.fold {
@@ -460,14 +459,7 @@ impl Aggregator {
                     |client: &PeerId| self.clients.contains_key(client) && !self.relays.has_served(client);
                 fold.judge_left_out(is_direct, turn)?;
                 let excluded = fold.refused.len() + fold.left_out.len();
-                let due = match fold.heard.len() {
-                    heard if heard < fold.floor => Time::NEVER,
-                    heard => fold.extension.due(
-                        turn.now,
-                        heard,
-                        (fold.header.clients.count as usize).saturating_sub(excluded),
-                    ),
-                };
+                let eligible = (fold.header.clients.count as usize).saturating_sub(excluded);
                 let folded = turn.jobs().find_map(|job| {
                     if let Job::SignAggregate { participants, .. } = job { Some(participants) } else { None }
                 });
@@ -478,7 +470,15 @@ impl Aggregator {
                     )?;
                     fold.stage = Stage::Signing;
                 }
-                turn.at(due, folded.is_some(), "end the fold")
+                let has_ended = folded.is_some();
+                match fold.heard.len() {
+                    heard if heard < fold.floor => turn.at(Time::NEVER, has_ended, "end the fold"),
+                    heard if heard == eligible => turn.at(turn.now, has_ended, "end the fold"),
+                    _ => {
+                        let floor_at = *fold.floor_at.get_or_insert(turn.now);
+                        extension::check_end(turn, fold.since, floor_at, self.config.fold_deadline, has_ended)
+                    }
+                }
             }
             Stage::Forwarding(missing) if !are_most(servers - missing.len(), servers) => {
                 let mut sent = turn.told(|told| matches!(told, Message::Aggregate(_)));

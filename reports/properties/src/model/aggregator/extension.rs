@@ -1,63 +1,50 @@
-//! Models how long an aggregator keeps folding past the deadline while envelopes still arrive.
+//! Bounds the end of a fold that has reached its floor but lacks envelopes.
+//!
+//! Between the bounds, the aggregator adapts to its load. Its own tests cover that.
 
 use std::time::Duration;
 
 use zipnet_core::types::time::Time;
 
-#[derive(Debug)]
-pub(super) struct Extension {
-    period: Duration,
-    deadline: Time,
-    limit: Duration,
-    /// Half a period after the floor was reached. `limit` does not apply to it.
-    earliest: Time,
-    /// When a batch was completed, or the aggregator woke up late, whichever was last.
-    progress_at: Option<Time>,
-    /// The number of envelopes when the floor was reached or the last batch was completed.
-    heard: Option<usize>,
-    used: Duration,
+use crate::model::turn::{Turn, Verdict};
+
+/// Every client has until the fold deadline, and half a deadline from when the floor was reached, so that delaying all
+/// clients does not shrink a round to its floor. Beyond that, no load keeps a fold open for more than four deadlines.
+pub(super) fn check_end(
+    turn: &Turn<'_>,
+    since: Time,
+    floor_at: Time,
+    deadline: Duration,
+    has_ended: bool,
+) -> Verdict {
+    let earliest = since.after(deadline).max(floor_at.after(deadline / 2));
+    let latest = since.after(deadline * 4).max(earliest);
+    turn.at(if has_ended { earliest } else { latest }, has_ended, "end the fold")
 }
 
-impl Extension {
-    /// `previous` comes with whether its round was finalized.
-    pub(super) fn new(now: Time, period: Duration, previous: Option<(&Self, bool)>) -> Self {
-        let limit = match previous {
-            None => period * 3,
-            Some((previous, true)) => (previous.limit + period / 32).min(period * 3),
-            Some((previous, false)) if previous.used.is_zero() => previous.limit,
-            Some((previous, false)) => previous.used / 2,
-        };
-        Self {
-            period,
-            deadline: now.after(period),
-            limit,
-            earliest: now,
-            progress_at: None,
-            heard: None,
-            used: Duration::ZERO,
-        }
-    }
+#[cfg(test)]
+mod tests {
+    use zipnet_core::machine::{self, Outbox};
+    use zipnet_core::step::Input;
 
-    fn end(&self) -> Time {
-        let wanted = self.progress_at.map_or(self.deadline, |at| at.after(self.period / 2));
-        wanted.clamp(self.deadline, self.deadline.after(self.limit)).max(self.earliest)
-    }
+    use super::*;
 
-    /// When a fold that has reached its floor must end.
-    pub(super) fn due(&mut self, now: Time, heard: usize, eligible: usize) -> Time {
-        let (batch, before) = ((eligible / 100).max(4), self.end());
-        let lacks_batch = heard + batch <= eligible;
-        match self.heard {
-            None => (self.heard, self.earliest) = (Some(heard), now.after(self.period / 2)),
-            Some(earlier) if earlier + batch <= heard => {
-                (self.heard, self.progress_at) = (Some(heard), Some(now))
-            }
-            Some(_) if lacks_batch && before.after(self.period / 8) <= now => self.progress_at = Some(now),
-            Some(_) => {}
+    #[test]
+    fn a_fold_ends_between_its_bounds() {
+        let (input, effects) = (Input::Common(machine::Input::Tick), Outbox::new());
+        for (floor_at, now, has_ended, holds) in [
+            (1, 9, true, false),
+            (1, 10, true, true),
+            (1, 39, false, true),
+            (1, 40, false, false),
+            (50, 50, true, false),
+            (50, 54, false, true),
+            (50, 55, true, true),
+            (50, 55, false, false),
+        ] {
+            let turn = Turn::new(Time(now), &input, &effects, Time(now + 1));
+            let verdict = check_end(&turn, Time(0), Time(floor_at), Duration::from_nanos(10), has_ended);
+            assert_eq!(verdict.is_ok(), holds, "floor at {floor_at}, ended at {now}: {has_ended}");
         }
-        if before > self.deadline {
-            self.used = now.min(self.end()).since(self.deadline);
-        }
-        if heard == eligible { now } else { self.end() }
     }
 }

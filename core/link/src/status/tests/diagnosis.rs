@@ -1,0 +1,185 @@
+//! Tables of the causes that each state has, and of the details in their sentences.
+
+use super::*;
+
+#[test]
+fn a_server_reports_its_consensus_and_membership() {
+    let with = |state| {
+        let mut view = healthy();
+        view.servers.insert(peer(1), state);
+        view
+    };
+    let unled = || View { leader: None, ..healthy() };
+    assert_causes([
+        (View { unlisted_by: peers(&[2]), ..lonely(Role::Server) }, "not-in-committee 2"),
+        (View { linked: peers(&[2, 9]), ..unled() }, "election"),
+        (View { voters: peers(&[1, 2, 4, 5]), ..unled() }, "no-quorum 4 5"),
+        (View { cut: cut(1, 2), ..unled() }, "link-cut 1 2"),
+        (View { cut: cut(2, 3), ..unled() }, "election"),
+        (View { old_disks: peers(&[1]), ..unled() }, "election, vote-of-old-disk"),
+        (View { old_disks: peers(&[1, 2]), ..unled() }, "no-quorum 1 2, majority-lost 1 2"),
+        (View { old_disks: peers(&[1, 2]), ..healthy() }, "vote-of-old-disk"),
+        (with(ServerState::Leaving), "leaving"),
+        (with(ServerState::Departed), "not-registered"),
+    ]);
+}
+
+#[test]
+fn a_server_reports_a_precondition_only_if_it_stops_rounds() {
+    let first = || View { finalized: None, uptime: Duration::ZERO, ..healthy() };
+    assert_causes([
+        (first(), ""),
+        (View { first_voters: 4, ..first() }, "first-voters"),
+        (View { first_voters: 4, ..healthy() }, ""),
+        (View { voters: peers(&[1, 2, 3, 4]), ..healthy() }, ""),
+        (View { linked: peers(&[2, 3]), ..healthy() }, ""),
+        (View { clients: 2, ..healthy() }, ""),
+        (View { roster_floor: 4, open: open(Awaits::Aggregate), ..healthy() }, ""),
+        (View { unfit_clients: Some(3), ..healthy() }, ""),
+        (View { unfit_clients: Some(3), ..unsigned(&[1]) }, "unfit-clients"),
+        (View { unlisted_clients: Some(3), ..healthy() }, "unlisted-clients"),
+        (View { unlisted_clients: Some(3), ..unsigned(&[1]) }, "unlisted-clients"),
+    ]);
+}
+
+#[test]
+fn a_server_names_what_a_late_round_waits_for() {
+    let silent = |view| View { leader_is_silent: true, ..view };
+    assert_causes([
+        (unsigned(&[2, 3]), "unsigned 2 3"),
+        (View { leader: None, ..unsigned(&[3]) }, "election"),
+        (View { voters: peers(&[1]), ..unsigned(&[1]) }, "unsigned 1"),
+        (View { linked: peers(&[2, 9]), ..unsigned(&[2, 3]) }, "unsigned 2 3"),
+        (View { cut: cut(2, 3), ..unsigned(&[3]) }, "unsigned 3, link-cut 2 3"),
+        (View { cut: cut(1, 2), ..unsigned(&[3]) }, "unsigned 3"),
+        (silent(unsigned(&[2, 3])), "unsigned 2"),
+        (View { cut: cut(1, 2), ..silent(unsigned(&[3])) }, "link-cut 1 2"),
+        (waiting(Awaits::Partials(peers(&[1, 2, 3]))), "missing-partial 1 2 3"),
+        (waiting(Awaits::Servers(peers(&[2]))), "aggregate-not-applied 2"),
+        (waiting(Awaits::LongerDeadline), "deadline-too-short"),
+        (silent(waiting(Awaits::LongerDeadline)), "no-rounds"),
+        (View { aggregator_just_linked: true, ..waiting(Awaits::Aggregate) }, ""),
+        (unattended(), "too-few-envelopes 3"),
+        (View { open: round(19, 9000, Awaits::Aggregate), ..unattended() }, "no-aggregate 9"),
+    ]);
+}
+
+#[test]
+fn aggregators_and_relays_report_some_causes_only_in_a_stall() {
+    let aggregator = || View { me: peer(9), role: Role::Aggregator, ..healthy() };
+    let untrusted = || View { untrusted_round: Some(Round(18)), ..aggregator() };
+    let relay = |unaccepted_by: &[u8]| {
+        let relaying = Some(Relaying { clients: 0, unaccepted_by: peers(unaccepted_by) });
+        View { me: peer(7), relaying, ..aggregator() }
+    };
+    assert_causes([
+        (untrusted(), ""),
+        (View { finalized: STALLED, ..untrusted() }, "untrusted-roster"),
+        (View { turnout: unattended().turnout, ..aggregator() }, ""),
+        (relay(&[8]), ""),
+        (View { aggregator: None, ..relay(&[8]) }, "relay-unused 8"),
+        (View { finalized: STALLED, ..relay(&[]) }, "no-broadcast"),
+        (View { finalized: STALLED, ..relay(&[8]) }, "relay-unused 8, no-broadcast"),
+    ]);
+}
+
+#[test]
+fn a_client_reports_why_it_cannot_publish() {
+    let client = || View { enrolled: true, ..linked_client() };
+    let unlinked = || View { linked: peers(&[]), ..client() };
+    let declines = |reason| {
+        let declined = Some(Declined { reason, servers: 2, floor: 3, missing: peers(&[3]) });
+        View { declined, ..linked_client() }
+    };
+    let uncountersigned = Some((Round(18), peers(&[2])));
+    assert_causes([
+        (View { barred: true, ..unlinked() }, "aggregator-unreachable 9"),
+        (View { has_relays: true, relay: Some(peer(8)), ..unlinked() }, ""),
+        (View { barred: true, finalized: STALLED, ..client() }, "barred, maybe-unlisted 1"),
+        (declines(Refused::NotInRegistry), "not-enrolled"),
+        (declines(Refused::RefusedClient), "declines, maybe-unlisted 1"),
+        (declines(Refused::ParamsMismatch), "declines"),
+        (declines(Refused::RosterTooSmall), "declines 3"),
+        (declines(Refused::PinMissing), "declines 3"),
+        (declines(Refused::UnfitServer), "declines 3"),
+        (View { uncountersigned, ..linked_client() }, "not-countersigned 2"),
+        (View { client_floors: Some((2, 2)), ..client() }, ""),
+        (View { client_floors: Some((3, 2)), finalized: STALLED, ..client() }, "no-broadcast, cover-only"),
+    ]);
+}
+
+#[test]
+fn refused_evidence_is_a_cause_only_if_it_may_explain_another() {
+    let refusing = |number, mut view: View| {
+        let rejection = Rejection { reason: "", have: String::new(), need: String::new(), remedy: "" };
+        view.evidence.push((peer(number), Err(rejection)));
+        view.linked.remove(&peer(number));
+        view
+    };
+    assert_causes([
+        (refusing(3, healthy()), ""),
+        (refusing(3, View { clients: 1, ..healthy() }), "too-few-clients"),
+        (refusing(1, unsigned(&[2])), "unsigned 2"),
+        (refusing(7, unsigned(&[2])), "unsigned 2"),
+        (refusing(3, unsigned(&[2])), "unsigned 2, evidence-refused 3"),
+        (refusing(3, unsigned(&[2, 3])), "unsigned 2, evidence-refused 3"),
+        (refusing(3, View { cut: cut(1, 3), leader: None, ..healthy() }), "evidence-refused 3"),
+        (refusing(3, View { cut: cut(2, 3), ..unsigned(&[3]) }), "link-cut 2 3, evidence-refused 3"),
+        (View { unfit_for: peers(&[3]), ..unsigned(&[3]) }, "unsigned 3, evidence-refused 3"),
+        (refusing(9, linked_client()), "evidence-refused 9"),
+        (refusing(2, lonely(Role::Client)), "no-aggregator-known, evidence-refused 2"),
+    ]);
+}
+
+#[test]
+fn a_sentence_has_a_detail_only_if_it_applies() {
+    let turnout = unattended().turnout.map(|turnout| Turnout { absent: 0, ..turnout });
+    let repeat = |round| View { repeat: Some((Round(round), 4)), ..unattended() };
+    let approved = || View { configured: Some(peer(8)), appointed: Some(peer(9)), ..healthy() };
+    let new_disks = || View { old_disks: peers(&[2, 3]), ..healthy() };
+    let next_round = View { open: round(19, 9000, Awaits::Aggregate), ..unattended() };
+    for (detail, with, without) in [
+        ("waiting for clients", unattended(), next_round),
+        ("1 of 4 envelopes", repeat(18), repeat(17)),
+        ("not linked with the aggregator", unattended(), View { turnout, ..unattended() }),
+        ("servers that are away", unattended(), View { servers: healthy().servers, ..unattended() }),
+        ("start it again", View { linked: peers(&[2, 9]), ..unsigned(&[3]) }, unsigned(&[3])),
+        ("the listed ones", View { listed: peers(&[8, 7]), ..approved() }, approved()),
+        ("until it votes", new_disks(), View { leader: None, ..new_disks() }),
+        ("but not here", View { with_client_list: peers(&[2]), ..healthy() }, healthy()),
+    ] {
+        for (view, applies) in [(with, true), (without, false)] {
+            let text =
+                [causes(&view), notes(&view), Vec::from_iter(Status::of(&view).awaits)].concat().join("\n");
+            assert_eq!(text.contains(detail), applies, "{detail:?} in {text}");
+        }
+    }
+}
+
+/// Each row lists the names of a view's causes, each followed by the numbers of its peers.
+#[track_caller]
+fn assert_causes<const N: usize>(table: [(View, &str); N]) {
+    let brief = |cause: &Cause| {
+        let peers = cause.peers().into_iter();
+        peers.fold(cause.name().to_owned(), |text, peer| format!("{text} {}", peer.0[0]))
+    };
+    for (row, (view, expected)) in table.iter().enumerate() {
+        assert_eq!(Vec::from_iter(cause::causes(view).iter().map(brief)).join(", "), *expected, "row {row}");
+    }
+}
+
+fn unsigned(missing: &[u8]) -> View {
+    waiting(Awaits::HeaderSignatures(peers(missing)))
+}
+
+fn waiting(awaits: Awaits) -> View {
+    View { finalized: STALLED, open: open(awaits), ..healthy() }
+}
+
+fn cut(one: u8, other: u8) -> BTreeSet<(PeerId, PeerId)> {
+    [(peer(one), peer(other))].into()
+}
+
+fn peers<T: FromIterator<PeerId>>(numbers: &[u8]) -> T {
+    numbers.iter().copied().map(peer).collect()
+}
