@@ -9,7 +9,7 @@ use serde::Serialize;
 use zipnet_core::checks::Strict;
 use zipnet_core::types::id::PeerId;
 
-use crate::server::members::{majority, may_retire};
+use crate::server::members::{ServerState, majority, may_retire};
 use crate::status::View;
 
 /// An operation that the operator is considering.
@@ -120,8 +120,7 @@ const fn spare(alive: usize, voters: usize) -> usize {
 /// The effect on rounds when `server` has gone. Its own floor goes with it.
 fn rounds(view: &View, server: PeerId, going: Going, consequences: &mut Vec<String>) -> Rounds {
     let remaining = view.roster.iter().filter(|listed| **listed != server).count();
-    let floors = view.server_floors.iter().filter(|(other, _)| **other != server);
-    if let Some(floor) = floors.filter_map(|(_, floor)| usize::try_from(*floor).ok()).max()
+    if let Some(floor) = floor_without(view, server)
         && remaining < floor
     {
         consequences.push(format!("rounds pause: {remaining} servers remain and {floor} are required"));
@@ -147,6 +146,21 @@ fn rounds(view: &View, server: PeerId, going: Going, consequences: &mut Vec<Stri
     let what = if outcome == Rounds::GoOn { "rounds continue" } else { "rounds are still opened" };
     consequences.push(format!("{what} with the {remaining} servers that remain: {clients}"));
     outcome
+}
+
+/// The largest roster floor that a server other than `server` sets. If the view does not say which servers set its
+/// floor, that floor is taken to remain.
+fn floor_without(view: &View, server: PeerId) -> Option<usize> {
+    if !view.server_floors.is_empty() {
+        let others = view.server_floors.iter().filter(|(other, _)| **other != server);
+        return others.filter_map(|(_, floor)| usize::try_from(*floor).ok()).max();
+    }
+    // If only departed servers set a floor, a node's `min_servers` counts the others, and falls when one of them goes.
+    // `roster_floor` is then the same count, less the node itself until it has registered after a restart.
+    let floor = usize::try_from(view.min_servers?).ok()?;
+    let is_count = view.servers.values().any(|state| *state == ServerState::Departed)
+        && floor.abs_diff(view.roster_floor) <= 1;
+    (!is_count).then_some(floor)
 }
 
 /// The effect on rounds until a server is back.
@@ -330,7 +344,6 @@ mod tests {
 
     use super::*;
     use crate::sample::peer;
-    use crate::server::members::ServerState;
 
     fn committee(size: u8) -> View {
         View {
@@ -418,6 +431,24 @@ mod tests {
         assert_eq!(plan.rounds, Rounds::Pause);
         assert!(plan.to_string().contains("rounds pause"), "{plan}");
         assert_eq!(Plan::of(&view, Step::Remove(peer(2))).rounds, Rounds::Pause);
+    }
+
+    #[test]
+    fn min_servers_is_the_floor_of_a_view_without_server_floors() {
+        let four = || View { min_servers: Some(4), ..committee(4) };
+        let mut departed = four();
+        departed.servers.insert(peer(5), ServerState::Departed);
+        for (case, view, pauses) in [
+            ("too few remain", four(), true),
+            ("enough remain", View { min_servers: Some(3), ..four() }, false),
+            ("with the same roster floor", View { roster_floor: 4, ..four() }, true),
+            ("beside a departed server", departed.clone(), true),
+            ("set by the stopping server", View { server_floors: [(peer(2), 4)].into(), ..four() }, false),
+            ("set by a departed server", View { roster_floor: 4, ..departed.clone() }, false),
+            ("the same after a restart", View { roster_floor: 3, ..departed }, false),
+        ] {
+            assert_eq!(Plan::of(&view, Step::Stop(peer(2))).rounds == Rounds::Pause, pauses, "{case}");
+        }
     }
 
     #[test]
