@@ -193,13 +193,11 @@ impl Liar {
     /// Switches to this deviation. `other` is the node whose round key it copies, if it copies one.
     pub fn deviate(&self, deviation: Deviation, other: Option<&Self>, random: &Random) {
         self.with(|shared| {
-            let ring = || self.ring.clone();
-            let own = shared.identity.as_ref().map(Identity::peer).unwrap_or_default();
             let mutator = Mutator::new(shared.spares_broadcasts);
             shared.signed_mutator = (deviation == Deviation::SignAnything)
-                .then(|| SignedMutator::new(random.fork("perjurer"), own, ring(), mutator));
+                .then(|| SignedMutator::new(random.fork("perjurer"), self.ring.clone(), mutator));
             shared.forged_rounds = (deviation == Deviation::StageRounds)
-                .then(|| ForgedRounds::new(random.fork("theatre"), ring()));
+                .then(|| ForgedRounds::new(random.fork("theatre"), self.ring.clone()));
             shared.series_attack = SeriesAttack::new(deviation, &self.ring);
             shared.script = Script::new(deviation, random, &self.overheard);
             if matches!(deviation, Deviation::LeadUninvited | Deviation::ForkLog)

@@ -26,6 +26,7 @@ const INVENTED_PERMILLE: u32 = 400;
 
 pub(super) struct SignedMutator {
     random: Random,
+    /// Set by `Liar::share_key`, because a node can get its identity after it has begun to deviate.
     pub(super) own: PeerId,
     ring: Ring,
     mutator: Mutator,
@@ -39,8 +40,8 @@ pub(super) struct SignedMutator {
 }
 
 impl SignedMutator {
-    pub(super) fn new(random: Random, own: PeerId, ring: Ring, mutator: Mutator) -> Self {
-        let (header, bundles, counters, batches, invented) = Default::default();
+    pub(super) fn new(random: Random, ring: Ring, mutator: Mutator) -> Self {
+        let (own, header, bundles, counters, batches, invented) = Default::default();
         Self { random, own, ring, mutator, header, bundles, counters, batches, invented }
     }
 
