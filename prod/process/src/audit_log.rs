@@ -35,6 +35,8 @@ const FOLDER_BYTES: u64 = 1 << 30;
 const FOLDER_TIME: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 /// How long writing pauses after a disk error.
 const RETRY_AFTER: Duration = Duration::from_secs(10);
+/// The shortest time between two warnings about a slow disk. Each counts the entries lost since the last one.
+const WARN_AFTER: Duration = Duration::from_secs(10 * 60);
 /// How long closing the log waits for the last entries.
 const CLOSE_MAX: Duration = Duration::from_millis(400);
 
@@ -146,26 +148,29 @@ struct Open {
 impl Keeper {
     fn write(mut self, waiting: &Receiver<Entry>, warn: &dyn Fn(String)) {
         let mut failed: Option<Instant> = None;
-        let mut expected = 0;
+        let (mut losses, folder) = (Losses::default(), self.folder.display().to_string());
+        let warn_of = |lost: u64| {
+            if lost > 0 {
+                warn(format!(
+                    "the disk is too slow for the audit log in {folder}, which lacks {lost} entries"
+                ));
+            }
+        };
         loop {
             let since_flush = self.open.as_ref().map_or(Duration::ZERO, |open| open.flushed.elapsed());
             let entry = match waiting.recv_timeout(FLUSH_AFTER.saturating_sub(since_flush)) {
                 Ok(entry) => Some(entry),
                 Err(RecvTimeoutError::Timeout) => None,
                 Err(RecvTimeoutError::Disconnected) => {
+                    warn_of(losses.unreported);
                     self.open.take().map(|mut open| open.writer.flush()).transpose().unwrap_or_default();
                     return;
                 }
             };
-            if let Some(seq) = entry.as_ref().map(|entry| entry.account.seq) {
-                if seq > expected {
-                    let (folder, lost) = (self.folder.display(), seq - expected);
-                    warn(format!(
-                        "the disk is too slow for the audit log in {folder}, which lacks {lost} entries"
-                    ));
-                }
-                expected = seq.saturating_add(1);
+            if let Some(entry) = &entry {
+                losses.note(entry.account.seq);
             }
+            warn_of(losses.take_due(Instant::now()));
             if failed.is_some_and(|at| at.elapsed() < RETRY_AFTER) {
                 continue;
             }
@@ -173,7 +178,6 @@ impl Keeper {
                 Ok(()) => failed = None,
                 Err(reason) => {
                     if failed.is_none() {
-                        let folder = self.folder.display();
                         warn(format!(
                             "failed to write the audit log in {folder}: {reason}; the node keeps running, \
                              and the log has a gap"
@@ -237,6 +241,31 @@ impl Open {
         // A deleted file counts as full.
         let bytes = fs::metadata(&self.path).map_or(u64::MAX, |file| file.len());
         self.since.elapsed() >= FILE_TIME || bytes >= FILE_BYTES
+    }
+}
+
+/// Counts the entries that did not fit in the queue, and limits the rate of warnings about them.
+#[derive(Default)]
+struct Losses {
+    /// The number of the next entry, unless that is lost.
+    expected: u64,
+    unreported: u64,
+    warned_at: Option<Instant>,
+}
+
+impl Losses {
+    const fn note(&mut self, seq: u64) {
+        self.unreported = self.unreported.saturating_add(seq.saturating_sub(self.expected));
+        self.expected = seq.saturating_add(1);
+    }
+
+    /// The number of lost entries to warn about. Zero if no warning is due.
+    fn take_due(&mut self, now: Instant) -> u64 {
+        if self.unreported == 0 || self.warned_at.is_some_and(|at| now.duration_since(at) < WARN_AFTER) {
+            return 0;
+        }
+        self.warned_at = Some(now);
+        std::mem::take(&mut self.unreported)
     }
 }
 
@@ -343,11 +372,25 @@ mod tests {
         let warn = move |warning| warnings.send(warning).unwrap();
         let log = AuditLog::start(folder.path(), header(), identity(), control().0, warn);
         log.tell(&Fact::Departing);
-        log.next.lock().unwrap().seq += 3;
-        log.tell(&Fact::Departing);
+        for _ in 0..10 {
+            log.next.lock().unwrap().seq += 3;
+            log.tell(&Fact::Departing);
+        }
         close(&log);
-        let [warning] = &Vec::from_iter(warned.try_iter())[..] else { panic!("expected one warning") };
-        assert!(warning.ends_with("which lacks 3 entries"), "{warning}");
+        let [first, last] = &Vec::from_iter(warned.try_iter())[..] else { panic!("expected two warnings") };
+        assert!(first.ends_with("which lacks 3 entries"), "{first}");
+        assert!(last.ends_with("which lacks 27 entries"), "{last}");
+    }
+
+    #[test]
+    fn a_slow_disk_causes_one_warning_in_ten_minutes() {
+        let (mut losses, start) = (Losses::default(), Instant::now());
+        for (second, seq, reported) in
+            [(0, 0, 0), (1, 3, 2), (2, 5, 0), (600, 9, 0), (601, 10, 4), (602, 12, 0)]
+        {
+            losses.note(seq);
+            assert_eq!(losses.take_due(start + Duration::from_secs(second)), reported, "at {second} s");
+        }
     }
 
     #[test]
