@@ -805,7 +805,7 @@ mod tests {
         for number in 3..28 {
             Codec.encode_member(&Member::alive(named(number)), &mut bytes).expect("a vector has room");
         }
-        assert!((SENT_BYTES_MAX + 1..=DATAGRAM_BYTES_MAX).contains(&bytes.len()), "{}", bytes.len());
+        assert!((1_101..=DATAGRAM_BYTES_MAX).contains(&bytes.len()), "{}", bytes.len());
         let mut cluster = Cluster::new(1, 0);
         cluster.input(1, Input::Received { from: peer(2), bytes: bytes.into() });
         assert_eq!(cluster.sees(1), Vec::from_iter(2..28));
@@ -813,7 +813,7 @@ mod tests {
         cluster.now = cluster.now.after(Duration::from_secs(2));
         cluster.input(1, Input::Tick);
         let longest = cluster.queue.values().map(|(.., bytes)| bytes.len()).max().expect("it gossips");
-        assert!((SENT_BYTES_MAX - 50..=SENT_BYTES_MAX).contains(&longest), "{longest}");
+        assert!((1_100 - 50..=1_100).contains(&longest), "{longest}");
     }
 
     #[test]
@@ -857,7 +857,7 @@ mod tests {
                 cluster.input(1, Input::Tick);
             }
         }
-        assert!(cluster.nodes[0].alive().len() <= PEERS_MAX);
+        assert!(cluster.nodes[0].alive().len() <= 256);
     }
 
     #[test]
@@ -877,7 +877,7 @@ mod tests {
             let [Effect::Send { bytes, .. }] = &announcement[..] else { panic!("one announcement") };
             gossip.handle(Time(0), Input::Received { from: stranger, bytes: bytes.clone() }, &mut out);
         }
-        assert_eq!(gossip.alive().len(), PEERS_MAX - 1);
+        assert_eq!(gossip.alive().len(), 256 - 1);
 
         // Priority peers are still admitted, and no others.
         let announcement = |number| {
@@ -909,6 +909,6 @@ mod tests {
             let [Effect::Send { bytes, .. }] = &announcement[..] else { panic!("one announcement") };
             gossip.handle(Time(0), Input::Received { from: member, bytes: bytes.clone() }, &mut out);
         }
-        assert_eq!(gossip.known.len(), 2 * PEERS_MAX);
+        assert_eq!(gossip.known.len(), 2 * 256);
     }
 }

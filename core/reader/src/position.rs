@@ -162,4 +162,13 @@ mod tests {
             assert_eq!(wrong.parse::<Position>(), Err(NoPosition), "{wrong}");
         }
     }
+
+    #[test]
+    fn the_positions_of_the_last_32_logs_are_kept() {
+        let mut positions = Positions::default();
+        for log in 1..=33 {
+            assert!(positions.advance(Position::new(LogId([log; 32]), Round(1), Digest([2; 32]))).is_some());
+        }
+        assert!(positions.iter().map(|position| position.log.0[0]).eq(2..=33));
+    }
 }

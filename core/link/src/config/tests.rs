@@ -486,3 +486,8 @@ fn values_that_hardly_work_are_warned_about() {
     assert!(said(&[(BOOTSTRAP, &format!("{}@10.0.0.7:4000", me.peer()))]).contains(word));
     assert!(!said(&[(BOOTSTRAP, &format!("{HEX}@10.0.0.7:4000"))]).contains(word));
 }
+
+#[test]
+fn a_send_delay_has_at_most_1000_rounds() {
+    assert_eq!(["1000", "1001"].map(|rounds| client(&[(SEND_DELAY, rounds)]).is_ok()), [true, false]);
+}

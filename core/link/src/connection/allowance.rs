@@ -119,4 +119,20 @@ mod tests {
             assert_eq!(waits[8..], [125, 250].map(|millis| Some(Duration::from_millis(millis))));
         }
     }
+
+    #[test]
+    fn an_untrusted_peer_may_send_a_vector_and_16_kib() {
+        let allowance = Allowance::new(1_000);
+        for (channel, limits) in [
+            (Channel::Control, [65_536, 65_536]),
+            (Channel::Protocol, [17_384, 80 << 20]),
+            (Channel::Consensus, [17_384, 80 << 20]),
+        ] {
+            assert_eq!([false, true].map(|is_trusted| allowance.message_bytes(channel, is_trusted)), limits);
+        }
+        assert_eq!(
+            [false, true].map(|is_trusted| allowance.queue_bytes(is_trusted)),
+            [32 * 17_384, 64 << 20]
+        );
+    }
 }

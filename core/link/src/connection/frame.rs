@@ -642,8 +642,8 @@ mod tests {
             assert!((0..bytes.len()).all(|len| Frame::decode_on(LinkVersion::V2, &bytes[..len]).is_err()));
         }
         let decoded = |servers| Frame::decode_on(LinkVersion::V2, &body(COUNTERSIGNATURES, &set(servers)));
-        assert!(decoded(SERVERS_MAX).is_ok());
-        assert_eq!(decoded(SERVERS_MAX + 1), Err(FrameError::Limit));
+        assert!(decoded(256).is_ok());
+        assert_eq!(decoded(257), Err(FrameError::Limit));
     }
 
     #[test]
@@ -704,22 +704,22 @@ mod tests {
 
     #[test]
     fn limits_hold_before_anything_is_believed() {
-        let long = "h".repeat(ADDRESS_LEN_MAX + 1);
+        let long = "h".repeat(201);
         let far = Hello { address: Some(Address(long)), ..hello(Role::Server) };
         assert_eq!(Frame::decode(&body(HELLO, &far)), Err(FrameError::Limit));
         let fat = Hello { attestation: Some(vec![0; EVIDENCE_BYTES_MAX + 1]), ..hello(Role::Server) };
         assert_eq!(Frame::decode(&body(HELLO, &fat)), Err(FrameError::Limit));
-        let many = vec![(A, 1_u64); DIGEST_LEN_MAX + 1];
+        let many = vec![(A, 1_u64); 257];
         assert_eq!(Frame::decode(&body(PEERS_WANTED, &many)), Err(FrameError::Limit));
-        let many = vec![entry(); ENTRIES_LEN_MAX + 1];
+        let many = vec![entry(); 65];
         assert_eq!(Frame::decode(&body(PEERS, &many)), Err(FrameError::Limit));
-        let many = (Some(LogId([6; 32])), 1_u64, voters(VOTERS_LEN_MAX + 1));
+        let many = (Some(LogId([6; 32])), 1_u64, voters(1_025));
         assert_eq!(Frame::decode(&body(MEMBERS, &many)), Err(FrameError::Limit));
         let many: BTreeSet<_> = (0..=255).map(|byte| PeerId([byte; 32])).collect();
         assert_eq!(Frame::decode(&body(QUOTES_WANTED, &many)), Err(FrameError::Limit));
-        let long = (A, vec![0_u8; QUOTE_BYTES_MAX + 1]);
+        let long = (A, vec![0_u8; 32_769]);
         assert_eq!(Frame::decode(&body(QUOTE, &long)), Err(FrameError::Limit));
-        assert_eq!(Frame::decode(&vec![FRAME_VERSION; FRAME_BYTES_MAX + 1]), Err(FrameError::TooLong));
+        assert_eq!(Frame::decode(&vec![FRAME_VERSION; 65_537]), Err(FrameError::TooLong));
         assert_eq!(Frame::decode(&[2, PING, 0]), Err(FrameError::Version(2)));
         assert_eq!(Frame::decode(&[FRAME_VERSION, 99, 0]), Err(FrameError::Kind(99)));
         // A non-canonical, two-byte encoding of 1.
@@ -732,20 +732,40 @@ mod tests {
     }
 
     #[test]
+    fn one_item_beyond_a_limit_is_refused() {
+        let peers = |count: u16| {
+            (0..count).map(|number| {
+                let mut peer = A;
+                peer.0[..2].copy_from_slice(&number.to_be_bytes());
+                peer
+            })
+        };
+        for (excess, error) in [(0, None), (1, Some(FrameError::Limit))] {
+            for bytes in [
+                body(REACH, &BTreeSet::from_iter(peers(1_024 + excess))),
+                body(QUOTES_WANTED, &BTreeSet::from_iter(peers(64 + excess))),
+                body(STATEMENTS_KNOWN, &BTreeMap::from_iter(peers(256 + excess).zip(0_u64..))),
+                body(VITALS, &Vitals { build: "b".repeat((64 + excess).into()), uptime_s: 0, applied: None }),
+            ] {
+                assert_eq!(Frame::decode_on(LinkVersion::V2, &bytes).err(), error, "kind {}", bytes[1]);
+            }
+        }
+    }
+
+    #[test]
     fn largest_frames_fit() {
         let full = Hello {
-            address: Some(Address("h".repeat(ADDRESS_LEN_MAX))),
+            address: Some(Address("h".repeat(200))),
             attestation: Some(vec![0xff; EVIDENCE_BYTES_MAX]),
             ..hello(Role::Server)
         };
-        let far =
-            PeerEntry { address: Some(Address("h".repeat(ADDRESS_LEN_MAX))), sequence: u64::MAX, ..entry() };
+        let far = PeerEntry { address: Some(Address("h".repeat(200))), sequence: u64::MAX, ..entry() };
         for frame in [
             Frame::Hello(Box::new(full)),
-            Frame::PeersWanted { have: vec![(B, u64::MAX); DIGEST_LEN_MAX] },
-            Frame::Peers { entries: vec![far; ENTRIES_LEN_MAX] },
-            Frame::Members { log: Some(LogId([0xff; 32])), index: u64::MAX, voters: voters(VOTERS_LEN_MAX) },
-            Frame::Quote { peer: B, quote: vec![0xff; QUOTE_BYTES_MAX] },
+            Frame::PeersWanted { have: vec![(B, u64::MAX); 256] },
+            Frame::Peers { entries: vec![far; 64] },
+            Frame::Members { log: Some(LogId([0xff; 32])), index: u64::MAX, voters: voters(1_024) },
+            Frame::Quote { peer: B, quote: vec![0xff; 32_768] },
         ] {
             assert_eq!(Frame::decode(&frame.encode()), Ok(frame));
         }
@@ -753,9 +773,9 @@ mod tests {
 
     #[test]
     fn a_whole_book_is_sent_in_frames_within_the_limit() {
-        let full = Frame::Peers { entries: vec![entry(); ENTRIES_LEN_MAX] };
+        let full = Frame::Peers { entries: vec![entry(); 64] };
         let rest = Frame::Peers { entries: vec![entry()] };
-        assert!(Frame::peers(&vec![entry(); ENTRIES_LEN_MAX + 1]).eq([full, rest]));
+        assert!(Frame::peers(&vec![entry(); 65]).eq([full, rest]));
         assert_eq!(Frame::peers(&[]).count(), 0);
     }
 

@@ -530,12 +530,12 @@ mod tests {
         let mut inbound = Inbound::new(STRANGERS_MAX);
         let strangers = usize::try_from(STRANGERS_MAX).unwrap();
         assert_eq!(inbound.fill(ConnectionClass::Stranger), (strangers, Full::Strangers));
-        assert_eq!(inbound.fill(ConnectionClass::Client), (OUTSIDERS_MAX - strangers, Full::Clients));
-        assert_eq!(inbound.fill(ConnectionClass::Newcomer), (NEWCOMERS_MAX, Full::Newcomers));
-        for _ in 0..MEMBERS_KEPT {
+        assert_eq!(inbound.fill(ConnectionClass::Client), (14_592 - strangers, Full::Clients));
+        assert_eq!(inbound.fill(ConnectionClass::Newcomer), (256, Full::Newcomers));
+        for _ in 0..512 {
             inbound.open(ConnectionClass::Member).unwrap();
         }
-        assert_eq!(inbound.limits.held.len() + DOOR_MAX, CONNECTIONS_MAX);
+        assert_eq!(inbound.limits.held.len() + 1_024, 16_384);
         assert_eq!(inbound.open(ConnectionClass::Stranger), Err(Full::Strangers));
     }
 
@@ -592,11 +592,11 @@ mod tests {
             let id = ConnectionId(u64::try_from(number).unwrap());
             limits.arrive(at(now), id, peer(number), from, ConnectionClass::Stranger)
         };
-        for number in 0..DOOR_MAX / ADDRESS_SHARE {
+        for number in 0..256 {
             assert_eq!(arrive(0, number, origin(0)), Ok(None));
         }
         assert_eq!(arrive(0, 5000, origin(0)), Err(Full::Address));
-        for number in DOOR_MAX / ADDRESS_SHARE..DOOR_MAX {
+        for number in 256..1_024 {
             assert_eq!(arrive(0, number, origin(number)), Ok(None));
         }
         assert_eq!(
@@ -606,7 +606,7 @@ mod tests {
         );
         assert_eq!(arrive(1000, 6001, origin(6001)), Ok(Some(ConnectionId(0))));
         assert_eq!(arrive(1000, 6002, origin(0)), Ok(Some(ConnectionId(1))), "one of these has gone");
-        assert_eq!(limits.pending.len(), DOOR_MAX);
+        assert_eq!(limits.pending.len(), 1_024);
         let known = limits.arrive(at(0), ConnectionId(9000), peer(9000), origin(0), ConnectionClass::Member);
         assert_eq!(known, Ok(None), "a member is never pending");
         assert_eq!(
@@ -628,7 +628,7 @@ mod tests {
         limits.leave(ConnectionId(3));
         let again = limits.arrive(at(0), ConnectionId(9), peer(1), origin(1), ConnectionClass::Client);
         assert_eq!(again, Ok(None));
-        assert_eq!(limits.clients, PEER_MAX);
+        assert_eq!(limits.clients, 8);
         for id in 0..10 {
             limits.leave(ConnectionId(id));
         }

@@ -104,3 +104,59 @@ impl<H: Host> Endpoint<H> {
         restored.map_or(message, Bytes::from_owner)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use zipnet_core::layout::coded::Code;
+    use zipnet_core::types::bitmap::Bitmap;
+    use zipnet_core::types::id::Round;
+    use zipnet_core::wire::encode;
+    use zipnet_core::wire::message::{Message, Record, RecordSignature};
+
+    use super::*;
+
+    #[test]
+    fn links_that_know_the_roster_share_the_bytes_of_a_message() {
+        let (mut last, mut links) = (LastForms::default(), <[Rosters; 2]>::default());
+        let [_, [one, other]] = [1, 2].map(record).map(|message| {
+            links
+                .each_mut()
+                .map(|sent| last.abridge(&RoundParams::DEFAULT, &message, sent).expect("a record"))
+        });
+        assert_eq!(one.as_ptr(), other.as_ptr());
+    }
+
+    #[test]
+    fn a_message_is_abridged_and_compressed_once() {
+        // The second call would give other bytes if it did the work again, because the coded layout has no compact form.
+        let (message, coded) = (record(1), RoundParams::coded(Code::DEFAULT));
+        let forms = |last: &mut LastForms, params: &RoundParams| {
+            (last.abridge(params, &message, &mut Rosters::default()), last.compress(params, &message))
+        };
+        let mut last = LastForms::default();
+        let (first, uncached) =
+            (forms(&mut last, &RoundParams::DEFAULT), forms(&mut LastForms::default(), &coded));
+        assert!(first.0 != uncached.0 && first.1 != uncached.1);
+        assert_eq!(forms(&mut last, &coded), first);
+    }
+
+    fn record(round: u64) -> Arc<[u8]> {
+        let (round, (log, digest, messages, server, signature)) = (Round(round), Default::default());
+        let record = Record {
+            log,
+            round,
+            header: digest,
+            participants: Bitmap::new(3),
+            servers: vec![server],
+            broadcast: vec![0; RoundParams::DEFAULT.vector_bytes()],
+            messages,
+            previous: digest,
+            aggregate: digest,
+            partials: vec![digest],
+            index: 0,
+            chain: digest,
+        };
+        let signatures = vec![RecordSignature { log, round, record: digest, messages, server, signature }];
+        encode(&Message::Record { record, signatures })
+    }
+}

@@ -55,3 +55,30 @@ impl<H: Host> Endpoint<H> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use zipnet_core::types::id::Role;
+
+    use super::*;
+    use crate::config::{Build, Config};
+    use crate::endpoint::start::Startup;
+    use crate::sample::Offline;
+
+    #[test]
+    fn a_job_waits_only_for_the_agreements_of_its_own_key() {
+        <Offline as Host>::Runtime::run(async {
+            let env = [("ZIPNET_INSTANCE".to_owned(), "acme".to_owned())].into();
+            let (config, _) = Config::from_env(Role::Client, &env, Build::CURRENT).expect("valid settings");
+            let startup = Startup::new(&Offline, &config, Vec::new()).await;
+            let mut endpoint = startup.finish(Vec::new()).await.expect("it needs no files");
+            endpoint.work(Job::MakeBundle { epoch: Epoch(1), fresh_key: true });
+            endpoint.work(Job::PrepareKey { epoch: Epoch(2) });
+            for epoch in [1, 1, 2, 1] {
+                assert_eq!(endpoint.work(Job::Agree { key_epoch: Epoch(epoch), clients: [].into() }), None);
+            }
+            let waiting = endpoint.backlog.iter().map(|(epoch, jobs)| (epoch.0, jobs.len()));
+            assert_eq!(Vec::from_iter(waiting), [(1, 2), (2, 0)]);
+        });
+    }
+}

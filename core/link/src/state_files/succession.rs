@@ -48,7 +48,7 @@ fn from_text(text: &str) -> Option<(u32, Digest)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::connection::admit::duplicates::{BEFORE_MAX, follows};
+    use crate::connection::admit::duplicates::follows;
     use crate::sample::Folder;
 
     fn next(folder: &Folder, fresh: u8) -> Digest {
@@ -61,7 +61,7 @@ mod tests {
         let said: Vec<_> = (0..70).map(|start| next(&folder, start)).collect();
         for (later, value) in said.iter().enumerate() {
             for (earlier, other) in said.iter().enumerate() {
-                let expected = earlier < later && later - earlier <= BEFORE_MAX;
+                let expected = earlier < later && later - earlier <= 64;
                 assert_eq!(follows(value, other), expected, "{later} after {earlier}");
             }
         }

@@ -99,7 +99,17 @@ mod tests {
             growth.repays_snapshot()
         });
         assert_eq!(intervals, Some(6));
-        assert!(Growth::since(&snapshot[..SMALL_SNAPSHOT]).repays_snapshot());
+    }
+
+    #[test]
+    fn a_snapshot_above_256_kib_waits_for_commands_of_at_least_4_kib_each() {
+        for (len, commands, repays) in
+            [(262_144, 0, true), (262_145, 0, false), (270_336, 2, true), (270_337, 2, false)]
+        {
+            let mut growth = Growth::since(&vec![0; len]);
+            (0..commands).for_each(|_| growth.add(&[0]));
+            assert_eq!(growth.repays_snapshot(), repays, "{len} bytes, {commands} commands");
+        }
     }
 
     #[test]

@@ -554,12 +554,12 @@ mod tests {
         };
         let table = [
             (Some(5), 5 + TERM_AHEAD_MAX, Ok(())),
-            (Some(5), 6 + TERM_AHEAD_MAX, Err(Refusal::Numbers)),
+            (Some(5), 6 + (1 << 20), Err(Refusal::Numbers)),
             (Some(0), TERM_AHEAD_MAX, Ok(())),
             (Some(COUNTER_MAX), COUNTER_MAX, Ok(())),
             (Some(COUNTER_MAX), COUNTER_MAX + 1, Err(Refusal::Numbers)),
             (None, COUNTER_MAX, Ok(())),
-            (None, COUNTER_MAX + 1, Err(Refusal::Numbers)),
+            (None, (1 << 48) + 1, Err(Refusal::Numbers)),
         ];
         for (own, term, expected) in table {
             assert_eq!(check_numbers(&stands(term), Bounds::at(own)), expected, "{own:?} {term}");

@@ -177,3 +177,48 @@ impl RecordStore {
         self.records.extend((0..100).map(|round| (Round(round), kept.clone())));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use alloc::sync::Arc;
+
+    use super::*;
+    use crate::committee::tests::cast::{Stage, Step};
+    use crate::machine::Effect;
+
+    #[test]
+    fn the_newest_64_records_are_kept_and_an_answer_has_16() {
+        let (store, mut out) = (store(65, 1), Outbox::new());
+        assert!(store.records.keys().map(|round| round.0).eq(2..=65));
+        store.answer(PeerId::default(), Round(1), &mut out);
+        assert_eq!(out.iter().count(), 16);
+    }
+
+    #[test]
+    fn the_records_take_at_most_64_mib() {
+        assert_eq!([32 << 20, (32 << 20) + 1].map(|bytes| store(2, bytes).records.len()), [2, 1]);
+    }
+
+    #[test]
+    fn a_record_is_encoded_once_for_all_clients() {
+        let mut out = Outbox::new();
+        store(1, 1).forward([PeerId([1; 32]), PeerId([2; 32])].iter(), &mut out);
+        let (Some(Effect::Send { bytes: one, .. }), Some(Effect::Send { bytes: other, .. })) =
+            (out.pop(), out.pop())
+        else {
+            panic!("expected two messages")
+        };
+        assert!(Arc::ptr_eq(&one, &other));
+    }
+
+    fn store(rounds: u64, broadcast_len: usize) -> RecordStore {
+        let (stage, mut store) = (Stage::at(Step::Finalized), RecordStore::default());
+        for round in 1..=rounds {
+            let mut signed = stage.machine.records()[0].clone();
+            let record = Arc::make_mut(&mut signed.record);
+            (record.round, record.broadcast) = (Round(round), alloc::vec![0; broadcast_len]);
+            store.insert(signed);
+        }
+        store
+    }
+}

@@ -142,3 +142,39 @@ impl Replicas {
         self.versions.extend(core::iter::repeat_n(self.versions.back().cloned(), times).flatten());
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+
+    use super::*;
+    use crate::committee::tests::cast::Cast;
+    use crate::types::id::Counter;
+
+    const RESEND: Duration = Duration::from_secs(1);
+
+    #[test]
+    fn fifteen_full_batches_need_no_pause_and_sixteen_versions_are_kept() {
+        let mut replicas = Replicas::default();
+        for changes in 1..=17 {
+            replicas.push(ClientRegistry::new(), BTreeSet::new(), Time(0));
+            assert_eq!(replicas.pause_ends(RESEND, true).is_some(), changes >= 15, "{changes}");
+        }
+        assert_eq!(replicas.versions.len(), 16);
+    }
+
+    #[test]
+    fn a_small_batch_waits_if_there_are_more_than_1024_clients() {
+        let mut bundle = Cast::new().clients[0].bundle.clone();
+        let bundles = Vec::from_iter((0..1_025_u16).map(|number| {
+            bundle.peer.0[..2].copy_from_slice(&number.to_be_bytes());
+            bundle.clone()
+        }));
+        for (clients, pause_ends) in [(1_024, None), (1_025, Some(Time(0).after(RESEND)))] {
+            let (mut replicas, mut registry) = (Replicas::default(), ClientRegistry::new());
+            registry.apply(&bundles[..clients], &[], Counter(1));
+            replicas.push(registry, BTreeSet::new(), Time(0));
+            assert_eq!(replicas.pause_ends(RESEND, false), pause_ends);
+        }
+    }
+}

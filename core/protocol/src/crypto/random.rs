@@ -125,3 +125,26 @@ impl fmt::Debug for Random {
         f.write_str("Random(..)")
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_state_keeps_neither_used_output_nor_the_key_that_made_it() {
+        let mut random = Random::new([7; 32]);
+        for len in [1, 32, 191] {
+            random.fill(&mut [0; 191][..len]);
+            assert!(random.block[..random.used].iter().all(|byte| *byte == 0), "after {len} bytes");
+            assert_ne!(random.key, [7; 32]);
+        }
+    }
+
+    #[test]
+    fn reseeding_wipes_the_unused_output() {
+        let mut random = Random::new([7; 32]);
+        random.fill(&mut [0]);
+        random.stir(&[8; 32]);
+        assert_eq!(random.block, [0; 224]);
+    }
+}

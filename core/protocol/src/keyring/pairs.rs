@@ -147,10 +147,13 @@ impl Pairs {
 
 #[cfg(test)]
 mod tests {
+    use core::cell::Cell;
+
     use super::*;
+    use crate::committee::tests::cast::Cast;
     use crate::crypto::key::PublicKey;
     use crate::crypto::pad::pair_key;
-    use crate::types::id::PeerId;
+    use crate::types::id::{Counter, PeerId};
 
     #[test]
     fn clients_that_come_with_new_keys_without_end_fill_no_memory() {
@@ -162,12 +165,44 @@ mod tests {
         let me = PadParty { peer: PeerId([1; 32]), round_key: PublicKey([8; 32]) };
         let pair = pair_key(&[7; 32], &end(0), &me, &GroupId::default());
         let mut pairs = Pairs::default();
-        let batch = u64::try_from(PAIRS_MAX / 4).expect("few");
+        let batch = 131_072;
         for turn in 0..9 {
             let fresh = (0..batch).map(|number| (end(turn * batch + number), pair.clone()));
             pairs.add(GroupId::default(), fresh.collect());
-            assert!(pairs.keys.len() <= PAIRS_MAX, "in turn {turn}");
+            assert!(pairs.keys.len() <= 524_288, "in turn {turn}");
         }
         assert!(pairs.keys.contains_key(&end(9 * batch - 1)), "the newest are there");
+    }
+
+    #[test]
+    fn a_server_wipes_the_pair_key_of_a_replaced_or_removed_client_key_after_16_partials() {
+        let (cast, group, mut registry) = (Cast::new(), GroupId::default(), ClientRegistry::new());
+        registry.apply(core::slice::from_ref(&cast.clients[0].bundle), &[], Counter(1));
+        let [absent, removed] = [0, 1].map(|client| PadParty::from(&cast.clients[client].bundle));
+        let parties = [absent, removed, PadParty { round_key: PublicKey([9; 32]), ..absent }];
+        let mut pairs = Pairs::default();
+        pairs.add(group, parties.map(|it| (it, pair_key(&[7; 32], &it, &it, &group))).into());
+        for partials in 1..=40 {
+            assert!(pairs.unknown(group, [absent].into_iter()).is_empty());
+            pairs.known(group, [].into_iter(), &registry);
+            assert_eq!(parties.map(|it| pairs.has(&it)), [true, partials < 16, partials < 16], "{partials}");
+        }
+    }
+
+    #[test]
+    fn a_client_derives_a_pair_key_once_and_wipes_it_after_16_envelopes_without_it() {
+        let (secret, group, derived) = (RoundSecret::from_seed(&[1; 32]), GroupId::default(), Cell::new(0));
+        let [stays, leaves] =
+            [1, 2].map(|it| PadParty { peer: PeerId([it; 32]), round_key: secret.public() });
+        let derive = |shared: &[u8; 32], server: &PadParty| {
+            derived.set(derived.get() + 1);
+            pair_key(shared, server, server, &group)
+        };
+        let mut pairs = Pairs::default();
+        pairs.with(&secret, group, [stays, leaves].into_iter(), derive);
+        for envelopes in 1..=20 {
+            pairs.with(&secret, group, [stays].into_iter(), derive);
+            assert_eq!((derived.get(), pairs.has(&leaves)), (2, envelopes < 16), "{envelopes}");
+        }
     }
 }

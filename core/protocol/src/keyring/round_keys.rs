@@ -81,3 +81,52 @@ impl RoundKeys {
         first <= epoch && epoch <= last
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::crypto::key::NodeSecret;
+    use crate::crypto::pad::PadParty;
+    use crate::machine::Job;
+    use crate::types::id::{Role, UniqueId};
+
+    #[test]
+    fn a_replaced_key_is_wiped_with_its_pair_keys() {
+        // Each held key is shown as its first epoch and whether it has the pair key.
+        for (job, current, next) in [
+            (Job::ActivateKey { epoch: Epoch(2) }, Some((2, false)), None),
+            (Job::PrepareKey { epoch: Epoch(3) }, Some((1, true)), Some((3, false))),
+            (Job::MakeBundle { epoch: Epoch(3), fresh_key: true }, Some((3, false)), None),
+            (Job::ForgetKey, None, None),
+        ] {
+            let mut keyring = keyring();
+            let party = PadParty::from(&keyring.make_bundle(Epoch(1), true));
+            drop(keyring.perform(&Job::Agree { key_epoch: Epoch(1), clients: [party].into() }, || [0; 32]));
+            keyring.prepare_key(Epoch(2));
+            drop(keyring.perform(&job, || [0; 32]));
+            let held = |keys: Option<&RoundKeys>| keys.map(|it| (it.epochs.0.0, it.pairs.has(&party)));
+            assert_eq!(
+                (held(keyring.round.as_ref()), held(keyring.next.as_ref())),
+                (current, next),
+                "{job:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn every_new_key_reseeds_both_generators() {
+        for job in [Job::MakeBundle { epoch: Epoch(1), fresh_key: true }, Job::PrepareKey { epoch: Epoch(1) }]
+        {
+            let [one, other] = [1, 2].map(|entropy| {
+                let mut keyring = keyring();
+                drop(keyring.perform(&job, || [entropy; 32]));
+                (keyring.round.or(keyring.next).map(|keys| keys.public), keyring.slots.bytes())
+            });
+            assert!(one.0 != other.0 && one.1 != other.1, "{job:?}");
+        }
+    }
+
+    fn keyring() -> Keyring {
+        Keyring::new(&NodeSecret::from_bytes([1; 32]), Role::Client, UniqueId([2; 32]), None, None, [3; 32])
+    }
+}

@@ -297,3 +297,26 @@ impl Chain {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::committee::tests::cast::{LOG, Stage as Committee, Step};
+
+    #[test]
+    fn a_provisional_record_is_at_most_64_rounds_ahead() {
+        let committee = Committee::at(Step::Finalized);
+        let growth =
+            Growth { start: Duration::ZERO, gap: Duration::ZERO, is_only_log: true, is_strict: true };
+        for (round, tip) in [(74, 74), (75, 10)] {
+            let record =
+                Record { round: Round(round), ..Record::clone(&committee.machine.records()[0].record) };
+            let (previous, signed) = (record.previous, SignedRecord::new(Arc::new(record)));
+            let mut chain =
+                Chain { tip: Some((Round(10), previous)), authentic: Some(Round(10)), ..Chain::default() };
+            assert!(chain.keep(Kept { signed, from: PeerId::default(), stage: Stage::Held }, previous, 1));
+            chain.grow(LOG, Time(0), growth, &mut Outbox::new());
+            assert_eq!(chain.tip.map(|(round, _)| round.0), Some(tip));
+        }
+    }
+}

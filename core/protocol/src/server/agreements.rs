@@ -30,3 +30,28 @@ impl Agreements {
         is_needed
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::committee::tests::cast::Cast;
+    use crate::crypto::key::PublicKey;
+    use crate::types::id::Counter;
+    use crate::wire::message::Bundle;
+
+    #[test]
+    fn only_a_new_client_key_needs_an_agreement() {
+        let (first, mut registry) = (Cast::new().clients[0].bundle.clone(), ClientRegistry::new());
+        let mut agreements = Agreements::default();
+        for (epoch, key, is_needed) in [(1, 7, true), (2, 7, false), (3, 8, true)] {
+            let bundle = Bundle { epoch: Epoch(epoch), round_key: PublicKey([key; 32]), ..first };
+            registry.apply(&[bundle], &[], Counter(epoch));
+            let mut out = Outbox::new();
+            assert_eq!(
+                [(); 2].map(|()| agreements.request(Epoch(1), &registry, &mut out)),
+                [is_needed, false]
+            );
+            assert_eq!(out.iter().count(), usize::from(is_needed), "epoch {epoch}");
+        }
+    }
+}

@@ -42,3 +42,18 @@ impl Attributed for Delegation {
         &self.aggregator
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::checks::Strict;
+    use crate::types::id::Round;
+
+    #[test]
+    fn a_delegation_covers_1_to_64_rounds() {
+        let (log, aggregator, relay, signature) = Default::default();
+        let until =
+            |last| Delegation { log, aggregator, relay, first: Round(1), last: Round(last), signature };
+        assert_eq!([0, 1, 64, 65].map(|last| until(last).is_sound(&Strict)), [false, true, true, false]);
+    }
+}

@@ -380,3 +380,29 @@ const _: () = assert!(REFUSED_SHARE > 2, "no server keeps out half of the client
 pub fn refused_max(registered: u32) -> usize {
     index(REFUSED_MIN.max(registered / REFUSED_SHARE))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::committee::tests::cast::Cast;
+
+    #[test]
+    fn a_change_rebuilds_only_the_pages_that_it_affects() {
+        let template = Cast::new().clients[0].bundle.clone();
+        let bundle = |peer, epoch| Bundle { peer: PeerId([peer; 32]), epoch: Epoch(epoch), ..template };
+        let mut before = ClientRegistry::new();
+        before.apply(&Vec::from_iter((0..200).map(|peer| bundle(peer, 1))), &[], Counter(1));
+        for (register, expire, rebuilt) in [
+            (Some(bundle(70, 2)), None, 64),
+            (Some(bundle(200, 1)), None, 9),
+            (None, Some((PeerId([130; 32]), Epoch(1))), 71),
+        ] {
+            let mut after = before.clone();
+            after.apply(register.as_slice(), expire.as_slice(), Counter(2));
+            assert_eq!(after.unshared_with(&before).count(), rebuilt);
+            let is_shared = |peer, bundle| before.get(peer).is_some_and(|old| core::ptr::eq(old, bundle));
+            let copied = after.iter().filter(|(peer, bundle)| !is_shared(*peer, *bundle));
+            assert_eq!(copied.count(), register.as_slice().len());
+        }
+    }
+}

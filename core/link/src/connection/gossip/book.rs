@@ -569,7 +569,7 @@ mod tests {
         let mut book = book(1);
         book.receive(Time(0), entry(2, 1)).expect("new");
         book.receive(Time(0), entry(3, 1)).expect("new");
-        let lifetime = INTERVAL.saturating_mul(INTERVALS_MAX);
+        let lifetime = INTERVAL.saturating_mul(4);
         assert_eq!(book.deadline(), Time(0).after(lifetime));
         book.receive(Time(1), entry(3, 2)).expect("newer");
         book.expire(Time(0).after(lifetime));
@@ -583,7 +583,7 @@ mod tests {
     #[test]
     fn a_full_book_makes_room_for_the_own_entry() {
         let mut book = PeerBook::new(identity(1).peer(), INSTANCE, INTERVAL);
-        for number in 2..2 + BOOK_LEN_MAX {
+        for number in 2..2 + 512 {
             book.receive(at(number), entry(number, 1)).expect("there is room");
         }
         let friend = identity(2).peer();
@@ -601,10 +601,10 @@ mod tests {
         let friend = entry(2, 1);
         book.receive(Time(0), friend.clone()).expect("new");
         book.set_precious(BTreeSet::from([friend.peer]));
-        for number in 3..3 + BOOK_LEN_MAX + 20 {
+        for number in 3..3 + 512 + 20 {
             book.receive(at(number), entry(number, 1)).expect("it evicts an entry that is not precious");
         }
-        assert_eq!(book.iter().count(), BOOK_LEN_MAX);
+        assert_eq!(book.iter().count(), 512);
         assert!(book.get(&friend.peer).is_some());
         book.set_precious(book.iter().map(|entry| entry.peer).collect());
         assert_eq!(book.receive(Time(9), entry(9999, 1)), Err(EntryRefused::Full));
@@ -635,10 +635,10 @@ mod tests {
         for other in 10..20 {
             book.receive_from(Time(0), entry(other, 1), untrusted(other)).expect("there is room");
         }
-        for number in 1000..1000 + 2 * BOOK_LEN_MAX {
+        for number in 1000..1000 + 2 * 512 {
             book.receive_from(at(number), entry(number, 1), untrusted(20)).expect("it pushes out its own");
         }
-        assert_eq!(book.iter().count(), 6 + STRANGERS_MAX);
+        assert_eq!(book.iter().count(), 6 + 64);
         for number in (1..7).chain(10..20) {
             assert!(book.get(&identity(number).peer()).is_some(), "{number}");
         }
@@ -651,7 +651,7 @@ mod tests {
         assert_eq!(book.set_precious(BTreeSet::from([friend])), []);
         // A precious peer's entry counts even from an untrusted sender, because it is self-signed.
         book.receive_from(Time(0), entry(2, 1), untrusted(99)).expect("it is self-signed");
-        for number in 3..3 + BOOK_LEN_MAX {
+        for number in 3..3 + 512 {
             book.receive(at(number), entry(number, 1)).expect("the oldest one goes");
         }
         assert!(book.get(&friend).is_some());
@@ -660,7 +660,7 @@ mod tests {
             let refused = book.receive_from(at(number), entry(number, 1), untrusted(number));
             assert_eq!(refused, Err(EntryRefused::Full));
         }
-        assert_eq!(book.iter().count(), BOOK_LEN_MAX);
+        assert_eq!(book.iter().count(), 512);
     }
 
     #[test]

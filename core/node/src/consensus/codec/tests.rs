@@ -111,7 +111,7 @@ fn what_openraft_takes_for_granted_is_checked() {
     let table = [
         (append(Some(log_id(2, 3)), vec![blank(2, 4), blank(5, 5)]), None),
         (append(None, vec![blank(2, 0)]), None),
-        (append(None, (0..ENTRIES_MAX as u64).map(|index| blank(1, index)).collect()), None),
+        (append(None, (0..1_024).map(|index| blank(1, index)).collect()), None),
         (append(None, vec![blank(2, 1)]), Some(Malformed::Entries)),
         (append(Some(log_id(2, 3)), vec![blank(2, 5)]), Some(Malformed::Entries)),
         (append(Some(log_id(2, 3)), vec![blank(1, 4)]), Some(Malformed::Entries)),
@@ -122,10 +122,7 @@ fn what_openraft_takes_for_granted_is_checked() {
             Request::Vote(Ballot { vote: vote(COUNTER_END, 1), last: None, transfer: false }),
             Some(Malformed::Bound),
         ),
-        (
-            append(None, (0..=ENTRIES_MAX as u64).map(|index| blank(1, index)).collect()),
-            Some(Malformed::Syntax),
-        ),
+        (append(None, (0..=1_024).map(|index| blank(1, index)).collect()), Some(Malformed::Syntax)),
         (members(vec![vec![1, 2]], vec![3]), None),
         (members(vec![vec![1, 2], vec![2, 3]], vec![]), None),
         (members(vec![], vec![1]), Some(Malformed::Membership)),

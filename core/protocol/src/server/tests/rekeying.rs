@@ -43,6 +43,46 @@ fn a_key_change_follows_the_partial_and_abandons_no_round() {
 }
 
 #[test]
+fn the_next_key_is_announced_only_after_its_agreements() {
+    let mut play = Play::at(Step::Enrolled);
+    let (now, mut input, mut jobs) = (play.now.after(REKEY), machine::Input::Tick, Vec::new());
+    for _ in 0..3 {
+        let mut out = Outbox::new();
+        play.server.handle(now, input.into(), &mut out);
+        let mut due = out.iter().filter_map(|it| if let Effect::Work(job) = it { Some(job) } else { None });
+        let job = due.next().unwrap();
+        assert_eq!(due.next(), None, "while {job:?} runs");
+        input = machine::Input::Done(play.cast.servers[0].keyring.perform(job, || [7; 32]));
+        jobs.push(job.clone());
+    }
+    assert!(
+        matches!(jobs[..], [Job::PrepareKey { .. }, Job::Agree { .. }, Job::Announce { .. }]),
+        "{jobs:?}"
+    );
+}
+
+#[test]
+fn a_client_that_registers_during_a_key_change_costs_one_agreement_per_key() {
+    let mut play = Play::at(Step::Enrolled);
+    play.wait(REKEY);
+    let bundle = play.cast.clients[3].bundle.clone();
+    let client = bundle.peer;
+    assert_eq!(agreements(&play.change_clients(vec![bundle], vec![])), [[client], [client]]);
+    assert!(agreements(&play.settle()).is_empty());
+}
+
+#[test]
+fn the_age_of_a_key_counts_from_its_creation() {
+    let mut play = Play::at(Step::Enrolled);
+    play.wait(REKEY);
+    play.wait(Duration::from_secs(100));
+    play.settle();
+    let wipes = |effects: Vec<Effect>| effects.iter().any(|it| matches!(it, Effect::Work(Job::ForgetKey)));
+    assert!(!wipes(play.wait(KEY_AGE_MAX - Duration::from_secs(101))));
+    assert!(wipes(play.wait(Duration::from_secs(1))));
+}
+
+#[test]
 fn a_registration_keeps_clear_of_the_next_opening() {
     for (before, is_sent) in [(PERIOD / 2, true), (RESEND / 2, false)] {
         let mut play = Play::at(Step::Enrolled);

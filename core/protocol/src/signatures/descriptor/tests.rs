@@ -173,6 +173,16 @@ fn a_statement_beyond_the_limits_is_rejected() {
         let addresses = [(server(1), "a".repeat(len))].into();
         Declaration { addresses, ..declaration(1, &[server(1)]) }.sign(&key(1))
     };
-    assert_eq!(with_address(ADDRESS_LEN_MAX).verify(&Strict), Ok(()));
-    assert_eq!(with_address(ADDRESS_LEN_MAX + 1).verify(&Strict), Err(Invalid::TooLarge));
+    assert_eq!(with_address(200).verify(&Strict), Ok(()));
+    assert_eq!(with_address(201).verify(&Strict), Err(Invalid::TooLarge));
+}
+
+#[test]
+fn a_statement_has_at_most_64_addresses_and_64_ended_logs() {
+    for (addresses, logs, fits) in [(64, 64, true), (65, 0, false), (0, 65, false)] {
+        let addresses = (0..addresses).map(|it| (PeerId([it; 32]), "host:1".to_string())).collect();
+        let ended_logs = (0..logs).map(|it| (LogId([it; 32]), (Round(1), Digest::default()))).collect();
+        let statement = Declaration { addresses, ended_logs, ..declaration(1, &[server(1)]) }.sign(&key(1));
+        assert_eq!(statement.verify(&Strict).is_ok(), fits);
+    }
 }

@@ -73,3 +73,28 @@ impl<T: Hashed> Hashed for Merkle<T> {
 pub(super) fn node(left: &Digest, right: &Digest) -> Digest {
     Fields::new(Context::RegistryNode).bytes(&left.0).bytes(&right.0).digest()
 }
+
+#[cfg(test)]
+mod tests {
+    use core::sync::atomic::{AtomicUsize, Ordering};
+
+    use super::*;
+
+    #[test]
+    fn a_change_rehashes_one_path() {
+        struct Counted<'a>(&'a AtomicUsize);
+        impl Hashed for Counted<'_> {
+            fn digest(&self) -> Digest {
+                self.0.fetch_add(1, Ordering::Relaxed);
+                Digest::default()
+            }
+        }
+        let reads = AtomicUsize::new(0);
+        let mut tree = Merkle::new((0..64).map(|_| Arc::new(Counted(&reads))).collect());
+        assert_eq!(reads.swap(0, Ordering::Relaxed), 64);
+        tree.levels.iter_mut().for_each(|level| level.fill(Digest::default()));
+        tree.change(37, |_| ());
+        let rehashed = tree.levels.iter().flatten().filter(|it| **it != Digest::default());
+        assert_eq!((reads.load(Ordering::Relaxed), rehashed.count()), (2, 6));
+    }
+}

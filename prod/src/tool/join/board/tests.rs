@@ -46,7 +46,7 @@ fn a_disruptor_or_a_faulty_peer_does_not_push_messages_out() {
     }
     assert_eq!(messages(&board), ["kept"]);
     assert!(board.entries.back().unwrap().text.contains("in 2998 rounds"));
-    assert_eq!(board.warnings.len(), WARNINGS_MAX);
+    assert_eq!(board.warnings.len(), 8);
 }
 
 #[test]
@@ -63,14 +63,14 @@ fn a_coded_round_is_a_loss_only_when_no_repeat_follows() {
 fn a_waiting_message_is_never_forgotten() {
     let mut board = board();
     let first = board.queue("first");
-    for _ in 0..3 * OWN_MAX {
+    for _ in 0..3 * 100 {
         let id = board.queue("other");
         board.deliver(id, Outcome::Dropped, None);
     }
-    assert_eq!((board.own.len(), board.own[0].id), (OWN_MAX, first));
+    assert_eq!((board.own.len(), board.own[0].id), (100, first));
     board.clear_own();
-    (1..OWN_MAX).for_each(|_| _ = board.queue("other"));
-    assert_eq!((board.own.len(), board.own[0].id, board.has_room()), (OWN_MAX, first, false));
+    (1..100).for_each(|_| _ = board.queue("other"));
+    assert_eq!((board.own.len(), board.own[0].id, board.has_room()), (100, first, false));
 }
 
 #[test]
@@ -125,15 +125,15 @@ proptest! {
         let shown = page.values().filter(|it| it["kind"] == "message").map(|it| it["text"].as_str().unwrap().to_owned());
         let shown = Vec::from_iter(shown);
         prop_assert!(sent.ends_with(&shown));
-        prop_assert!(page.len() == ENTRIES_MAX || page.len() < ENTRIES_MAX && shown == sent);
+        prop_assert!(page.len() == 1_000 || page.len() < 1_000 && shown == sent);
     }
 }
 
 #[test]
 fn long_messages_are_bounded_by_their_bytes() {
-    let (mut board, long) = (board(), "x".repeat(TEXT_BYTES_MAX / 4));
+    let (mut board, long) = (board(), "x".repeat(1 << 20));
     (0..6).for_each(|round| board.push(0, Kind::Message { round }, long.clone()));
-    assert_eq!(board.entries.iter().map(|entry| entry.text.len()).sum::<usize>(), TEXT_BYTES_MAX);
+    assert_eq!(board.entries.iter().map(|entry| entry.text.len()).sum::<usize>(), 4 << 20);
 }
 
 fn board() -> Board {
