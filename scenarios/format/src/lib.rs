@@ -34,6 +34,7 @@ pub mod verbs;
 
 mod argument;
 mod body;
+mod doc;
 mod floors;
 mod read;
 mod reader;

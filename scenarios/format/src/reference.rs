@@ -1,11 +1,14 @@
-//! Generates the lists of verbs and values in `docs/reference/scenario-format.md`, and tests that they are up to date.
+//! Generates the verbs and values in `docs/reference/scenario-format.md` and the properties in
+//! `docs/reference/simulator.md`, and tests that they are up to date and that the examples are valid.
 
 use crate::body::{Argument, Shape};
+use crate::doc;
 use crate::node::Nodes;
-use crate::verbs::{PlaceTable, Row, tables};
+use crate::verbs::{Always, PlaceTable, Row, Verb, Verbs as _, tables};
 use crate::words::{
     Apply, Cause, Corruption, Damage, Deviation, Disk, DiskFate, Foretold, Hosting, Layout, Leftover,
-    LogEvent, Metric, Outcome, Plan, Platform, Reason, Signal, Since, State, Subject, Update,
+    LogEvent, Metric, Outcome, Plan, Platform, Property, Reason, Signal, Since, State, Subject, Update,
+    Word as _,
 };
 
 #[path = "../../../core/facts/src/manual.rs"]
@@ -13,16 +16,80 @@ mod manual;
 
 const PAGE: &str = "scenario-format.md";
 
+/// The nodes that examples may name.
+const TOPOLOGY: &str = r#"
+[topology]
+servers = 4
+aggregators = 2
+clients = 4
+archives = ["client-4"]
+image = "v1"
+
+[hardened]
+"#;
+
 #[test]
 fn the_reference_of_verbs_is_current() {
     for table in tables() {
-        // The conditions are listed once, under `until`.
-        let verbs = if table.name == "expect.eventually" { String::new() } else { verbs(&table) };
-        manual::assert_current(PAGE, table.name, &(common(&table) + &verbs));
+        manual::assert_current(PAGE, table.name, &(common(&table) + &verbs(&table)));
     }
     let section = |(title, shape): &(&str, Shape)| format!("### {title}\n\n{}\n", values(shape));
     manual::assert_current(PAGE, "values", &value_lists().iter().map(section).collect::<String>());
     manual::assert_current(PAGE, "leftovers", &values(&Leftover::shape()));
+
+    // The metrics that nodes export have a page of their own.
+    let metrics = Metric::ALL.iter().map(|&(_, name, doc)| (name, doc));
+    let simulated = metrics.filter(|(name, _)| !name.starts_with("zipnet_") && !name.starts_with("mosaik_"));
+    manual::assert_current(PAGE, "metrics", &meanings("metric", simulated));
+}
+
+#[test]
+fn the_reference_of_properties_is_current() {
+    let verbs = Always::table();
+    let properties = Property::ALL.iter().map(|&(_, name, doc)| (name, doc));
+    let without_verb = properties.filter(|(name, _)| verbs.iter().all(|verb| verb.name != *name));
+    let all = verbs.iter().map(|verb| (verb.name, verb.doc)).chain(without_verb);
+    manual::assert_current("simulator.md", "properties", &meanings("property", all));
+}
+
+#[test]
+fn every_verb_has_a_valid_example() {
+    for table in tables() {
+        let (header, key) = table.name.split_once('.').expect("a place is a key of a table");
+        for verb in entries(&table) {
+            let example = example(verb);
+            assert!(example.starts_with(&format!("{key}.{} = ", verb.name)), "{example} shows another verb");
+            assert_valid(&format!("[[{header}]]\nid = 'example'\nsay = 'An example.'\n{example}"));
+        }
+    }
+}
+
+#[test]
+fn the_examples_of_tables_are_valid() {
+    let page = include_str!("../../../docs/reference/scenario-format.md");
+    let examples = Vec::from_iter(doc::examples(page).filter(|example| example.starts_with('[')));
+    assert!(!examples.is_empty());
+    for example in examples {
+        assert_valid(example);
+    }
+}
+
+/// Reads these tables as part of a scenario that has the nodes, steps and fault that examples name.
+fn assert_valid(example: &str) {
+    let topology = if example.contains("[topology]") { "" } else { TOPOLOGY };
+    let step = |id| format!("[[step]]\nid = '{id}'\nsay = 'Wait.'\ndo.wait.for = '1m'");
+    let text = [
+        "schema = 1\ntitle = 'Example'\nprose = 'An example.'",
+        topology,
+        "[[fault]]\nid = 'power-cut'\nsay = 'A server loses power.'",
+        "do.crash = { target = 'server:any', mean_gap = '10s', down = '1s' }",
+        &step("healthy"),
+        example,
+        &step("restart"),
+    ];
+    if let Err(errors) = crate::read("example", &text.join("\n")) {
+        panic!("this example is invalid:\n{example}\n\n{}", errors[0]);
+    }
 }
 
 /// The lists of values that arguments take, with the title of each one's section.
@@ -46,8 +113,6 @@ fn value_lists() -> Vec<(&'static str, Shape)> {
         ("Prediction", Foretold::shape()),
         ("Subject of agreement", Subject::shape()),
         ("Reason", Reason::shape()),
-        ("Cause", Cause::shape()),
-        ("Metric", Metric::shape()),
     ]
 }
 
@@ -67,22 +132,38 @@ fn common(table: &PlaceTable) -> String {
 
 fn verbs(table: &PlaceTable) -> String {
     let common = common_rows(table);
-    let mut text = if common.is_empty() { String::new() } else { "These are the verbs:\n\n".to_owned() };
-    for verb in &table.verbs {
-        text += &format!("- **`{}`**: {}\n", verb.name, manual::meaning(verb.name, verb.doc));
-        let own = verb.arguments.iter().filter(|row| !common.contains(row));
-        text.extend(own.map(|row| format!("  {}", argument(row))));
-    }
-    text
+    let entry = |verb: &Verb| {
+        let own: String = verb.arguments.iter().filter(|row| !common.contains(row)).map(argument).collect();
+        let (name, summary, example) = (verb.name, summary(verb.name, verb.doc), example(verb));
+        let text = format!("**`{name}`**: {summary}\n\n```toml\n{example}\n```\n\n{own}");
+        format!("{}\n\n", text.trim_end())
+    };
+    entries(table).map(entry).collect()
+}
+
+/// The verbs that have an entry in the section of this place.
+fn entries(table: &PlaceTable) -> impl Iterator<Item = &Verb> {
+    table.verbs.iter().filter(|verb| match table.name {
+        // The conditions are listed once, under `until`.
+        "expect.eventually" => false,
+        // The list of properties lacks only their arguments.
+        "expect.always" => !verb.arguments.is_empty(),
+        _ => true,
+    })
+}
+
+fn example(verb: &Verb) -> &'static str {
+    let example = doc::examples(verb.doc).next();
+    example.unwrap_or_else(|| panic!("the doc comment of `{}` needs an example in a TOML block", verb.name))
 }
 
 fn argument(row: &Row) -> String {
     let presence = match row.default {
-        Some(default) => format!("default `{}`", default.replace('\'', "\"")),
-        None if row.required => "required".to_owned(),
-        None => "optional".to_owned(),
+        Some(default) => format!("; default `{}`", default.replace('\'', "\"")),
+        None if row.required => String::new(),
+        None => "; optional".to_owned(),
     };
-    format!("- `{}` ({}; {presence}): {}\n", row.name, kind(&row.shape), manual::meaning(row.name, row.doc))
+    format!("- `{}` ({}{presence}): {}\n", row.name, kind(&row.shape), summary(row.name, row.doc))
 }
 
 /// The short name of an argument's type, with a link to its values if it has a list of them.
@@ -93,6 +174,8 @@ fn kind(shape: &Shape) -> String {
     }
     match shape {
         _ if *shape == LogEvent::shape() => "[log event](log-events.md#events)".to_owned(),
+        _ if *shape == Cause::shape() => "[cause](#cause)".to_owned(),
+        _ if *shape == Metric::shape() => "[metric](#metric)".to_owned(),
         _ if *shape == Nodes::shape() => "nodes".to_owned(),
         Shape::Integer { min, max } => format!("{min} to {max}"),
         Shape::Duration => "duration".to_owned(),
@@ -119,6 +202,16 @@ fn kind(shape: &Shape) -> String {
 
 fn values(shape: &Shape) -> String {
     let Shape::Word(words) = shape else { panic!("{shape:?} is not a list of values") };
-    let rows = words.iter().map(|(name, doc)| format!("| `{name}` | {} |\n", manual::meaning(name, doc)));
-    format!("| value | meaning |\n|---|---|\n{}", rows.collect::<String>())
+    meanings("value", words.iter().copied())
+}
+
+/// A table of names and the summaries of their doc comments.
+fn meanings<'a>(title: &str, entries: impl Iterator<Item = (&'a str, &'a str)>) -> String {
+    let rows = entries.map(|(name, doc)| format!("| `{name}` | {} |\n", summary(name, doc)));
+    format!("| {title} | meaning |\n|---|---|\n{}", rows.collect::<String>())
+}
+
+/// The first paragraph of a doc comment.
+fn summary(name: &str, comment: &str) -> String {
+    manual::meaning(name, &doc::paragraphs(comment)[0]).to_owned()
 }

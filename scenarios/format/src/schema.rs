@@ -7,6 +7,7 @@ use zipnet_facts::variable::Holds;
 
 use crate::argument::IMAGE_LEN_MAX;
 use crate::body::{Argument as _, Shape};
+use crate::doc;
 use crate::duration::TERM_PATTERN;
 use crate::env::is_set_by_engine;
 use crate::floors::{MinOperators, MinParticipants, MinServers};
@@ -200,7 +201,7 @@ fn place(table: &PlaceTable) -> Json {
         let fields: Vec<(&str, Json, bool)> =
             rows.iter().map(|row| (row.name, argument(row), row.required)).collect();
         let mut schema = object(&fields);
-        schema["description"] = json!(verb.doc);
+        schema["description"] = json!(description(verb.doc));
         verbs.insert(verb.name.to_owned(), schema);
     }
     json!({ "type": "object", "properties": verbs, "additionalProperties": false, "minProperties": 1, "maxProperties": 1 })
@@ -208,12 +209,19 @@ fn place(table: &PlaceTable) -> Json {
 
 fn argument(row: &Row) -> Json {
     let mut schema = row.shape.schema();
-    let mut doc = row.doc.to_owned();
+    let mut doc = description(row.doc);
     if let Some(default) = row.default {
         doc = format!("{doc} Default: {default}.");
     }
     schema["description"] = json!(doc);
     schema
+}
+
+/// A doc comment as plain text, with one line for each paragraph.
+fn description(comment: &str) -> String {
+    let mut paragraphs = doc::paragraphs(comment);
+    paragraphs.extend(doc::examples(comment).map(|example| format!("Example: {example}")));
+    paragraphs.join("\n\n")
 }
 
 fn deployment(more: &[(&str, Json, bool)]) -> Json {

@@ -1,7 +1,8 @@
 //! The table of verbs, which generates their enums, their parser and their part of the JSON Schema.
 //!
-//! The doc comments inside `verbs!` become the schema descriptions that editors show, and the lists of verbs in
-//! `docs/reference/scenario-format.md`.
+//! The doc comments inside `verbs!` become the schema descriptions that editors show. Their first paragraphs
+//! are the entries of `docs/reference/scenario-format.md`, and the properties in `docs/reference/simulator.md`. A
+//! verb's comment ends with an example, which a test parses. Only a property without arguments needs none.
 
 use toml::de::DeValue;
 
@@ -24,7 +25,7 @@ use crate::words::{
 pub struct Verb {
     /// Its name, the key in the file.
     pub name: &'static str,
-    /// What it means, in sentences.
+    /// Its doc comment, in Markdown: a summary, any details, and an example.
     pub doc: &'static str,
     /// The arguments that it accepts.
     pub arguments: Vec<Row>,
@@ -102,9 +103,9 @@ macro_rules! verbs {
             fn table() -> Vec<Verb> {
                 vec![$( Verb {
                     name: $name,
-                    doc: concat!($($vdoc),+).trim(),
+                    doc: concat!($($vdoc, "\n"),+).trim(),
                     arguments: vec![$(
-                        row::<$Type>(plain(stringify!($arg)), concat!($($adoc),+), default_of!($($default)?)),
+                        row::<$Type>(plain(stringify!($arg)), concat!($($adoc, "\n"),+), default_of!($($default)?)),
                     )*],
                 }, )+]
             }
@@ -160,259 +161,378 @@ fn written(arguments: Vec<(&str, Option<String>)>) -> Vec<(String, String)> {
 verbs! {
     /// What a step does. Several actions form a list and run in order.
     Do {
-        /// Starts a new process for each of these nodes that is down, and returns without waiting for it to be ready.
-        /// The other arguments have no effect on a node that is already running.
+        /// Starts nodes that are down, without waiting for them to be ready. It has no effect on a running node.
+        ///
+        /// ```toml
+        /// do.start = { node = "server-3", identity = "fresh", state = "empty" }
+        /// ```
         Start = "start" {
             /// The nodes.
             node: Nodes,
-            /// Which ZIPNET_SECRET they use. With "same", a node keeps its current identity, even after `wipe`. With
-            /// "fresh", it gets a new identity, and with another node's name, it gets a copy of that node's identity.
-            /// In both cases, it keeps that identity for later starts.
+            /// Whether they keep their identity, get a new one, or copy another node's.
+            ///
+            /// The identity is ZIPNET_SECRET. A node keeps it for later starts, even after `wipe`.
             identity: Identity = "'same'",
-            /// What their state folders contain at the start.
+            /// What their state folders contain.
             state: State = "'keep'",
-            /// Extra environment variables. The nodes keep them for later starts.
+            /// Extra variables, which they keep for later starts.
             env: Env,
-            /// The peers that they dial first. A list of nodes overrides their ZIPNET_BOOTSTRAP, and "none" unsets it.
-            /// Either choice also applies to restarts, but not to a later `start`. With "default", a node uses the
-            /// ZIPNET_BOOTSTRAP that the scenario has set for it, or else `server-1` of its instance, unless it is that
-            /// server or a hardened client. A hardened client always dials the addresses in its descriptor.
+            /// The peers that they dial first.
+            ///
+            /// A list of nodes overrides their ZIPNET_BOOTSTRAP, and "none" unsets it. Either choice also applies to
+            /// restarts, but not to a later `start`. With "default", a node uses the ZIPNET_BOOTSTRAP that the scenario
+            /// has set for it, or else `server-1` of its instance, unless it is that server or a hardened client. A
+            /// hardened client always dials the addresses in its descriptor.
             bootstrap: Bootstrap = "'default'",
         }
         /// Stops nodes with a signal and waits until they exit. They stay down until a step starts them.
+        ///
+        /// ```toml
+        /// do.stop = { node = "server:follower" }
+        /// ```
         Stop = "stop" {
             /// The nodes.
             node: Nodes,
+            /// The signal that stops them.
+            ///
             /// TERM allows a graceful shutdown, and KILL does not. Neither loses a write, except on a TDX guest, where
             /// KILL cuts the power.
             signal: Signal = "'TERM'",
-            /// How long the nodes may take to exit. Exceeding it is a violation. Time in which a fault freezes one of
-            /// them or slows its clock does not count. Neither does the first second after the start of a TDX guest, in
-            /// which the guest waits for its quote.
+            /// How long the nodes may take to exit.
+            ///
+            /// Exceeding it is a violation. Time in which a fault freezes one of them or slows its clock does not
+            /// count. Neither does the first second after the start of a TDX guest, in which the guest waits for its
+            /// quote.
             within: Span = "'5s'",
         }
-        /// Cuts the power of nodes, which stay down until a step starts them. Writes that were not synced may be lost.
-        /// In about half of the cases, the power fails at once. Otherwise the action draws a number n from 1 to 24, and
-        /// the power of all the nodes fails when one of them reaches its n-th write or sync from now, or after 5s at
-        /// the latest. If all the nodes are archives or resuming readers, the action always waits in this way, with n
-        /// from 1 to 4 and for at most 12s.
+        /// Cuts the power of nodes, either at once or during a write in the next 12 s. They stay down until a step
+        /// starts them.
+        ///
+        /// ```toml
+        /// do.crash = { node = "server:leader", disk = "torn" }
+        /// ```
         Crash = "crash" {
             /// The nodes.
             node: Nodes,
             /// What happens to unsynced writes.
             disk: DiskFate = "'torn'",
         }
-        /// Stops nodes as `stop` does, and starts them again after a delay, without waiting for them to be ready. They
-        /// keep their state folders and variables, including any changes from `set-env`. A named node that was already
-        /// down is started too.
+        /// Stops nodes and starts them again, without waiting for them to be ready.
+        ///
+        /// They keep their state folders and variables, including any changes from `set-env`. A named node that was
+        /// already down is started too.
+        ///
+        /// ```toml
+        /// do.restart = { node = "aggregator-1", signal = "KILL", down = "3s" }
+        /// ```
         Restart = "restart" {
             /// The nodes.
             node: Nodes,
             /// The signal that stops them.
             signal: Signal = "'TERM'",
-            /// How long they stay down after the last of them has exited.
+            /// How long they stay down.
+            ///
+            /// The time begins when the last of them has exited.
             down: Draw<Span> = "'500ms'",
-            /// How long the nodes may take to exit after the signal, as in `stop`.
+            /// How long the nodes may take to exit.
             within: Span = "'5s'",
         }
-        /// Starts nodes that are down, with extra variables for this start only. The action waits for the time `for`,
-        /// and then stops the nodes and leaves them down. It also stops a named node that was already running. It is
-        /// not a failure if the nodes refuse to run and exit with code 65, 77 or 78.
+        /// Starts nodes, and stops them again after a while. They may refuse to run, and exit with code 65, 77 or 78.
+        ///
+        /// It also stops a named node that was already running.
+        ///
+        /// ```toml
+        /// do.try-start = { node = "server-3", env = { ZIPNET_COMMITTEE_SECRET = "secret:wrong" }, for = "10s" }
+        /// ```
         TryStart = "try-start" {
             /// The nodes.
             node: Nodes,
-            /// Extra environment variables. Later starts do not get them.
+            /// Extra variables for this start only.
             env: Env,
             /// How long they may run.
             r#for: Draw<Span>,
             /// The signal that stops them.
             signal: Signal = "'TERM'",
-            /// How long the nodes may take to exit after the signal, as in `stop`.
+            /// How long the nodes may take to exit.
             within: Span = "'5s'",
         }
-        /// Waits for a fixed or random time. Nodes, workloads and faults continue meanwhile.
+        /// Waits while nodes, workloads and faults continue.
+        ///
+        /// ```toml
+        /// do.wait = { for = "30s" }
+        /// ```
         Wait = "wait" {
             /// How long to wait.
             r#for: Draw<Span>,
         }
-        /// Suspends processes for a while, as SIGSTOP does, and then resumes them. The action returns when they have
-        /// resumed.
+        /// Suspends processes, as SIGSTOP does, and returns when they have resumed.
+        ///
+        /// ```toml
+        /// do.pause = { node = "server:leader", for = "5s" }
+        /// ```
         Pause = "pause" {
             /// The nodes.
             node: Nodes,
             /// How long they are suspended.
             r#for: Draw<Span>,
         }
-        /// Changes the environment variables of nodes. A node reads them at its next start, but a TDX guest ignores a
-        /// change to a variable that its image measures.
+        /// Changes the variables that nodes read at their next start.
+        ///
+        /// A TDX guest ignores a change to a variable that its image measures.
+        ///
+        /// ```toml
+        /// do.set-env = { node = "server:all", env = { ZIPNET_ROUND_PERIOD = "5s" } }
+        /// ```
         SetEnv = "set-env" {
             /// The nodes, up or down.
             node: Nodes,
             /// The variables. An empty string unsets one.
             env: Env,
         }
-        /// Gives nodes empty disks. This deletes their state folders, including a server's list of refused clients, and
-        /// an archive's records. The step fails if one of the nodes is running. A node keeps its identity, because
-        /// ZIPNET_SECRET is not part of its state folder.
+        /// Gives stopped nodes empty disks. They keep their identities.
+        ///
+        /// This deletes their state folders, including a server's list of refused clients, and an archive's records.
+        /// The step fails if one of the nodes is running.
+        ///
+        /// ```toml
+        /// do.wipe = { node = "server-3" }
+        /// ```
         Wipe = "wipe" {
             /// The nodes.
             node: Nodes,
         }
-        /// Moves servers or aggregators to new network addresses. The step fails if one of them is running. Nothing
-        /// answers at the old addresses. A node that starts later gets the new addresses in variables such as
+        /// Moves stopped servers or aggregators to new network addresses.
+        ///
+        /// Nothing answers at the old addresses. A node that starts later gets the new addresses in variables such as
         /// ZIPNET_BOOTSTRAP, but the original descriptor keeps the old ones.
+        ///
+        /// ```toml
+        /// do.change-address = { node = "server-3" }
+        /// ```
         ChangeAddress = "change-address" {
             /// The nodes.
             node: Nodes,
         }
         /// Removes a server from the committee permanently, as `zipnet retire` does, but does not stop it. A server
-        /// that announces its own retirement keeps its vote until it stops gracefully or is declared dead. The action
-        /// returns when the announcement or the removal is in the committee's log or, with `refused`, when the command
-        /// is refused for that reason. After any other refusal, the action tries again, and the step fails if the
-        /// command is still refused after at least 60s.
+        /// that announces its own retirement keeps its vote until it stops gracefully or is declared dead.
+        ///
+        /// The action returns when the announcement or the removal is in the committee's log or, with `refused`, when
+        /// the command is refused for that reason. After any other refusal, the action tries again, and the step fails
+        /// if the command is still refused after at least 60s.
+        ///
+        /// ```toml
+        /// do.retire = { node = "server-3", dead = true }
+        /// ```
         Retire = "retire" {
-            /// The server that leaves the committee permanently.
+            /// The server.
             node: NodeRef,
-            /// If true, the other running servers declare it dead. If false, the server announces its own retirement,
-            /// so it must be running.
+            /// Whether the other servers declare it dead. Otherwise it must be running, and announces its own
+            /// retirement.
             dead: bool = "false",
-            /// The reason for which the command must be refused. If omitted, it must be accepted.
+            /// The reason for which the command must be refused.
+            ///
+            /// If omitted, it must be accepted.
             refused: Option<Reason>,
         }
-        /// Makes running servers approve an aggregator, as `zipnet approve` does. That aggregator replaces the current
-        /// one once it is running and a majority of the voters has approved it. The action does not wait for that.
+        /// Makes running servers approve an aggregator, as `zipnet approve` does.
+        ///
+        /// That aggregator replaces the current one once it is running and a majority of the voters has approved it.
+        /// The action does not wait for that.
+        ///
+        /// ```toml
+        /// do.approve = { node = "server:all", aggregator = "aggregator-2" }
+        /// ```
         Approve = "approve" {
             /// The servers.
             node: Nodes,
             /// The aggregator, up or down.
             aggregator: NodeRef,
-            /// If true, the step fails unless each server runs a TDX image that measures ZIPNET_AGGREGATOR, which makes
-            /// a server refuse the command. If false or omitted, each server must accept the command.
+            /// Whether the servers must refuse, because their TDX image measures ZIPNET_AGGREGATOR.
             refused: Option<bool>,
         }
-        /// Makes servers exclude clients from rounds, or withdraws that refusal, as `zipnet refuse` does. A server
-        /// keeps its refusals across restarts, and can exclude only as many clients as its quota allows.
+        /// Makes servers exclude clients from rounds, as `zipnet refuse` does.
+        ///
+        /// A server keeps its refusals across restarts, and can exclude only as many clients as its quota allows.
+        ///
+        /// ```toml
+        /// do.refuse = { node = "server-1", client = "client-2" }
+        /// ```
         Refuse = "refuse" {
             /// The servers.
             node: Nodes,
-            /// The clients. A named client may be down, but `client:all` selects only the running ones.
+            /// The clients.
+            ///
+            /// A named client may be down, but `client:all` selects only the running ones.
             client: Nodes,
             /// Whether to withdraw the refusal.
             withdraw: bool = "false",
         }
-        /// Signs and publishes an operator's next statement, which lists its servers. The statement also gives the
-        /// current addresses of those servers and of the aggregators that `aggregators` selects. Without `except`, the
-        /// step fails if no running server or aggregator accepts the statement, but the action does not wait for it to
-        /// reach all nodes. The action needs the hardened configuration.
+        /// Publishes an operator's next statement, which lists its servers. It needs the hardened configuration.
+        ///
+        /// The statement also gives the current addresses of those servers and of the aggregators that `aggregators`
+        /// selects. Without `except`, the step fails if no running server or aggregator accepts the statement, but the
+        /// action does not wait for it to reach all nodes.
+        ///
+        /// ```toml
+        /// do.publish-statement = { operator = "server-1", servers = ["server-1", "server-4"] }
+        /// ```
         PublishStatement = "publish-statement" {
-            /// The operator, named by its first server in the original descriptor, even if a later statement omits that
-            /// server.
+            /// The operator, named by its first server in the original descriptor.
             operator: NodeRef,
-            /// The whole new list of the operator's servers, which may be up or down. If omitted, the list is empty,
-            /// which means that the operator resigns.
+            /// The whole new list. If omitted, the operator resigns.
             servers: Option<Nodes>,
-            /// Makes the operator sign two conflicting statements with the same sequence number. The running nodes in
-            /// this list get a statement that leaves the operator's servers unchanged, and the instance's other running
-            /// nodes get the one with `servers`. The action then returns without waiting for a node to accept either.
+            /// Nodes that get a conflicting statement, which leaves the list unchanged.
+            ///
+            /// Both statements have the same sequence number. The action then returns without waiting for a node to
+            /// accept either.
             except: Option<Nodes>,
-            /// The aggregators whose addresses appear in this statement and in the operator's later ones. If omitted,
-            /// they are the same as in its previous statement. Its statement in the original descriptor has the
-            /// aggregators that the topology does not list as `down` or, if all are `down`, the first `first_voters` of
-            /// them. That statement has no relays.
+            /// The aggregators whose addresses the operator publishes from now on.
+            ///
+            /// If omitted, they are the same as in its previous statement. Its statement in the original descriptor has
+            /// the aggregators that the topology does not list as `down` or, if all are `down`, the first
+            /// `first_voters` of them. That statement has no relays.
             aggregators: Option<Nodes>,
         }
-        /// Gives nodes a new descriptor, which they read at their next start. It has the floors below, and each
-        /// operator's newest statement at the time of this action. Its round parameters are always those of the node's
-        /// binary, which only `upgrade` changes. The action needs the hardened configuration.
+        /// Gives nodes a descriptor with the newest statements, for their next start. An omitted floor has its original
+        /// value. It needs the hardened configuration.
+        ///
+        /// The descriptor's round parameters are those of the node's binary, which only `upgrade` changes.
+        ///
+        /// ```toml
+        /// do.set-descriptor = { node = "client:all", min_servers = 3 }
+        /// ```
         SetDescriptor = "set-descriptor" {
             /// The nodes, up or down.
             node: Nodes,
-            /// The descriptor's operator floor. Clients and readers accept no round if resignations leave fewer
-            /// operators than this. A value above the number of operators makes the run inconclusive. If you omit
-            /// `min_operators`, `min_servers` or `min_participants`, that floor has its value from the original
-            /// descriptor.
+            /// The operator floor.
+            ///
+            /// A value above the number of operators makes the run inconclusive.
             min_operators: Option<MinOperators>,
-            /// The descriptor's server floor: the fewest servers that clients accept in a round, or 0 for no such
-            /// floor. Clients require their pinned servers in either case. A server adopts this floor only if its
-            /// ZIPNET_MIN_SERVERS is set to a lower value.
+            /// The server floor, or 0 for none.
             min_servers: Option<MinServers>,
-            /// The descriptor's participant floor, which servers and clients adopt unless their own is higher.
+            /// The participant floor.
             min_participants: Option<MinParticipants>,
         }
-        /// Makes every operator of the instance of `from` publish a statement that names the last record of each
-        /// earlier log, that is, each log that the committee has replaced by a new one. Readers learn from these
-        /// statements where those logs end. The action needs the hardened configuration.
+        /// Makes every operator publish a statement that tells readers where the earlier logs end. It needs the
+        /// hardened configuration.
+        ///
+        /// ```toml
+        /// do.end-logs = { from = "client-4" }
+        /// ```
         EndLogs = "end-logs" {
-            /// The archive or resuming reader whose saved positions give the last record of each log. The log of its
-            /// latest position counts as the current one, and the logs of its other positions as earlier ones. It must
-            /// therefore have saved a position in the new log before this action.
+            /// The archive or resuming reader that knows their last records. It must have saved a position in the new
+            /// log.
             from: NodeRef,
         }
-        /// Changes how the web servers of archives answer. A web server also runs while its archive's process is down.
+        /// Changes how the web servers of archives answer.
+        ///
+        /// A web server also runs while its archive's process is down.
+        ///
+        /// ```toml
+        /// do.serve = { node = "client-4", state = "stale" }
+        /// ```
         Serve = "serve" {
             /// The archives.
             node: Nodes,
             /// How they answer from now on.
             state: Hosting,
         }
-        /// Damages a record that an archive has stored, or the position that a resuming reader has saved. It has no
-        /// effect on a node that has stored too little.
+        /// Damages an archive's record or a resuming reader's saved position. It has no effect on a node that has
+        /// stored too little.
+        ///
+        /// ```toml
+        /// do.corrupt = { node = "client-4", what = "record" }
+        /// ```
         Corrupt = "corrupt" {
-            /// The archives or resuming readers. The run ends as inconclusive if one of them is running, or is not the
-            /// kind of node to which `what` applies.
+            /// The nodes, which must be down.
+            ///
+            /// The run ends as inconclusive if one of them is running, or is not the kind of node to which `what`
+            /// applies.
             node: Nodes,
             /// What happens to their files.
             what: Corruption,
         }
-        /// Makes a server hold back its signatures of its next records, and returns at once. A reader waits five
-        /// seconds for the missing signature of such a record, and then delivers the record as provisional. This
-        /// requires signatures from a majority of the record's roster, and from a majority of the servers that the
-        /// reader trusts.
+        /// Makes a server hold back its signatures of records, and returns at once. It has no effect while the server
+        /// is the leader.
+        ///
+        /// A reader waits five seconds for the missing signature of such a record, and then delivers the record as
+        /// provisional. This requires signatures from a majority of the record's roster, and from a majority of the
+        /// servers that the reader trusts.
+        ///
+        /// ```toml
+        /// do.delay-signatures = { node = "server:follower", for = "10s" }
+        /// ```
         DelaySignatures = "delay-signatures" {
-            /// The server. The action has no effect on its signatures while it is the leader.
+            /// The server.
             node: NodeRef,
-            /// For how long after this action the signatures are held back. Once that time is over, they arrive when
-            /// the server next resends them, which it does every second.
+            /// How long it holds them back.
             r#for: Draw<Span>,
-            /// The largest number of records whose signatures are held back during that time.
+            /// The most records that are affected.
             records: Draw<Int<1, 1000>> = "1",
         }
-        /// Replaces the list of clients that nodes admit, without a restart. The action needs the hardened
-        /// configuration.
+        /// Replaces the allow-list of clients, without a restart. It needs the hardened configuration.
+        ///
+        /// ```toml
+        /// do.allow-clients = { node = ["server:all", "aggregator:all"], clients = ["client-1", "client-2"] }
+        /// ```
         AllowClients = "allow-clients" {
             /// The servers and aggregators, up or down.
             node: Nodes,
-            /// The whole new list, which has only the current identity of each of these clients. If omitted, the list
-            /// is empty and admits no client.
+            /// The whole new list. If omitted, no client is admitted.
+            ///
+            /// The list has only the current identity of each client.
             clients: Option<Nodes>,
         }
-        /// Replaces the list of servers that servers admit, without a restart. A voter that is left off the list keeps
-        /// its vote. The action needs the hardened configuration.
+        /// Replaces the allow-list of servers, without a restart. It needs the hardened configuration.
+        ///
+        /// A voter that is left off the list keeps its vote.
+        ///
+        /// ```toml
+        /// do.allow-servers = { node = "server:all", servers = ["server-1", "server-2", "server-4"] }
+        /// ```
         AllowServers = "allow-servers" {
             /// The servers whose lists are replaced, up or down.
             node: Nodes,
-            /// The whole new list. Unless `exact_lists` is set in `[hardened]`, the list also has the identity that
-            /// each listed server would get at its next start with `identity = "fresh"`.
+            /// The whole new list.
+            ///
+            /// Unless `exact_lists` is set in `[hardened]`, the list also has the identity that each listed server
+            /// would get at its next start with `identity = "fresh"`.
             servers: Nodes,
         }
         /// Gives each of these clients a message to publish, and does not wait for its outcome.
+        ///
+        /// ```toml
+        /// do.publish = { node = "client-1", payload = "hello" }
+        /// ```
         Publish = "publish" {
             /// The clients.
             node: Nodes,
             /// The text of the message.
             payload: String,
-            /// How long after this action the message expires. Its outcome is then "dropped" if it is still queued, and
-            /// "unknown" if it is in a round that has no result yet. If omitted, it never expires.
+            /// How long after this action the message expires.
+            ///
+            /// Its outcome is then "dropped" if it is still queued, and "unknown" if it is in a round that has no
+            /// result yet. If omitted, it never expires.
             deadline: Option<Draw<Span>>,
         }
         /// Asks the leader to hand over to another voter, and does not wait for the election.
+        ///
+        /// ```toml
+        /// do.transfer-leadership = { to = "server-2" }
+        /// ```
         TransferLeadership = "transfer-leadership" {
-            /// The next leader, which must be a voter that is connected to the current leader. Naming the current
-            /// leader has no effect. If omitted, the leader chooses.
+            /// The next leader. If omitted, the leader chooses.
+            ///
+            /// It must be a voter that is connected to the current leader. Naming the current leader has no effect.
             to: Option<NodeRef>,
         }
-        /// Drops the traffic between two sets of nodes, until a `heal`. Readers can still download from the web servers
-        /// of archives, which only `serve` affects.
+        /// Drops the traffic between two sets of nodes, until a `heal`.
+        ///
+        /// Readers can still download from the web servers of archives, which only `serve` affects.
+        ///
+        /// ```toml
+        /// do.partition = { node = "server-1", from = ["server-2", "server-3"] }
+        /// ```
         Partition = "partition" {
             /// The nodes on one side.
             node: Nodes,
@@ -422,122 +542,178 @@ verbs! {
             one_way: bool = "false",
         }
         /// Ends every partition that a step has created.
+        ///
+        /// ```toml
+        /// do.heal = {}
+        /// ```
         Heal = "heal" {}
-        /// Installs another binary on nodes, which they run from their next start. With no argument but `node`, it is a
-        /// patch release: a new binary with the original versions and round parameters. Omitted versions and parameters
-        /// are those of the instance's original build, not those of an earlier `upgrade`. The exceptions are
-        /// `row_bytes` and `max_message_bytes`: unless the topology sets them, their defaults are computed from the new
-        /// binary's `num_slots` and `slot_bytes`. If `image` names an existing image and no argument contradicts it,
-        /// guests get the binary of that image instead.
+        /// Installs another binary on nodes, which they run from their next start. Omitted versions and parameters are
+        /// those of the original build.
+        ///
+        /// The exceptions are `row_bytes` and `max_message_bytes`: unless the topology sets them, their defaults are
+        /// computed from the new binary's `num_slots` and `slot_bytes`. If `image` names an existing image and no
+        /// argument contradicts it, guests get the binary of that image instead.
+        ///
+        /// ```toml
+        /// do.upgrade = { node = "server:all", num_slots = 128 }
+        /// ```
         Upgrade = "upgrade" {
             /// The nodes, up or down.
             node: Nodes,
-            /// The binary's version of the wire format. Nodes with different versions refuse each other's connections.
+            /// The version of the wire format.
+            ///
+            /// Nodes with different versions refuse each other's connections.
             wire_version: Option<Int<1, 255>>,
-            /// The binary's version of the committee's state machine. Nodes with different versions refuse each other's
-            /// connections, whatever their roles.
+            /// The version of the committee's state machine.
+            ///
+            /// Nodes with different versions refuse each other's connections, whatever their roles.
             machine_version: Option<Int<1, 255>>,
-            /// The binary's layout, which decides how messages share a round's vector.
+            /// The layout.
             layout: Option<Layout>,
-            /// How many slots a round has in the slot layout.
+            /// The number of slots.
             num_slots: Option<Int<1, 4096>>,
-            /// How many bytes a slot has in the slot layout, including its tag.
+            /// The size of a slot, including its tag.
             slot_bytes: Option<Int<32, 65536>>,
-            /// How many bytes a slot's tag has in the slot layout.
+            /// The size of a slot's tag.
             tag_len: Option<Int<8, 31>>,
-            /// How many bytes a row of the vector has in the coded layout.
+            /// The size of a row in the coded layout.
             row_bytes: Option<RowBytes>,
-            /// How many bytes a message may have in the coded layout. If this exceeds 464 × `row_bytes` − 16 in that
-            /// layout, the run ends as inconclusive.
+            /// The longest message in the coded layout.
+            ///
+            /// If this exceeds 464 × `row_bytes` − 16 in that layout, the run ends as inconclusive.
             max_message_bytes: Option<MessageBytes>,
-            /// Whether the binary applies log entries like other binaries of its version.
+            /// How the binary applies log entries.
             apply: Apply = "'same'",
-            /// The TDX image that contains the binary, for those of the nodes that are guests. A new name creates an
-            /// image, which `admit` can then list. If the name is omitted, or another argument contradicts the existing
-            /// image of that name, a guest gets an image that no manifest admits.
+            /// The TDX image that contains the binary. Without it, guests get an image that no manifest admits.
+            ///
+            /// The same happens if another argument contradicts the existing image of that name. A new name creates an
+            /// image, which `admit` can then list.
             image: Option<Image>,
         }
         /// Makes the disks of nodes fail in some way, or repairs them.
+        ///
+        /// ```toml
+        /// do.disk = { node = "server-2", state = "full" }
+        /// ```
         Disk = "disk" {
             /// The nodes, up or down.
             node: Nodes,
             /// The new condition of the disk.
             state: Disk,
         }
-        /// Tells only one server that another server is dead, as `zipnet retire --dead` on that one server does. If
-        /// that server agrees, the action takes about 14s, because the command checks twice that the retirement is
+        /// Tells only one server that another is dead, as `zipnet retire --dead` does.
+        ///
+        /// If that server agrees, the action takes about 14s, because the command checks twice that the retirement is
         /// allowed. Unlike `retire`, the action asks no other server, does not retry, and does not wait for the
         /// retirement. The step fails if that server refuses the declaration or does not answer.
+        ///
+        /// ```toml
+        /// do.suspect = { node = "server-3", by = "server-1" }
+        /// ```
         Suspect = "suspect" {
             /// The server that is declared dead.
             node: NodeRef,
             /// The server that receives the declaration.
             by: NodeRef,
         }
-        /// Corrupts random pages in the databases of servers or aggregators. If such a node later exits with code 65,
-        /// the engine assumes that it has noticed the damage, and empties its disk. The engine then starts the node
-        /// again, unless a step has stopped it.
+        /// Corrupts random pages in the databases of servers or aggregators. A node that then exits with code 65 gets
+        /// an empty disk.
+        ///
+        /// The engine then starts the node again, unless a step has stopped it.
+        ///
+        /// ```toml
+        /// do.damage = { node = "server-2", how = "bit-rot", pages = 3 }
+        /// ```
         Damage = "damage" {
             /// The nodes, up or down.
             node: Nodes,
             /// How each page is corrupted.
             how: Damage,
-            /// How many times a random page is picked and corrupted on each node. The same page may be picked more than
-            /// once.
+            /// How many pages are picked on each node.
+            ///
+            /// The same page may be picked more than once.
             pages: Draw<Int<1, 1000>> = "1",
         }
-        /// Signs a release manifest that admits these TDX images and no others, and gives it to guests. A running guest
-        /// gets it without a restart.
+        /// Gives guests a new release manifest that admits these TDX images and no others, without a restart.
+        ///
+        /// ```toml
+        /// do.admit = { images = ["v1"] }
+        /// ```
         Admit = "admit" {
-            /// The images. Each must be the `image` of the topology, of an instance or of an `upgrade` in the file.
+            /// The images.
+            ///
+            /// Each must be the `image` of the topology, of an instance or of an `upgrade` in the file.
             images: Vec<Image>,
-            /// The guests that get the manifest, up or down. They verify their peers against it.
+            /// The guests, up or down.
             node: Nodes = "'server:all'",
-            /// The manifest's number. If omitted, one more than the highest so far; the run's first manifest has the
-            /// number 1. With a number that was used before, the nodes are offered that earlier manifest, and `images`
-            /// is ignored. A node that has already seen a higher number rejects the manifest: a running node keeps its
-            /// current one, and a starting node exits with code 78.
+            /// The manifest's number, by default the next one. A number that was used before offers that earlier
+            /// manifest, and `images` is ignored.
+            ///
+            /// The run's first manifest has the number 1. A node that has already seen a higher number rejects the
+            /// manifest: a running node keeps its current one, and a starting node exits with code 78.
             number: Option<Int<1, 1000>>,
         }
-        /// Breaks or repairs the TDX platform of guests. Setting "silent", or changing it back to "sound", affects a
-        /// guest's next request for a quote; a running guest keeps using the quote that it already has. Any other
-        /// change, including a new patch level, takes full effect only at the guest's next start.
+        /// Breaks or repairs the TDX platform of guests. Most changes take effect at their next start.
+        ///
+        /// Setting "silent", or changing it back to "sound", affects a guest's next request for a quote; a running
+        /// guest keeps using the quote that it already has.
+        ///
+        /// ```toml
+        /// do.platform = { node = "server-2", state = "debug" }
+        /// ```
         Platform = "platform" {
             /// The nodes, up or down.
             node: Nodes,
             /// The new condition of the platform.
             state: Platform,
         }
-        /// Simulates Intel announcing a vulnerability and raising the patch level that it requires. A node treats
-        /// platforms with the earlier level as out of date once the new level is in effect and a later
-        /// `fetch-collateral` has given that node new collateral. To patch a platform, set its `platform` to "sound"
-        /// and restart the guest.
+        /// Makes Intel raise the required patch level. Nodes learn of it through `fetch-collateral`.
+        ///
+        /// To patch a platform, set its `platform` to "sound" and restart the guest.
+        ///
+        /// ```toml
+        /// do.raise-bar = { update = "early" }
+        /// ```
         RaiseBar = "raise-bar" {
             /// Whether Intel only announces the new level, or puts it into effect.
             update: Update = "'standard'",
         }
-        /// Simulates Intel revoking the keys of the machines that host these nodes. A verifying node rejects those keys
-        /// only after a `fetch-collateral` has given it new collateral.
+        /// Makes Intel revoke the keys of these guests' machines. Nodes learn of it through `fetch-collateral`.
+        ///
+        /// ```toml
+        /// do.revoke = { node = "server-2" }
+        /// ```
         Revoke = "revoke" {
             /// The nodes.
             node: Nodes,
         }
-        /// Gives nodes Intel's current collateral, which says which platforms are up to date and which keys are
-        /// revoked.
+        /// Gives guests Intel's current collateral.
+        ///
+        /// ```toml
+        /// do.fetch-collateral = { node = "server:all" }
+        /// ```
         FetchCollateral = "fetch-collateral" {
-            /// The guests that get the collateral, up or down. They verify their peers against it from then on.
+            /// The guests, up or down.
             node: Nodes = "'server:all'",
         }
-        /// Moves the wall clocks of all machines forward by whole days, without simulating those days. Use it to let
-        /// attestation data expire: simulated collateral is valid for 30 days, and a manifest admits its images for 365
-        /// days.
+        /// Moves all wall clocks forward. Simulated collateral expires after 30 days, and a manifest's images after
+        /// 365.
+        ///
+        /// ```toml
+        /// do.skip-days = { count = 31 }
+        /// ```
         SkipDays = "skip-days" {
             /// The number of days.
             count: Draw<Int<1, 1000>>,
         }
-        /// Makes nodes Byzantine: they depart from the protocol in one named way. The deviation begins at once, unless
-        /// its description says that it begins at the next start. It replaces any deviation that the nodes had before,
-        /// and the value "honest" ends it.
+        /// Makes nodes Byzantine: they depart from the protocol in one named way, until another `lie` replaces it.
+        ///
+        /// The deviation begins at once, unless its description says that it begins at the next start. It survives
+        /// restarts.
+        ///
+        /// ```toml
+        /// do.lie = { node = "aggregator-1", deviation = "exclude-client" }
+        /// ```
         Lie = "lie" {
             /// The nodes.
             node: Nodes,
@@ -550,18 +726,27 @@ verbs! {
 verbs! {
     /// What a step waits for, or what must eventually become true.
     Condition {
-        /// Each of these servers has finalized at least this many new rounds. In an `until`, rounds count from the end
-        /// of the step's last action other than `wait`, or from the beginning of a step that has no such action. In an
-        /// `eventually`, they count from the start of the timeout. If the current step has stopped or started a server,
-        /// only the rounds since its latest start count for it. For a client or reader, await the `log-event`
-        /// "record-seen" instead.
+        /// Each of these servers has finalized at least this many new rounds.
+        ///
+        /// In an `until`, rounds count from the end of the step's last action other than `wait`, or from the beginning
+        /// of a step that has no such action. In an `eventually`, they count from the start of the timeout. If the
+        /// current step has stopped or started a server, only the rounds since its latest start count for it. For a
+        /// client or reader, await the `log-event` "record-seen" instead.
+        ///
+        /// ```toml
+        /// until.rounds-finalized = { count = 3, within = "2m" }
+        /// ```
         RoundsFinalized = "rounds-finalized" {
             /// The number of rounds.
             count: Draw<Int<1, 1000>>,
             /// The servers.
             node: Nodes = "'server:all'",
         }
-        /// Each of these nodes has logged an event at least a number of times.
+        /// Each of these nodes has logged this event.
+        ///
+        /// ```toml
+        /// until.log-event = { node = "client-1", event = "record-seen" }
+        /// ```
         LogEvent = "log-event" {
             /// The nodes.
             node: Nodes,
@@ -572,11 +757,19 @@ verbs! {
             /// When the count starts.
             since: Since = "'step'",
         }
-        /// Exactly one running server of the main instance reports that it is the leader, and all other running servers
-        /// of that instance name it as their leader.
+        /// All running servers name the same one of them as their leader.
+        ///
+        /// ```toml
+        /// until.leader = { within = "20s" }
+        /// ```
         Leader = "leader" {}
-        /// There is a leader, and according to it, exactly this many servers have a vote in the committee. No change of
-        /// voters is pending, and no vote belongs to a disk that its server has lost, as after `wipe`.
+        /// According to the leader, exactly this many servers have a vote, and no change of voters is pending.
+        ///
+        /// No vote may belong to a disk that its server has lost, as after `wipe`.
+        ///
+        /// ```toml
+        /// until.voters = { count = 4, includes = "server-4" }
+        /// ```
         Voters = "voters" {
             /// The number of voters.
             count: Int<1, 64>,
@@ -585,61 +778,98 @@ verbs! {
             /// Servers that must not be among them.
             excludes: Option<Nodes>,
         }
-        /// At least one server of the main instance is running, and each of its running servers reports exactly these
-        /// numbers of registered servers and clients. Departed servers do not count. Give one or both of the numbers;
-        /// an omitted one is not compared.
+        /// Each running server reports exactly these numbers of registered nodes.
+        ///
+        /// At least one server must be running. Departed servers do not count. Give one or both of the numbers; an
+        /// omitted one is not compared.
+        ///
+        /// ```toml
+        /// until.registered = { servers = 3, clients = 4 }
+        /// ```
         Registered = "registered" {
             /// The number of servers.
             servers: Option<Int<0, 64>>,
             /// The number of clients.
             clients: Option<Int<0, 10000>>,
         }
-        /// The latest process of each of these nodes has exited with this code, on its own or after TERM. Another code
-        /// is a violation. A process that was killed or lost its power has no exit code, so it never meets the
-        /// condition. Here `:all` selects only the nodes that are still running when the wait begins.
+        /// Each of these nodes has exited with this code. Here `:all` selects only the nodes that are still running
+        /// when the wait begins.
+        ///
+        /// Another code is a violation. A process that was killed or lost its power has no exit code, so it never meets
+        /// the condition.
+        ///
+        /// ```toml
+        /// until.exited = { node = "server-3", code = 78 }
+        /// ```
         Exited = "exited" {
             /// The nodes.
             node: Nodes,
             /// The exit code.
             code: Int<0, 255>,
         }
-        /// No honest server of any instance has finalized a new round for the duration `for`. A round is not new if
-        /// another honest server has finalized it before. Time before the wait began does not count.
+        /// No honest server of any instance has finalized a new round for this long.
+        ///
+        /// A round is not new if another honest server has finalized it before. Time before the wait began does not
+        /// count.
+        ///
+        /// ```toml
+        /// until.stalled = { for = "20s" }
+        /// ```
         Stalled = "stalled" {
             /// The length of the stall.
             r#for: Span,
         }
         /// The status of each of these nodes reports this stall cause or note.
+        ///
+        /// ```toml
+        /// until.status = { node = "server-1", cause = "no-quorum" }
+        /// ```
         Status = "status" {
             /// The nodes.
             node: Nodes,
             /// The cause.
             cause: Cause,
-            /// A node that the status must name as involved in this cause.
+            /// A node that the cause must name.
             names: Option<NodeRef>,
         }
-        /// Each of these nodes has been refused for this reason: a peer has rejected its connection, its attestation
-        /// evidence or one of its messages. A declined round header also counts as a refusal, both of the node that
-        /// declined it and, if that node is a server, of its leader. In an `until`, refusals count from the beginning
-        /// of the step's last action other than `wait`.
+        /// A peer has rejected the connection, the attestation or a message of each of these nodes.
+        ///
+        /// A declined round header also counts as a refusal, both of the node that declined it and, if that node is a
+        /// server, of its leader. In an `until`, refusals count from the beginning of the step's last action other than
+        /// `wait`.
+        ///
+        /// ```toml
+        /// until.refused = { node = "server-3", reason = "group-proof" }
+        /// ```
         Refused = "refused" {
             /// The nodes.
             node: Nodes,
-            /// The reason. It is enough that either the refusing or the refused node has logged it.
+            /// The reason.
+            ///
+            /// It is enough that either the refusing or the refused node has logged it.
             reason: Reason,
         }
-        /// Each of these clients has reported this outcome for the latest message that a `publish` action gave it, in
-        /// this or an earlier step. The messages of workloads do not count. If a client reports another outcome, the
-        /// wait continues until its timeout.
+        /// Each of these clients has reported this outcome for the message of its latest `publish` action.
+        ///
+        /// The messages of workloads do not count. If a client reports another outcome, the wait continues until its
+        /// timeout.
+        ///
+        /// ```toml
+        /// until.outcome = { node = "client-1", equals = "landed" }
+        /// ```
         Outcome = "outcome" {
             /// The clients.
             node: Nodes,
             /// The expected outcome.
             equals: Outcome,
         }
-        /// On each of these nodes, a metric has the value that `equals` or `at_least` asks for. Give at least one of
-        /// the two; if you give both, both must hold. The metric is summed over all its labels, and a duration is
-        /// rounded down to whole seconds.
+        /// A metric, summed over its labels, has this value on each of these nodes.
+        ///
+        /// Give `equals`, `at_least` or both. A duration is rounded down to whole seconds.
+        ///
+        /// ```toml
+        /// until.metric = { node = "server:all", name = "zipnet_round_participants", at_least = 3 }
+        /// ```
         Metric = "metric" {
             /// The nodes.
             node: Nodes,
@@ -650,22 +880,32 @@ verbs! {
             /// The lowest accepted value.
             at_least: Option<Int<0, 1000000000>>,
         }
-        /// Each of these readers is running, is not waiting for missing records, and has delivered a confirmed record
-        /// since its latest start. Its newest confirmed record is one of the last two records of at least one running
-        /// server of its instance.
+        /// Each of these readers has caught up with the servers.
+        ///
+        /// It is running, is not waiting for missing records, and has delivered a confirmed record since its latest
+        /// start. Its newest confirmed record is one of the last two records of at least one running server of its
+        /// instance.
+        ///
+        /// ```toml
+        /// until.caught-up = { node = "client-4", gaps = 0 }
+        /// ```
         CaughtUp = "caught-up" {
             /// The readers or archives.
             node: Nodes,
-            /// The exact number of gaps, that is, ranges of missing records, that each reader must have reported in the
-            /// whole run. If omitted, any number is accepted.
+            /// The exact number of gaps that each must have reported in the run.
             gaps: Option<Int<0, 1000>>,
         }
-        /// Each of these nodes gives the answer to `/readyz` that `ready` asks for. A node that is down or does not
-        /// answer counts as neither ready nor unready.
+        /// Each of these nodes gives this answer to `/readyz`.
+        ///
+        /// A node that is down or does not answer counts as neither ready nor unready.
+        ///
+        /// ```toml
+        /// until.readiness = { node = "server:all", ready = true }
+        /// ```
         Readiness = "readiness" {
             /// The nodes.
             node: Nodes,
-            /// With true, they must be ready, and with false, they must not be.
+            /// The expected answer.
             ready: bool,
         }
     }
@@ -674,32 +914,49 @@ verbs! {
 verbs! {
     /// What must be true at the end of a step.
     Check {
-        /// The latest process of each of these nodes has exited with this code. The check does not wait, so it fails
-        /// for a node that is still running. It also fails for a process that was killed or lost its power, which has
-        /// no exit code.
+        /// Each of these nodes has exited with this code.
+        ///
+        /// The check does not wait, so it fails for a node that is still running. It also fails for a process that was
+        /// killed or lost its power, which has no exit code.
+        ///
+        /// ```toml
+        /// check.exit-code = { node = "server-3", equals = 0 }
+        /// ```
         ExitCode = "exit-code" {
-            /// The nodes. If omitted, those that the step's `do` has started, stopped or crashed; if there are none, the
-            /// check fails.
+            /// The nodes. If omitted, those that the step has started, stopped or crashed.
             node: Option<Nodes>,
             /// The exit code.
             equals: Int<0, 255>,
         }
-        /// Each of these nodes has logged `departing` since its latest start, and during this step at least one node
-        /// has learned of its departure, from its goodbye on a connection or from the committee's log. The check waits
-        /// up to 2s for a node to learn of it.
+        /// Each of these nodes has announced its departure, and some node has learned of it during this step.
+        ///
+        /// The check waits up to 2s for a node to learn of it.
+        ///
+        /// ```toml
+        /// check.announced-departure = { node = "server-3" }
+        /// ```
         AnnouncedDeparture = "announced-departure" {
-            /// The nodes. Here `:all` includes those that are down. If omitted, the nodes that the step's `do` has
-            /// started, stopped or crashed; if there are none, the check fails.
+            /// The nodes. If omitted, those that the step has started, stopped or crashed.
+            ///
+            /// Here `:all` includes those that are down.
             node: Option<Nodes>,
         }
-        /// Exactly this many running servers of the main instance report that they are the leader.
+        /// Exactly this many running servers report that they are the leader.
+        ///
+        /// ```toml
+        /// check.leaders = { exactly = 1 }
+        /// ```
         Leaders = "leaders" {
             /// The number of leaders.
             exactly: Int<0, 64>,
         }
-        /// The main instance has a leader, and according to that leader, exactly this many servers have a vote in the
-        /// committee. The check fails while a change of voters is in progress. It also fails while a vote still belongs
-        /// to a disk that its server has lost, for example through `wipe`.
+        /// According to the leader, exactly this many servers have a vote, and no change of voters is pending.
+        ///
+        /// No vote may belong to a disk that its server has lost, as after `wipe`.
+        ///
+        /// ```toml
+        /// check.voters = { exactly = 3, excludes = "server-4" }
+        /// ```
         Voters = "voters" {
             /// The number of voters.
             exactly: Int<1, 64>,
@@ -708,11 +965,21 @@ verbs! {
             /// Servers that must not have a vote.
             excludes: Option<Nodes>,
         }
-        /// No honest server of any instance has finalized a new round since the beginning of the step. A round is not
-        /// new if another honest server has finalized it before.
+        /// No honest server of any instance has finalized a new round during this step.
+        ///
+        /// A round is not new if another honest server has finalized it before.
+        ///
+        /// ```toml
+        /// check.no-round-finalized = {}
+        /// ```
         NoRoundFinalized = "no-round-finalized" {}
-        /// Each of these nodes has logged this event at least `at_least` times since the moment that `since` names.
+        /// Each of these nodes has logged this event.
+        ///
         /// Events of every level count, whatever the node's `RUST_LOG` selects.
+        ///
+        /// ```toml
+        /// check.log-event = { node = "client-1", event = "enrolled", since = "start" }
+        /// ```
         LogEvent = "log-event" {
             /// The nodes.
             node: Nodes,
@@ -723,8 +990,13 @@ verbs! {
             /// When the count starts.
             since: Since = "'step'",
         }
-        /// None of these nodes has logged this event since the moment that `since` names. Events of every level count,
-        /// whatever the node's `RUST_LOG` selects.
+        /// None of these nodes has logged this event.
+        ///
+        /// Events of every level count, whatever the node's `RUST_LOG` selects.
+        ///
+        /// ```toml
+        /// check.no-log-event = { node = "server:all", event = "departing" }
+        /// ```
         NoLogEvent = "no-log-event" {
             /// The nodes.
             node: Nodes,
@@ -733,111 +1005,171 @@ verbs! {
             /// When the count starts.
             since: Since = "'step'",
         }
-        /// Since its latest start, each of these nodes has logged all these events, and their first occurrences are in
-        /// this order.
+        /// Since its latest start, each of these nodes has first logged these events in this order.
+        ///
+        /// ```toml
+        /// check.log-order = { node = "client-1", events = ["enrolled", "departing"] }
+        /// ```
         LogOrder = "log-order" {
             /// The nodes.
             node: Nodes,
             /// The log events.
             events: Vec<LogEvent>,
         }
-        /// The status of each of these nodes reports this stall cause or note. The check fails for a node that is down
-        /// or does not answer.
+        /// The status of each of these nodes reports this stall cause or note.
+        ///
+        /// The check fails for a node that is down or does not answer.
+        ///
+        /// ```toml
+        /// check.status = { node = "server-1", cause = "vote-still-counts", names = "server-3" }
+        /// ```
         Status = "status" {
             /// The nodes.
             node: Nodes,
             /// The cause.
             cause: Cause,
-            /// A node that the status must name as involved in this cause.
+            /// A node that the cause must name.
             names: Option<NodeRef>,
         }
-        /// Each of these nodes gives the answer to `/readyz` that `ready` asks for. A node that is down or does not
-        /// answer counts as neither ready nor unready.
+        /// Each of these nodes gives this answer to `/readyz`.
+        ///
+        /// A node that is down or does not answer counts as neither ready nor unready.
+        ///
+        /// ```toml
+        /// check.readiness = { node = "server-1", ready = false, cause = "no-quorum" }
+        /// ```
         Readiness = "readiness" {
             /// The nodes.
             node: Nodes,
-            /// With true, they must be ready, and with false, they must not be.
+            /// The expected answer.
             ready: bool,
-            /// A stall cause or note that the status of each node must also report. A node with a stall cause is never
-            /// ready, whereas a note does not affect readiness.
+            /// A stall cause or note that each must also report.
+            ///
+            /// A node with a stall cause is never ready, whereas a note does not affect readiness.
             cause: Option<Cause>,
         }
-        /// Each of these servers, when asked about a change as `zipnet plan` would ask it, gives the prediction that
-        /// `rounds` names. The check does not make the change. Put it in a step before the one that does, so that later
-        /// steps can test the prediction.
+        /// Each of these servers gives this prediction for a change, as in `zipnet plan`.
+        ///
+        /// The check does not make the change. Put it in a step before the one that does, so that later steps can test
+        /// the prediction.
+        ///
+        /// ```toml
+        /// check.plan = { node = "server-1", step = "remove", server = "server-3", rounds = "go-on" }
+        /// ```
         Plan = "plan" {
             /// The servers that are asked.
             node: Nodes,
             /// The planned change.
             step: Plan,
-            /// The server that the change affects. If `step` is "stop", it may also be the aggregator. If `step` is
-            /// "add", the argument is required but has no effect, so name any node.
+            /// The node that the change affects. For "add", it is required but has no effect.
+            ///
+            /// If `step` is "stop", it may also be the aggregator.
             server: NodeRef,
             /// The expected prediction.
             rounds: Foretold,
         }
-        /// Compares the group id of each of these servers with the one that it had at the end of an earlier step. If a
-        /// server had none then, the check uses the id that another server of its instance had. The check fails if the
-        /// earlier or the current id is missing. A server that is down keeps the id of its latest process in a
+        /// Compares each server's group id with the one at the end of an earlier step.
+        ///
+        /// If a server had none then, the check uses the id that another server of its instance had. The check fails if
+        /// the earlier or the current id is missing. A server that is down keeps the id of its latest process in a
         /// simulation, but has none in a live run.
+        ///
+        /// ```toml
+        /// check.group-id = { since = "healthy", changed = true }
+        /// ```
         GroupId = "group-id" {
             /// The servers.
             node: Nodes = "'server:all'",
-            /// The earlier step. If `for_each` has repeated it, its latest completed repetition counts.
+            /// The earlier step.
+            ///
+            /// If `for_each` has repeated it, its latest completed repetition counts.
             since: StepId,
-            /// With true, the two ids must differ, and with false, they must be equal.
+            /// Whether the ids must differ or be equal.
             changed: bool,
         }
-        /// Compares the log id of each of these servers with the one that it had at the end of an earlier step. If a
-        /// server was down or had no log then, the check uses the id that another server of its instance had. The check
-        /// fails if the earlier or the current id is missing. A different id means that the server is in another log,
-        /// such as a new one that the committee has started.
+        /// Compares each server's log id with the one at the end of an earlier step.
+        ///
+        /// If a server was down or had no log then, the check uses the id that another server of its instance had. The
+        /// check fails if the earlier or the current id is missing. A different id means that the server is in another
+        /// log, such as a new one that the committee has started.
+        ///
+        /// ```toml
+        /// check.log-id = { since = "healthy", changed = false }
+        /// ```
         LogId = "log-id" {
             /// The servers.
             node: Nodes = "'server:all'",
-            /// The earlier step. If `for_each` has repeated it, its latest completed repetition counts.
+            /// The earlier step.
+            ///
+            /// If `for_each` has repeated it, its latest completed repetition counts.
             since: StepId,
-            /// With true, the two ids must differ, and with false, they must be equal.
+            /// Whether the ids must differ or be equal.
             changed: bool,
         }
-        /// Each of these archives passes the verification that `zipnet archive --verify` performs: it has neither
-        /// damage nor a gap, and at least one of its records can be verified. In addition, rebuilding its index must
-        /// give the same index.
+        /// Each of these archives passes `zipnet archive --verify`.
+        ///
+        /// In addition, rebuilding its index must give the same index.
+        ///
+        /// ```toml
+        /// check.archive-intact = { node = "client-4", pins = "server-1", logs = 1 }
+        /// ```
         ArchiveIntact = "archive-intact" {
             /// The archives.
             node: Nodes,
-            /// The servers that the verification pins. It trusts a record that they have signed, and the earlier
-            /// records that the hash chain links to that record.
+            /// The servers that the verification pins.
+            ///
+            /// It trusts a record that they have signed, and the earlier records that the hash chain links to that
+            /// record.
             pins: Nodes,
-            /// The exact number of committee logs of which each archive must hold records.
+            /// The exact number of logs in each archive.
             logs: Int<1, 1000>,
         }
-        /// These servers all report the same group id and the same log id. The check fails if one of them is down, does
-        /// not answer or has no log yet.
+        /// These servers all report the same group id and the same log id.
+        ///
+        /// The check fails if one of them is down, does not answer or has no log yet.
+        ///
+        /// ```toml
+        /// check.same-log = { node = ["server-1", "server-2"] }
+        /// ```
         SameLog = "same-log" {
             /// The servers.
             node: Nodes = "'server:all'",
         }
-        /// Since the beginning of the step, each of these nodes was refused for this reason, in the sense of the
-        /// condition `refused`.
+        /// Each of these nodes was refused during this step, as in the condition `refused`.
+        ///
+        /// ```toml
+        /// check.refused = { node = "server-3", reason = "wire-version" }
+        /// ```
         Refused = "refused" {
             /// The nodes.
             node: Nodes,
-            /// The reason. It is enough that either the refusing or the refused node has logged it.
+            /// The reason.
+            ///
+            /// It is enough that either the refusing or the refused node has logged it.
             reason: Reason,
         }
-        /// At least one server of the main instance is running, and each of its running servers reports exactly these
-        /// numbers of registered servers and clients. Departed servers do not count. Give one or both of the numbers;
-        /// an omitted one is not compared.
+        /// Each running server reports exactly these numbers of registered nodes.
+        ///
+        /// At least one server must be running. Departed servers do not count. Give one or both of the numbers; an
+        /// omitted one is not compared.
+        ///
+        /// ```toml
+        /// check.registry = { clients = 4 }
+        /// ```
         Registry = "registry" {
             /// The number of servers.
             servers: Option<Int<0, 64>>,
             /// The number of clients.
             clients: Option<Int<0, 10000>>,
         }
-        /// The roster of the main instance's latest live round matches these arguments, of which you must give at least
-        /// one. A round is live once every server of its roster has signed its header. That round may date from an
-        /// earlier step, and need not have been finalized. Before the first live round, the roster counts as empty.
+        /// The latest round whose header all its servers have signed has this roster.
+        ///
+        /// Give at least one argument. That round may date from an earlier step, and need not have been finalized.
+        /// Before the first such round, the roster counts as empty.
+        ///
+        /// ```toml
+        /// check.roster = { count = 3, excludes = "server-4" }
+        /// ```
         Roster = "roster" {
             /// The number of servers in the round.
             count: Option<Int<1, 64>>,
@@ -846,9 +1178,13 @@ verbs! {
             /// Servers that must not be in the round.
             excludes: Option<Nodes>,
         }
-        /// On each of these nodes, a metric has the value that `equals` or `at_least` asks for. Give at least one of
-        /// the two; if you give both, both must hold. The metric is summed over all its labels, and a duration is
-        /// rounded down to whole seconds.
+        /// A metric, summed over its labels, has this value on each of these nodes.
+        ///
+        /// Give `equals`, `at_least` or both. A duration is rounded down to whole seconds.
+        ///
+        /// ```toml
+        /// check.metric = { node = "server-1", name = "zipnet_rounds_abandoned_total", equals = 0 }
+        /// ```
         Metric = "metric" {
             /// The nodes.
             node: Nodes,
@@ -860,29 +1196,46 @@ verbs! {
             at_least: Option<Int<0, 1000000000>>,
         }
         /// No file is left in the state folders of these nodes.
+        ///
+        /// ```toml
+        /// check.wiped = { node = "server-3" }
+        /// ```
         Wiped = "wiped" {
             /// The nodes. Here `:all` selects only running nodes, so list stopped ones by name.
             node: Nodes,
         }
-        /// None of these nodes has written one of its private round keys, or the randomness from which it derived one,
-        /// to its disk at any time in the run so far. With such a key, a thief could compute the node's pads of past
-        /// rounds. If a node has announced no round key, the check fails in a simulation. A live run searches less, and
-        /// is inconclusive if no log on the node's disk shows one of its round keys.
+        /// None of these nodes has ever written a private round key, or the randomness behind one, to its disk.
+        ///
+        /// With such a key, a thief could compute the node's pads of past rounds. If a node has announced no round key,
+        /// the check fails in a simulation. A live run searches less, and is inconclusive if no log on the node's disk
+        /// shows one of its round keys.
+        ///
+        /// ```toml
+        /// check.opens-no-past-round = { node = "server-1" }
+        /// ```
         OpensNoPastRound = "opens-no-past-round" {
             /// The nodes.
             node: Nodes,
         }
-        /// The first round opened in this step continues the numbering of its log: its number is one more than that of
-        /// the last round opened in that log before the step. The check fails if either round does not exist, as when
-        /// the first round belongs to a new log.
+        /// The first round opened in this step continues the numbering of its log.
+        ///
+        /// The check fails if no round was opened in this step, or none in that log before it.
+        ///
+        /// ```toml
+        /// check.round-numbers-continue = {}
+        /// ```
         RoundNumbersContinue = "round-numbers-continue" {}
-        /// From the beginning of the step that `since` names until this check, there was no period longer than `gap` in
-        /// which no round was finalized.
+        /// Rounds were finalized without a long gap.
+        ///
+        /// ```toml
+        /// check.rounds-went-on = { since = "healthy", gap = "30s" }
+        /// ```
         RoundsWentOn = "rounds-went-on" {
-            /// The step at whose beginning the check starts to look for gaps. If a `for_each` repeats the step, its
-            /// first iteration counts.
+            /// The step from whose beginning gaps count.
+            ///
+            /// If a `for_each` repeats the step, its first iteration counts.
             since: StepId,
-            /// The longest allowed gap between finalized rounds.
+            /// The longest allowed gap.
             gap: Span,
         }
     }
@@ -891,109 +1244,131 @@ verbs! {
 verbs! {
     /// What must hold at every event of every run.
     Always {
-        /// Honest nodes have the same record for each round of a log, except for a provisional record that was forged with
-        /// the keys of a majority of its roster.
+        /// Honest nodes have the same record for each round of a log.
+        ///
+        /// The exception is a provisional record that was forged with the keys of a majority of its roster.
+        ///
+        /// ```toml
+        /// always.agreement = { on = "round-output" }
+        /// ```
         Agreement = "agreement" {
             /// What they must agree on.
             on: Subject = "'round-output'",
         }
-        /// Every server in the roster of a finalized round has signed the round's header and given its partial. If no
-        /// server is Byzantine, and none of the roster has a fault, stops or misses log entries, all of them also
+        /// Every server of a finalized round has signed its header and given its partial.
+        ///
+        /// If no server is Byzantine, and none of the roster has a fault, stops or misses log entries, all of them also
         /// sign the record within eight further rounds.
         CompleteRoster = "complete-roster" {}
-        /// The broadcast of a finalized round contains only messages that its participants sent. It lacks such a
-        /// message only after a collision or, in the coded layout, if the round has too much data or too many
-        /// messages. This is checked only until a node becomes Byzantine.
+        /// A broadcast has exactly the messages that were sent, apart from collisions and overload.
+        ///
+        /// This is checked only until a node becomes Byzantine.
         Validity = "validity" {}
-        /// No honest node uses a pad twice, either to mask two different vectors or in two partials.
+        /// No honest node uses a pad twice.
         KeystreamOnce = "keystream-once" {}
-        /// No honest server gives its partial in a round with fewer participants than its participant floor.
-        /// No honest client sends an envelope in a round with fewer servers than its server floor.
+        /// Honest servers enforce their participant floors, and honest clients their server floors.
         ParticipantFloor = "participant-floor" {}
-        /// The log entries and votes that a server has acknowledged survive its restart, unless it has lost its disk.
+        /// Acknowledged log entries and votes survive a restart with the same disk.
+        ///
         /// A server that has lost its disk returns with a new store id.
         Durability = "durability" {}
         /// Within a log, round numbers never repeat or go back.
         RoundNumbers = "round-numbers" {}
-        /// Within a log, each Raft term has at most one leader, and all servers apply the same command at each index.
+        /// Each Raft term has at most one leader, and all servers apply the same commands.
+        ///
         /// A server votes for at most one candidate in a term, unless it has lost its disk and so has a new store id.
         OneLeader = "one-leader" {}
-        /// One honest server in a round's roster is enough to hide which of the round's honest participants wrote
-        /// which message.
+        /// One honest server hides each message among the honest participants of its round.
         Anonymity = "anonymity" {}
-        /// An honest client reports at most one outcome for each message, and that outcome is true as long as no
-        /// server has been Byzantine. If the message's round has a record, the outcome is due when the client sends a
-        /// later message 40 or more rounds after that round.
+        /// An honest client reports at most one outcome for a message, and that outcome is true.
+        ///
+        /// It need not be true once a server has been Byzantine. If the message's round has a record, the outcome is
+        /// due when the client sends a later message 40 or more rounds after that round.
         Receipts = "receipts" {}
-        /// An honest server never both gives its partial in a round and signs a disclaimer, which states that
-        /// it gives no partial in that round.
+        /// An honest server never both gives a partial and signs that it gives none.
         Disclaimers = "disclaimers" {}
-        /// No round key is generated twice, and no pad can be computed without the round key. A node whose clock has
-        /// not drifted uses no key more than 5 s beyond the key's maximum age, which is its lifetime plus a grace
-        /// period.
+        /// Round keys are unique and expire, and no pad can be computed without one.
+        ///
+        /// A node whose clock has not drifted uses no key more than 5 s beyond the key's maximum age, which is its
+        /// lifetime plus a grace period.
         FreshKeys = "fresh-keys" {}
-        /// The slot of a message reveals nothing about its sender. In the coded layout, the same holds for
-        /// the message's lot, the random number that a client draws for it.
+        /// The slot of a message reveals nothing about its sender.
+        ///
+        /// In the coded layout, the same holds for the message's lot, the random number that a client draws for it.
         Slots = "slots" {}
-        /// A server gets one Raft vote, and only once it is admitted and has nearly caught up with the log. It keeps
-        /// that vote until it leaves permanently, or a majority of the other voters declare it dead. This is checked
-        /// only until a server becomes Byzantine.
+        /// A server gets one vote once it is admitted, and keeps it until it leaves or is declared dead.
+        ///
+        /// It must also have nearly caught up with the log to get the vote. This is checked only until a server becomes
+        /// Byzantine.
         Votes = "votes" {}
-        /// Honest nodes reject each other's messages only for reasons that delays, restarts or an operator's mistakes
-        /// explain. They connect only within their instance, and two honest servers connect only if they belong to
-        /// the same committee.
+        /// Honest nodes connect only within their instance, and reject each other only with cause.
+        ///
+        /// The accepted causes are delays, restarts and an operator's mistakes. Two honest servers connect only if they
+        /// belong to the same committee.
         Manners = "manners" {}
-        /// If a node requires attestation from a peer whose image its manifest does not admit, it does not stay
-        /// connected to that peer for more than 5 s, and does not share pads with it in three consecutive rounds.
+        /// A node that requires attestation soon drops a peer whose image is not admitted.
+        ///
+        /// It does not stay connected to that peer for more than 5 s, and does not share pads with it in three
+        /// consecutive rounds.
         AdmittedImages = "admitted-images" {}
-        /// A node's stall report blames another node only with a reason. The main reasons are that the other node is
-        /// down or has a fault, has started or had a fault less than a minute ago, has taken part in no round since
-        /// its last fault, or has settings that keep the two from connecting. The reasons are not checked if the
-        /// reporting node has a fault itself, or once a node has been Byzantine.
+        /// A stall report blames another node only with a reason, such as a recent fault.
+        ///
+        /// The reasons are not checked if the reporting node has a fault itself, or once a node has been Byzantine.
         Blame = "blame" {}
-        /// A connected client misses no round without a reason, such as a refusal, or a recent fault or restart of
-        /// that client, a server or an aggregator. A server, client or reader that has taken part in rounds does so
-        /// again after its faults are over, unless it has a reason to stay out or is excluded. These two rules are
-        /// checked only until a node becomes Byzantine.
+        /// A connected client misses no round without a reason, and nodes rejoin after faults.
+        ///
+        /// These two rules are checked only until a node becomes Byzantine.
         Participation = "participation" {}
-        /// Once 45 seconds have passed without a fault, start, stop, stall or change such as a new member, no round
-        /// is abandoned and the leader does not change. A message is then lost only if it collides or its own
-        /// deadline passes. Runs with Byzantine nodes and rounds with too few clients are among the exceptions.
+        /// After 45 s without a fault or change, no round is abandoned and the leader stays.
+        ///
+        /// A message is then lost only if it collides or its own deadline passes. Runs with Byzantine nodes and rounds
+        /// with too few clients are among the exceptions.
         Calm = "calm" {}
-        /// An honest client sends an envelope only if every server of the roster has signed the header, and the
-        /// roster includes the client's pins. A client with neither a server floor nor a descriptor also accepts no
-        /// roster that is smaller than its previous one, not counting servers that have announced their retirement.
+        /// An honest client sends an envelope only if the whole roster has signed and includes its pins.
+        ///
+        /// A client with neither a server floor nor a descriptor also accepts no roster that is smaller than its
+        /// previous one, not counting servers that have announced their retirement.
         Consent = "consent" {}
-        /// A server's gauges, such as those for its roster and links, do not differ from its state for eight seconds
-        /// or more. Every node's counters match the events that it has logged.
+        /// A node's metrics agree with its state and its log lines.
+        ///
+        /// A gauge may lag by less than eight seconds.
         Gauges = "gauges" {}
-        /// Each honest node does what the reference model of its role requires, and nothing that the model forbids. A
-        /// reference model is a second implementation of the role's protocol rules, which sees the node's inputs and
+        /// Each honest node follows the reference model of its role.
+        ///
+        /// A reference model is a second implementation of the role's protocol rules, which sees the node's inputs and
         /// outputs.
         Model = "model" {}
-        /// The leader neither opens a round before the round period has passed nor abandons one before its deadline,
-        /// unless it has a reason, such as a repeat. No round is abandoned for lack of a header signature or partial
-        /// that a server made at least nine fault-free seconds earlier. This is checked only until a server becomes
-        /// Byzantine.
+        /// The leader neither opens nor abandons a round early without a reason.
+        ///
+        /// No round is abandoned for lack of a header signature or partial that a server made at least nine fault-free
+        /// seconds earlier. This is checked only until a server becomes Byzantine.
         Pace = "pace" {}
-        /// Nodes that need a connection and can reach each other get one, unless one of them refuses the other. While
-        /// a connection between honest nodes lasts, its messages arrive unchanged and in order. Faults that change or
-        /// drop messages on purpose are among the exceptions.
+        /// Nodes get the connections that they need, and messages arrive unchanged and in order.
+        ///
+        /// Nodes that refuse or cannot reach each other need no connection. Faults that change or drop messages on
+        /// purpose are among the exceptions.
         Links = "links" {}
-        /// From its position on, a reader delivers each confirmed record once and in order, or reports a gap.
+        /// A reader delivers each confirmed record once and in order, or reports a gap.
         Reading = "reading" {}
-        /// An honest node neither adopts nor passes on a forged signature or proof. The exceptions are the few kinds
-        /// that only a later recipient verifies, such as the signature on an aggregate.
+        /// An honest node neither adopts nor passes on a forged signature or proof that it has to verify.
+        ///
+        /// A few kinds are verified only by a later recipient, such as the signature on an aggregate.
         Authenticity = "authenticity" {}
-        /// The status that an honest node shows its operator agrees with what has happened to that node. A server,
-        /// client or reader also logs a stall when its rounds are overdue.
+        /// A node's status is true, and it logs a stall when rounds are overdue.
+        ///
+        /// Only servers, clients and readers are checked for a missing stall report.
         Status = "status" {}
         /// Each record contains the digest of the previous record of its log.
         Chain = "chain" {}
         /// No record combines contributions from servers with different group ids or logs.
         NoMixedGroups = "no-mixed-groups" {}
-        /// No aggregate with fewer participants than `below` gets a partial from every server of its roster, which would
-        /// reveal its messages.
+        /// No aggregate with fewer participants than `below` gets all its partials.
+        ///
+        /// That would reveal its messages, even if the round is never finalized.
+        ///
+        /// ```toml
+        /// always.never-unblinded = { below = 3 }
+        /// ```
         NeverUnblinded = "never-unblinded" {
             /// The smallest number of participants whose aggregate may be unmasked.
             below: Int<1, 10000>,
@@ -1005,22 +1380,47 @@ verbs! {
     /// What must happen in at least one seed of a sweep.
     Sometimes {
         /// A round of any instance is abandoned.
+        ///
+        /// ```toml
+        /// sometimes.round-abandoned = {}
+        /// ```
         RoundAbandoned = "round-abandoned" {}
-        /// The time `for` passes without a finalized round in any of the instances. The time before the first round
-        /// counts too. With `during`, only the time within that step counts.
+        /// No round is finalized in any instance for this long. The time before the first round counts too.
+        ///
+        /// With `during`, only the time within that step counts.
+        ///
+        /// ```toml
+        /// sometimes.round-stalled = { for = "20s" }
+        /// ```
         RoundStalled = "round-stalled" {
             /// The minimum length of the stall.
             r#for: Span = "'10s'",
         }
-        /// In some instance, a server other than the previous leader becomes the leader. The first election does not
-        /// count.
+        /// Another server becomes the leader of some instance. The first election does not count.
+        ///
+        /// ```toml
+        /// sometimes.leader-changed = { during = "restart" }
+        /// ```
         LeaderChanged = "leader-changed" {}
-        /// A power failure loses or tears a write to a node's database that was not synced. Writes to an archive's
-        /// record files do not count.
+        /// A power failure loses or tears an unsynced write to a database.
+        ///
+        /// Writes to an archive's record files do not count.
+        ///
+        /// ```toml
+        /// sometimes.writes-lost = {}
+        /// ```
         WritesLost = "writes-lost" {}
         /// A node notices what the action `damage` did to its disk, and exits with code 65.
+        ///
+        /// ```toml
+        /// sometimes.damage-noticed = {}
+        /// ```
         DamageNoticed = "damage-noticed" {}
         /// This fault is injected.
+        ///
+        /// ```toml
+        /// sometimes.fault-fired = { fault = "power-cut" }
+        /// ```
         FaultFired = "fault-fired" {
             /// The id of the fault.
             fault: FaultId,
@@ -1031,36 +1431,43 @@ verbs! {
 verbs! {
     /// What a fault does each time it fires.
     FaultDo {
-        /// Cuts the power of a node, and starts it again after the time `down`. Without `at_operation`, the power
-        /// usually fails at a randomly chosen one of the node's next disk writes and syncs. If the node does not reach
-        /// that operation within 600ms, the power fails then. For a client listed in `archives` or `resuming`, this
-        /// limit is 12s.
+        /// Cuts the power of a node, usually during a write, and starts it again later.
+        ///
+        /// ```toml
+        /// do.crash = { target = "server:leader", mean_gap = "20s", down = "3s", disk = "torn" }
+        /// ```
         Crash = "crash" {
-            /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
+            /// The affected node. A selector is evaluated again for each injection.
             target: NodeRef,
-            /// The mean of the random gap before each injection. The first gap begins when the fault becomes active,
-            /// and each later one when the previous injection begins. While the fault affects `at_once` nodes, no gap
-            /// runs: the next one begins when one of these nodes recovers.
+            /// The mean of the random time before each injection.
+            ///
+            /// The time does not run while the fault affects `at_once` nodes.
             mean_gap: Span,
             /// How long the node stays down.
             down: Spread<Span>,
             /// What happens to unsynced writes.
             disk: DiskFate = "'torn'",
-            /// If set, the injection waits until the node's disk reaches the write or sync with this number, and the
-            /// power fails then. Writes and syncs are counted together, from the start of the run. Nothing happens if
-            /// the disk has already reached that number when the injection is due, or does not reach it while the fault
-            /// is active.
+            /// The number of the write or sync at which the power fails.
+            ///
+            /// Writes and syncs are counted together, from the start of the run. Nothing happens if the disk has
+            /// already reached that number when the injection is due, or does not reach it while the fault is active.
             at_operation: Option<Int<1, 1_000_000_000>>,
         }
-        /// Cuts the links between a node and all others. In a simulation, datagrams are lost, whereas other messages
-        /// wait for the end of the cut, and are lost only if their connection breaks. A connection breaks once it has
-        /// been cut for 10s, even in one direction. Readers' requests to archives are not affected.
+        /// Cuts the links between a node and all others.
+        ///
+        /// In a simulation, datagrams are lost, whereas other messages wait for the end of the cut, and are lost only
+        /// if their connection breaks. A connection breaks once it has been cut for 10s, even in one direction.
+        /// Readers' requests to archives are not affected.
+        ///
+        /// ```toml
+        /// do.partition = { target = "server:any", mean_gap = "30s", lasts = { min = "1s", max = "15s" } }
+        /// ```
         Partition = "partition" {
-            /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
+            /// The affected node. A selector is evaluated again for each injection.
             target: NodeRef,
-            /// The mean of the random gap before each injection. The first gap begins when the fault becomes active,
-            /// and each later one when the previous injection begins. While the fault affects `at_once` nodes, no gap
-            /// runs: the next one begins when one of these nodes recovers.
+            /// The mean of the random time before each injection.
+            ///
+            /// The time does not run while the fault affects `at_once` nodes.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
@@ -1068,157 +1475,217 @@ verbs! {
             one_way: bool = "false",
         }
         /// Changes the latency of all messages that a node sends and receives.
+        ///
+        /// ```toml
+        /// do.slow = { target = "client:any", mean_gap = "20s", lasts = "5s", latency = { median = "1s", p99 = "2s" } }
+        /// ```
         Slow = "slow" {
-            /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
+            /// The affected node. A selector is evaluated again for each injection.
             target: NodeRef,
-            /// The mean of the random gap before each injection. The first gap begins when the fault becomes active,
-            /// and each later one when the previous injection begins. While the fault affects `at_once` nodes, no gap
-            /// runs: the next one begins when one of these nodes recovers.
+            /// The mean of the random time before each injection.
+            ///
+            /// The time does not run while the fault affects `at_once` nodes.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
-            /// The distribution of each message's delay, which replaces that of the network.
+            /// The latency that replaces the network's.
             latency: Latency,
         }
-        /// Drops a share of what a node sends and receives. A dropped datagram is lost, whereas any other message is
-        /// transmitted again and arrives late.
+        /// Drops a share of what a node sends and receives.
+        ///
+        /// A dropped datagram is lost, whereas any other message is transmitted again and arrives late.
+        ///
+        /// ```toml
+        /// do.lossy = { target = "client:any", mean_gap = "20s", lasts = "5s", loss = { permille = 200 } }
+        /// ```
         Lossy = "lossy" {
-            /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
+            /// The affected node. A selector is evaluated again for each injection.
             target: NodeRef,
-            /// The mean of the random gap before each injection. The first gap begins when the fault becomes active,
-            /// and each later one when the previous injection begins. While the fault affects `at_once` nodes, no gap
-            /// runs: the next one begins when one of these nodes recovers.
+            /// The mean of the random time before each injection.
+            ///
+            /// The time does not run while the fault affects `at_once` nodes.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
-            /// The probability that a transmission is lost, which is added to that of the network.
+            /// The loss that is added to the network's.
             loss: Share,
         }
-        /// Freezes a node: no timer fires and no message is handled until it wakes. In a simulation, its connections
-        /// break once it has been frozen for 10s.
+        /// Freezes a node: no timer fires and no message is handled until it wakes.
+        ///
+        /// In a simulation, its connections break once it has been frozen for 10s.
+        ///
+        /// ```toml
+        /// do.pause = { target = "server:leader", mean_gap = "30s", lasts = "4s" }
+        /// ```
         Pause = "pause" {
-            /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
+            /// The affected node. A selector is evaluated again for each injection.
             target: NodeRef,
-            /// The mean of the random gap before each injection. The first gap begins when the fault becomes active,
-            /// and each later one when the previous injection begins. While the fault affects `at_once` nodes, no gap
-            /// runs: the next one begins when one of these nodes recovers.
+            /// The mean of the random time before each injection.
+            ///
+            /// The time does not run while the fault affects `at_once` nodes.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
         }
         /// Slows down the disk of a node.
+        ///
+        /// ```toml
+        /// do.slow-disk = { target = "server:any", mean_gap = "30s", lasts = "10s", takes = "200ms" }
+        /// ```
         SlowDisk = "slow-disk" {
-            /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
+            /// The affected node. A selector is evaluated again for each injection.
             target: NodeRef,
-            /// The mean of the random gap before each injection. The first gap begins when the fault becomes active,
-            /// and each later one when the previous injection begins. While the fault affects `at_once` nodes, no gap
-            /// runs: the next one begins when one of these nodes recovers.
+            /// The mean of the random time before each injection.
+            ///
+            /// The time does not run while the fault affects `at_once` nodes.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
-            /// The longest time that a disk access takes, instead of the usual 2ms. Each access takes a random time up
-            /// to this limit, and may consist of several writes and syncs. Computations on background threads, such as
-            /// the verification of attestation evidence, are delayed in the same way.
+            /// The longest time that a disk access takes, instead of the usual 2ms.
+            ///
+            /// Each access takes a random time up to this limit, and may consist of several writes and syncs.
+            /// Computations on background threads, such as the verification of attestation evidence, are delayed in the
+            /// same way.
             takes: Span,
         }
-        /// Makes a node replay old messages besides sending its normal ones. It replays protocol messages that it has
-        /// sent or received, possibly to other peers than their original recipients, and proposes commands from the log
-        /// again. The run must still satisfy all properties.
+        /// Makes a node replay old messages besides sending its normal ones.
+        ///
+        /// It replays protocol messages that it has sent or received, possibly to other peers than their original
+        /// recipients, and proposes commands from the log again. The run must still satisfy all properties.
+        ///
+        /// ```toml
+        /// do.repeat = { target = "aggregator-1", mean_gap = "10s", lasts = "5s" }
+        /// ```
         Repeat = "repeat" {
-            /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
+            /// The affected node. A selector is evaluated again for each injection.
             target: NodeRef,
-            /// The mean of the random gap before each injection. The first gap begins when the fault becomes active,
-            /// and each later one when the previous injection begins. While the fault affects `at_once` nodes, no gap
-            /// runs: the next one begins when one of these nodes recovers.
+            /// The mean of the random time before each injection.
+            ///
+            /// The time does not run while the fault affects `at_once` nodes.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
         }
-        /// Makes a node send forgeries before some of its real messages. A forgery is a slightly altered copy of the
-        /// message, or a made-up message, such as one in a server's name. The real message is sent too, unless it
-        /// carries disclaimers, which are servers' signed promises to give no partial in a round. No forgery has the
-        /// valid signatures that it needs, so the run must still satisfy all properties.
+        /// Makes a node send forgeries, which lack valid signatures, before some of its real messages.
+        ///
+        /// A forgery is a slightly altered copy of the message, or a made-up message, such as one in a server's name.
+        /// The real message is sent too, unless it carries disclaimers, which are servers' signed promises to give no
+        /// partial in a round.
+        ///
+        /// ```toml
+        /// do.forge = { target = "aggregator-1", mean_gap = "10s", lasts = "5s" }
+        /// ```
         Forge = "forge" {
-            /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
+            /// The affected node. A selector is evaluated again for each injection.
             target: NodeRef,
-            /// The mean of the random gap before each injection. The first gap begins when the fault becomes active,
-            /// and each later one when the previous injection begins. While the fault affects `at_once` nodes, no gap
-            /// runs: the next one begins when one of these nodes recovers.
+            /// The mean of the random time before each injection.
+            ///
+            /// The time does not run while the fault affects `at_once` nodes.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
         }
-        /// Makes a node drop some of the round protocol messages that it sends and receives. Each injection chooses at
-        /// random which kinds of message are dropped for which peers, and may choose none. Raft traffic is not
-        /// affected. When the injection ends, the node's connections break. The run must still satisfy all properties.
+        /// Makes a node drop some of the round protocol messages that it sends and receives.
+        ///
+        /// Each injection chooses at random which kinds of message are dropped for which peers, and may choose none.
+        /// Raft traffic is not affected. When the injection ends, the node's connections break. The run must still
+        /// satisfy all properties.
+        ///
+        /// ```toml
+        /// do.omit = { target = "server:any", mean_gap = "30s", lasts = "5s" }
+        /// ```
         Omit = "omit" {
-            /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
+            /// The affected node. A selector is evaluated again for each injection.
             target: NodeRef,
-            /// The mean of the random gap before each injection. The first gap begins when the fault becomes active,
-            /// and each later one when the previous injection begins. While the fault affects `at_once` nodes, no gap
-            /// runs: the next one begins when one of these nodes recovers.
+            /// The mean of the random time before each injection.
+            ///
+            /// The time does not run while the fault affects `at_once` nodes.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
         }
         /// Slows down the processor of a node.
+        ///
+        /// ```toml
+        /// do.slow-cpu = { target = "server:any", mean_gap = "30s", lasts = "10s", takes = "5ms" }
+        /// ```
         SlowCpu = "slow-cpu" {
-            /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
+            /// The affected node. A selector is evaluated again for each injection.
             target: NodeRef,
-            /// The mean of the random gap before each injection. The first gap begins when the fault becomes active,
-            /// and each later one when the previous injection begins. While the fault affects `at_once` nodes, no gap
-            /// runs: the next one begins when one of these nodes recovers.
+            /// The mean of the random time before each injection.
+            ///
+            /// The time does not run while the fault affects `at_once` nodes.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
-            /// How long a task of the node takes each time that it wakes up. The node's other tasks wait meanwhile.
+            /// How long a task of the node takes each time that it wakes up.
+            ///
+            /// The node's other tasks wait meanwhile.
             takes: Span,
         }
         /// Limits the bandwidth of a node, which all its connections share.
+        ///
+        /// ```toml
+        /// do.narrow = { target = "aggregator-1", mean_gap = "30s", lasts = "10s", kib = 64 }
+        /// ```
         Narrow = "narrow" {
-            /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
+            /// The affected node. A selector is evaluated again for each injection.
             target: NodeRef,
-            /// The mean of the random gap before each injection. The first gap begins when the fault becomes active,
-            /// and each later one when the previous injection begins. While the fault affects `at_once` nodes, no gap
-            /// runs: the next one begins when one of these nodes recovers.
+            /// The mean of the random time before each injection.
+            ///
+            /// The time does not run while the fault affects `at_once` nodes.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
-            /// The bandwidth in KiB per second, in each direction. It replaces the network's `bandwidth_kib` on the
-            /// node's links, even if that is lower.
+            /// The bandwidth in KiB per second, in each direction.
+            ///
+            /// It replaces the network's `bandwidth_kib` on the node's links, even if that is lower.
             kib: Int<1, 1_000_000>,
         }
         /// Breaks all connections of a node. Data in flight is lost.
+        ///
+        /// ```toml
+        /// do.reset = { target = "client:any", mean_gap = "10s" }
+        /// ```
         Reset = "reset" {
-            /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
+            /// The affected node. A selector is evaluated again for each injection.
             target: NodeRef,
-            /// The mean of the random gap before each injection. The first gap begins when the fault becomes active,
-            /// and each later one when the previous injection begins. While the fault affects `at_once` nodes, no gap
-            /// runs: the next one begins when one of these nodes recovers.
+            /// The mean of the random time before each injection.
+            ///
+            /// The time does not run while the fault affects `at_once` nodes.
             mean_gap: Span,
         }
-        /// Makes a node's monotonic clock, which drives its timers, run faster or slower. Afterwards, the clock runs at
-        /// normal speed, and keeps the time that it has gained or lost. The wall clock is not affected.
+        /// Makes a node's monotonic clock, which drives its timers, run faster or slower.
+        ///
+        /// Afterwards, the clock runs at normal speed, and keeps the time that it has gained or lost. The wall clock is
+        /// not affected.
+        ///
+        /// ```toml
+        /// do.drift = { target = "server:any", mean_gap = "30s", lasts = "10s", permille = 1100 }
+        /// ```
         Drift = "drift" {
-            /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
+            /// The affected node. A selector is evaluated again for each injection.
             target: NodeRef,
-            /// The mean of the random gap before each injection. The first gap begins when the fault becomes active,
-            /// and each later one when the previous injection begins. While the fault affects `at_once` nodes, no gap
-            /// runs: the next one begins when one of these nodes recovers.
+            /// The mean of the random time before each injection.
+            ///
+            /// The time does not run while the fault affects `at_once` nodes.
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
             /// How many milliseconds the clock advances per second; 0 stops it.
             permille: Int<0, 10_000>,
         }
-        /// Makes a node's wall clock jump forward or backward. The jump is not undone, and does not affect the node's
-        /// timers.
+        /// Makes a node's wall clock jump. The jump is not undone, and does not affect the node's timers.
+        ///
+        /// ```toml
+        /// do.clock = { target = "server:any", mean_gap = "30s", jump = "1h", back = true }
+        /// ```
         Clock = "clock" {
-            /// The node that the fault affects. A selector such as `server:any` is evaluated again for each injection.
+            /// The affected node. A selector is evaluated again for each injection.
             target: NodeRef,
-            /// The mean of the random gap before each injection. The first gap begins when the fault becomes active,
-            /// and each later one when the previous injection begins. While the fault affects `at_once` nodes, no gap
-            /// runs: the next one begins when one of these nodes recovers.
+            /// The mean of the random time before each injection.
+            ///
+            /// The time does not run while the fault affects `at_once` nodes.
             mean_gap: Span,
             /// The size of the jump, which is rounded down to whole seconds.
             jump: Spread<Span>,
@@ -1254,22 +1721,27 @@ impl FaultDo {
 verbs! {
     /// What clients do all the time.
     WorkloadDo {
-        /// Gives clients random messages to publish. Whenever a round opens in a client's instance, the client, if it
-        /// is running, is given one message with the probability `permille`, even if it still has earlier ones queued.
-        /// A client that has no message sends cover traffic. In a simulation, no messages are given when a repeat of a
-        /// coded round opens.
+        /// Gives clients random messages to publish whenever a round opens.
+        ///
+        /// A running client may be given a message even if it still has earlier ones queued. In a simulation, no
+        /// messages are given when a repeat of a coded round opens.
+        ///
+        /// ```toml
+        /// do.publish = { permille = 500, payload_bytes = { min = 1, max = 100 } }
+        /// ```
         Publish = "publish" {
             /// The clients. `client:any` is one client, chosen again for each round.
             node: Nodes = "'client:all'",
-            /// The probability, in permille.
+            /// The probability that a client gets a message in a round.
             permille: Draw<Permille>,
-            /// The payload length in bytes, chosen again for each message. The scenario is invalid if this length, even
-            /// the default, can exceed the longest message that the `params` of any instance allow, including instances
-            /// in which the workload does not publish. If a client's limit is lower during the run, such as after an
-            /// `upgrade`, the payload is shortened to that limit.
+            /// The length of each message.
+            ///
+            /// The scenario is invalid if this length, even the default, can exceed the longest message that the
+            /// `params` of any instance allow, including instances in which the workload does not publish. If a
+            /// client's limit is lower during the run, such as after an `upgrade`, the payload is shortened to that
+            /// limit.
             payload_bytes: Spread<Int<1, 65536>> = "{ min = 1, max = 200 }",
-            /// How long after it is given to the client a message expires, as in the action `publish`. It is chosen
-            /// again for each message. If omitted, messages never expire.
+            /// The time after which each message expires.
             deadline: Option<Spread<Span>>,
         }
     }
@@ -1284,9 +1756,10 @@ pub fn tables() -> Vec<PlaceTable> {
     let within = row::<Span>("within", "How long to wait for the condition.", Some(UNTIL_WITHIN));
     let after = row::<Option<StepId>>(
         "after",
-        "The step at whose end the timeout starts. If omitted, the last step. Later steps run during the \
-         wait. If a `for_each` repeats the named step, each iteration starts the wait again. If the named \
-         step is skipped, the condition is not checked.",
+        "The step at whose end the timeout starts, by default the last one. If that step is skipped, the \
+         condition is not checked.\n\n\
+         Later steps run during the wait. If a `for_each` repeats the step, each iteration starts the wait \
+         again.",
         None,
     );
     let during = row::<Option<StepId>>(

@@ -1,6 +1,6 @@
 //! The enumerations of the scenario format: signals, deviations, reasons, causes, properties, metrics and so on.
 //!
-//! `words!` keeps the doc comment of each value, which `docs/reference/scenario-format.md` gives as its meaning.
+//! `words!` keeps the doc comment of each value. `docs/reference/scenario-format.md` shows its first paragraph.
 
 use zipnet_facts::Fact;
 
@@ -32,7 +32,7 @@ macro_rules! words {
 
         impl Word for $Name {
             const ALL: &'static [(Self, &'static str, &'static str)] =
-                &[$( (Self::$Word, $text, concat!($($wdoc),+)), )+];
+                &[$( (Self::$Word, $text, concat!($($wdoc, "\n"),+)), )+];
         }
 
         impl core::fmt::Display for $Name {
@@ -106,8 +106,9 @@ words! {
     Signal {
         /// The node announces its departure and shuts down gracefully.
         Term = "TERM",
-        /// The process dies at once, and what it wrote to its files is kept. On a simulated TDX guest, this signal
-        /// cuts the power instead, and unsynced writes have the fate `torn`.
+        /// The process dies at once, but its writes are kept. On a TDX guest, this cuts the power instead.
+        ///
+        /// A simulated guest's unsynced writes have the fate `torn`.
         Kill = "KILL",
     }
 }
@@ -119,8 +120,9 @@ words! {
         Stop = "stop",
         /// Give the server an empty disk.
         ReplaceDisk = "replace-disk",
-        /// Remove the server permanently. If it is reachable, it announces its retirement. Otherwise, the other servers
-        /// declare it dead.
+        /// Remove the server permanently.
+        ///
+        /// If it is reachable, it announces its retirement. Otherwise, the other servers declare it dead.
         Remove = "remove",
         /// Add a server.
         Add = "add",
@@ -130,23 +132,29 @@ words! {
 words! {
     /// The predicted effect of a planned change on rounds.
     Foretold {
-        /// Rounds continue. If the change removes a server, a client that pins that server does not take part, and
-        /// neither does a client whose server floor is above the number of servers that remain.
+        /// Rounds continue.
+        ///
+        /// If the change removes a server, a client that pins that server does not take part, and neither does a client
+        /// whose server floor is above the number of servers that remain.
         GoOn = "go-on",
+        /// Rounds open, but each client's floor and pins decide whether it takes part.
+        ///
         /// A server leaves the roster without having announced its retirement, because it is stopped, gets an empty
-        /// disk, or is removed while it is unreachable. The other servers still open rounds, but each client decides by
-        /// its own server floor and pinned servers whether to take part. A client with neither a server floor nor pins
-        /// does not take part.
+        /// disk, or is removed while it is unreachable. A client with neither a server floor nor pins does not take
+        /// part.
         ClientsDecide = "clients-decide",
-        /// Rounds pause, because fewer servers would remain than the `ZIPNET_MIN_SERVERS` of one of them, or
-        /// because the change stops the aggregator.
+        /// Rounds pause, because too few servers remain or the aggregator stops.
+        ///
+        /// The minimum is the largest `ZIPNET_MIN_SERVERS` of the servers.
         Pause = "pause",
-        /// Rounds stop, because fewer than a majority of the voters would be able to vote after the change "stop". For
-        /// the other changes, the lack of a majority normally gives `refused` instead. A server that is not in a
-        /// committee yet answers `stop` for every change.
+        /// Rounds stop, because no majority of the voters remains.
+        ///
+        /// This is the answer for the change "stop". For the other changes, the lack of a majority normally gives
+        /// `refused` instead. A server that is not in a committee yet answers `stop` for every change.
         Stop = "stop",
-        /// `zipnet plan` reports that the change is unsafe or impossible, for example because replacing a disk would
-        /// leave too few votes for a majority. This is only advice, and does not prevent the change.
+        /// `zipnet plan` reports that the change is unsafe or impossible.
+        ///
+        /// This is only advice, and does not prevent the change.
         Refused = "refused",
     }
 }
@@ -154,11 +162,13 @@ words! {
 words! {
     /// What happens to the writes that were not yet synced when the power fails.
     DiskFate {
-        /// Each unsynced write to a database is kept, lost or only partly written, as the seed decides. In an
-        /// archive's files, the unsynced bytes become zeros.
+        /// Each unsynced write is kept, lost or partly written.
+        ///
+        /// In an archive's files, the unsynced bytes become zeros.
         Torn = "torn",
-        /// In each database file, the unsynced writes are kept up to a point that the seed decides, and later ones
-        /// are lost. An archive's file keeps the first half of its unsynced bytes.
+        /// Each file keeps its unsynced writes up to some point.
+        ///
+        /// In a database, the seed decides that point. An archive's file keeps the first half of its unsynced bytes.
         Prefix = "prefix",
         /// All unsynced writes are lost.
         LoseAll = "lose-all",
@@ -174,24 +184,27 @@ words! {
         Sound = "sound",
         /// It does not answer.
         Down = "down",
-        /// It serves at most one request every two seconds, counted over all readers, and refuses the others with
-        /// status 429 and `Retry-After`.
+        /// It serves one request every two seconds, and answers the others with status 429.
+        ///
+        /// The limit applies to all readers together, and a refusal has `Retry-After`.
         Throttled = "throttled",
         /// It keeps serving the files as they were when this behavior was set.
         Stale = "stale",
         /// It serves only the first half of the records in each record file.
         Truncated = "truncated",
-        /// It behaves like one of `altered`, `unsigned`, `missigned`, `gapped`, `corrupt` and `fileless`. The seed
-        /// picks one for the whole run.
+        /// It behaves like one of `altered`, `unsigned`, `missigned`, `gapped`, `corrupt` and `fileless`.
+        ///
+        /// The seed picks one for the whole run.
         Forged = "forged",
         /// It answers that no file exists.
         Empty = "empty",
-        /// It changes the log index in every fifth record, so that the signatures no longer match that record.
+        /// It changes every fifth record, so that its signatures no longer match.
         Altered = "altered",
         /// It removes a signature from every fifth record.
         Unsigned = "unsigned",
-        /// It replaces one signature of every fifth record by an invalid one. A record with only one signature stays
-        /// intact.
+        /// It replaces one signature of every fifth record by an invalid one.
+        ///
+        /// A record with only one signature stays intact.
         Missigned = "missigned",
         /// It omits every fifth record.
         Gapped = "gapped",
@@ -205,18 +218,23 @@ words! {
 words! {
     /// What happens to the files of a reader that is down.
     Corruption {
-        /// In an archive, a bit flips in the length field of a recent record that is not the last of its file.
+        /// A bit flips in the length of an archive's recent record.
+        ///
+        /// That record is not the last of its file.
         Length = "length",
-        /// In an archive, a recent record that is not the last of its file is damaged so that it cannot be decoded. Its
-        /// length field stays intact.
+        /// An archive's recent record cannot be decoded.
+        ///
+        /// That record is not the last of its file. Its length field stays intact.
         Record = "record",
-        /// A bit flips in the record digest that a resuming reader has saved as part of its position.
+        /// A bit flips in the digest of a reader's saved position.
         PositionDigest = "position-digest",
-        /// The round number in a resuming reader's saved position is lowered by twelve, but not below 1. The record
-        /// digest stays, so it does not match the lowered round.
+        /// The round number of the saved position is lowered by twelve.
+        ///
+        /// The record digest stays, so it does not match the lowered round.
         PositionRound = "position-round",
-        /// A resuming reader's saved position is replaced by the valid one that it saved twelve records earlier, as if
-        /// from a backup. If it has not saved that many, it gets its first position.
+        /// The saved position is replaced by an earlier one, as if from a backup.
+        ///
+        /// That is the position of twelve records earlier, or else the reader's first.
         OlderPosition = "older-position",
     }
 }
@@ -232,8 +250,10 @@ words! {
         Failing = "failing",
         /// All reads and writes fail.
         Dead = "dead",
-        /// The disk acknowledges the syncs of database files without performing them. A power failure while this
-        /// condition lasts therefore treats every write to those files since the condition was set as unsynced.
+        /// The disk acknowledges the syncs of database files without performing them.
+        ///
+        /// A power failure while this condition lasts therefore treats every write to those files since the condition
+        /// was set as unsynced.
         Forgetful = "forgetful",
     }
 }
@@ -255,10 +275,10 @@ words! {
         Keep = "keep",
         /// The folder is empty, as after `wipe`.
         Empty = "empty",
-        /// The first start with this value in a run simulates a migration from state format 1 on every node, not only
-        /// on the one that starts. Each folder then holds only the addresses of known peers and, on a server, the
-        /// data that the servers need to start a new log together. The old log is gone. All nodes must be down at
-        /// that first start, or the run is inconclusive. Later starts with this value act like `keep`.
+        /// The first such start migrates every node from state format 1. All nodes must be down.
+        ///
+        /// Each folder then holds only the addresses of known peers and, on a server, the data that the servers need to
+        /// start a new log together. The old log is gone. Later starts with this value act like `keep`.
         Format1 = "format-1",
     }
 }
@@ -268,8 +288,7 @@ words! {
     Apply {
         /// The binary applies log entries like every other binary of its version.
         Same = "same",
-        /// A server with this binary builds other records from the same log entries than a server with a `same` binary
-        /// does, as if a developer had changed the rules and forgotten to raise the version.
+        /// It builds different records, as if its rules had changed without a new version.
         Drifted = "drifted",
     }
 }
@@ -277,8 +296,9 @@ words! {
 words! {
     /// The condition of a node's TDX platform, as its attestation evidence shows it.
     Platform {
-        /// Guests start normally. Setting this condition also installs the newest patch level, which a guest has from
-        /// its next start. That repairs a platform that `raise-bar` has made out of date.
+        /// The platform works, and has the newest patch level from the guest's next start.
+        ///
+        /// That repairs a platform that `raise-bar` has made out of date.
         Sound = "sound",
         /// The quote service of the host does not answer.
         Silent = "silent",
@@ -286,7 +306,7 @@ words! {
         Debug = "debug",
         /// There is no TDX platform, and the node presents no evidence.
         Absent = "absent",
-        /// There is no TDX platform, and the node presents a copy of the newest quote that any guest has obtained.
+        /// There is no TDX platform, and the node presents a copy of a guest's quote.
         Stolen = "stolen",
     }
 }
@@ -294,11 +314,13 @@ words! {
 words! {
     /// Which of its two sets of collateral Intel changes.
     Update {
-        /// Intel announces a new patch level. Only the early collateral, which nodes use for warnings, requires that
-        /// level. The collateral in effect accepts the old level until a later `standard` update.
+        /// Intel announces a new patch level, which only causes warnings.
+        ///
+        /// The collateral in effect accepts the old level until a later `standard` update.
         Early = "early",
-        /// Intel puts a new patch level into effect, so both the early collateral and the collateral in effect require
-        /// it. If `early` updates are pending, the level of the oldest one takes effect, and no further level is added.
+        /// Intel puts a new patch level into effect.
+        ///
+        /// If `early` updates are pending, the level of the oldest one takes effect, and no further level is added.
         Standard = "standard",
     }
 }
@@ -308,145 +330,160 @@ words! {
     Deviation {
         /// The node is honest again.
         Honest = "honest",
-        /// In each round, an aggregator drops the envelopes of all clients but the first to send one, and submits its
-        /// aggregate even if that is below the participant floor. It still folds the sums of relays. A server with this
-        /// deviation does not enforce the participant floor.
+        /// An aggregator keeps only one client's envelope. A server ignores the participant floor.
+        ///
+        /// The aggregator submits its aggregate even if that is below the floor. It still folds the sums of relays.
         SingleParticipant = "single-participant",
-        /// An aggregator drops envelopes as with `single-participant`, but lists every registered client as a
-        /// participant in order to reach the floor. A relay drops them likewise, and claims that its sum has the
-        /// envelopes of all clients that are assigned to it. A server with this deviation does not enforce the
-        /// participant floor.
+        /// An aggregator or relay keeps one envelope, but lists all its clients as participants.
+        ///
+        /// A server with this deviation does not enforce the participant floor.
         ForgeParticipants = "forge-participants",
-        /// A follower proposes its first partial with this deviation normally. In each later round, it proposes the
-        /// partial that it made for the previous round instead of the current one. That partial names the old round, so
-        /// the committee must reject it.
+        /// A follower proposes its partial of the previous round.
+        ///
+        /// That partial names the old round, so the committee must reject it.
         StalePartial = "stale-partial",
-        /// Whenever a server generates a round key, as it does at each start, it registers another server's newest
-        /// round key instead. That is the first other server of its instance that is honest when the deviation is set.
+        /// A server registers another server's round key as its next one.
+        ///
+        /// It generates a key at each start. The victim is the first other server of its instance that is honest when
+        /// the deviation is set.
         CopyServerKey = "copy-server-key",
-        /// Whenever a client generates a round key, as it does at each start, it registers another client's newest
-        /// round key instead. That is the first other client of its instance that is honest when the deviation is set.
+        /// A client registers another client's round key as its next one.
+        ///
+        /// It generates a key at each start. The victim is the first other client of its instance that is honest when
+        /// the deviation is set.
         CopyClientKey = "copy-client-key",
-        /// A server ignores all Raft messages that it is sent, so it does not become a voter if it joins with this
-        /// deviation. It claims to be the leader without an election, and sends each voter different log entries, as
-        /// well as forged snapshots and vote requests.
+        /// A server claims to be the leader without an election.
+        ///
+        /// It sends each voter different log entries, as well as forged snapshots and vote requests. It ignores all
+        /// Raft messages, so it does not become a voter if it joins with this deviation.
         LeadUninvited = "lead-uninvited",
         /// A leader opens every second round with a different header for each follower.
         ForkLog = "fork-log",
-        /// A leader isolates a follower that has given its partial, and sends it a snapshot in which the round has no
-        /// aggregate yet. It then abandons the round in that follower's log, to make the follower sign that it gave no
-        /// partial.
+        /// A leader rolls a follower back, to make it deny a partial that it gave.
+        ///
+        /// It isolates the follower, sends it a snapshot in which the round has no aggregate yet, and abandons the
+        /// round in that follower's log.
         TakeBackAggregate = "take-back-aggregate",
-        /// A leader isolates a follower that has given its partial, and sends it a snapshot in which the round's
-        /// aggregate has one participant fewer. If the follower gave a second partial, the difference between the two
-        /// would reveal its pad for that client.
+        /// A leader rolls a follower back, to get a second partial with one participant fewer.
+        ///
+        /// The difference between the two partials would reveal the follower's pad for that client.
         TakeBackParticipant = "take-back-participant",
-        /// A leader isolates a follower that has signed a record, and sends it a snapshot in which the round has no
-        /// partials yet. It then finalizes the round in that follower's log with a different record, to make the
-        /// follower sign both.
+        /// A leader rolls a follower back, to make it sign two records of one round.
+        ///
+        /// It isolates the follower, and sends it a snapshot in which the round has no partials yet.
         TakeBackRecord = "take-back-record",
-        /// For each record that a follower signs, it also signs a conflicting record of the same round. The follower
-        /// does not propose that second signature for the log. An aggregator that also has this deviation passes it on
-        /// to clients.
+        /// A follower also signs conflicting records, which an aggregator with this deviation passes on.
         SignTwoRecords = "sign-two-records",
-        /// In every hello, the node claims to have a log with records, although no such log exists.
+        /// The node claims to have a log that does not exist.
         ClaimLog = "claim-log",
-        /// The node replaces each message that it would send by a notice that it closes the connection and a refusal of
-        /// the peer's hello, both with random reasons. On about half of its connections, it sends its own hello first.
+        /// The node refuses every peer, with random reasons.
         RefuseEverybody = "refuse-everybody",
-        /// A server poses as one that has continued the log without the committee. It sends aggregators a header and
-        /// records of rounds far ahead, which only it has signed. It derives them from a real round that a colluding
-        /// client has received, so both the server and a client need this deviation.
+        /// A server poses as having continued the log alone. A client needs this deviation too.
+        ///
+        /// The server sends aggregators a header and records of rounds far ahead, which only it has signed. It derives
+        /// them from a real round that the client has received.
         Usurp = "usurp",
-        /// The node sends messages before its hello. It then keeps announcing nonexistent peers, sending pings and
-        /// random bytes, and requesting lists of peers, records and the registry.
+        /// The node keeps sending requests, random bytes and announcements of nonexistent peers.
+        ///
+        /// It also sends messages before its hello.
         Flood = "flood",
-        /// The node randomly alters or truncates most of its messages, or replaces them by random bytes. Its hellos and
-        /// other messages that manage a connection stay intact. It also replays messages that it has received. It never
-        /// acknowledges log entries, so a server that joins with this deviation does not become a voter.
+        /// The node corrupts most of its messages at random.
+        ///
+        /// Its hellos and other messages that manage a connection stay intact. It also replays messages that it has
+        /// received. It never acknowledges log entries, so a server that joins with this deviation does not become a
+        /// voter.
         Babble = "babble",
-        /// The node presents the newest attestation evidence that a node with its identity has presented honestly on an
-        /// earlier connection, if there is any. To impersonate another node, start it with that node's `identity`.
+        /// The node presents its identity's attestation evidence from an earlier connection.
+        ///
+        /// To impersonate another node, start it with that node's `identity`.
         ReplayEvidence = "replay-evidence",
-        /// Instead of its own attestation evidence, the node presents each peer with the newest evidence that this peer
-        /// has presented on any connection, if there is any.
+        /// The node presents each peer with that peer's own attestation evidence.
         ReflectEvidence = "reflect-evidence",
-        /// An aggregator picks the first client that sends it an envelope, and drops all envelopes of that client. A
-        /// relay does the same, and falsely reports that the assigned clients that are missing from its sum have
-        /// declined the round.
+        /// An aggregator or relay drops all envelopes of one client.
+        ///
+        /// That is the first client to send one. A relay also reports falsely that its missing clients have declined
+        /// the round.
         ExcludeClient = "exclude-client",
-        /// Before each real header that it sends to a client, an aggregator sends a copy that names the aggregator as
-        /// the round's only server, and that it has signed itself. In every second round, the copy also names another
-        /// log.
+        /// An aggregator sends clients headers in which it is the only server.
+        ///
+        /// Each precedes the real header, and every second one also names another log.
         InventCommittee = "invent-committee",
-        /// The node stays connected, but sends no messages of the round protocol. A server still takes part in Raft. As
-        /// a follower it thus contributes no signatures or partials, but as the leader it still writes its own to the
-        /// log.
+        /// The node stays connected, but sends no messages of the round protocol.
+        ///
+        /// A server still takes part in Raft. As a follower it thus contributes no signatures or partials, but as the
+        /// leader it still writes its own to the log.
         SayNothing = "say-nothing",
-        /// The node precedes some of its round protocol messages with a copy in which one field is changed. A follower
-        /// also proposes invented commands for the log, and a leader accepts proposals that it should refuse, such as
-        /// another server's proposal to open a round. The node signs these messages with the signer's real key if that
-        /// is its own or a colluding node's, so checking the signature is not enough to reject them.
+        /// The node also sends altered messages with valid signatures.
+        ///
+        /// A follower also proposes invented commands for the log, and a leader accepts proposals that it should
+        /// refuse, such as another server's proposal to open a round. The node signs with its own key or a colluding
+        /// node's.
         SignAnything = "sign-anything",
-        /// After the first real header for a client, an aggregator ignores that client's round protocol messages, and
-        /// sends it rounds that never took place instead of the real ones. It signs them with the keys of colluding
-        /// servers, such as those that have this deviation or `leak-identity-key`.
+        /// An aggregator sends clients invented rounds, signed with the keys of colluding servers.
+        ///
+        /// It does so after a client's first real header. Servers collude if they have this deviation or
+        /// `leak-identity-key`, for example.
         StageRounds = "stage-rounds",
-        /// A server stays honest, but its host gives its identity key to the Byzantine nodes, which keep it for the
-        /// rest of the run.
+        /// A server stays honest, but the Byzantine nodes get its identity key.
+        ///
+        /// They keep it for the rest of the run.
         LeakIdentityKey = "leak-identity-key",
-        /// In every second round, an aggregator or a server sends a false outcome instead of the real record, in an
-        /// attempt to make clients resend messages that were already broadcast. It claims in turn that the servers gave
-        /// no partials, and that no client was a participant. It signs these claims with leaked identity keys, such as
-        /// those of the servers that have the deviation `leak-identity-key`.
+        /// An aggregator or server signs false outcomes with leaked keys, to make clients resend.
+        ///
+        /// It does so in every second round, instead of sending the record. It claims in turn that the servers gave no
+        /// partials, and that no client was a participant.
         ForgeOutcomes = "forge-outcomes",
-        /// After each real record that it sends, an aggregator or a server sends a forged record whose round number is
-        /// a trillion higher. It signs that record with leaked identity keys, such as those of the servers that have
-        /// the deviation `leak-identity-key`.
+        /// An aggregator or server signs records of rounds far ahead with leaked keys.
         ForgeFutureRecords = "forge-future-records",
-        /// After each real record that it sends, an aggregator or a server sends three forged records that continue the
-        /// chain of records, skip some rounds, and end 14 or 15 rounds ahead. It signs them with leaked identity keys,
-        /// such as those of the servers that have the deviation `leak-identity-key`.
+        /// An aggregator or server signs records that continue the chain with leaked keys.
+        ///
+        /// They skip some rounds, and end 14 or 15 rounds ahead.
         ForgeNextRecords = "forge-next-records",
         /// A server or an aggregator does not forward the statements of operators to its peers.
         WithholdStatements = "withhold-statements",
-        /// In about half of the repeats, an aggregator picks one client, drops its envelope, and folds the
-        /// rest. A server with this deviation accepts such an aggregate, although it lacks a participant of
-        /// the first round of the series.
+        /// An aggregator drops one client's envelope from some repeats. A server accepts that.
         DropFromRepeats = "drop-from-repeats",
-        /// In about half of the repeats, an aggregator picks one client and does not send it the header.
+        /// An aggregator withholds the headers of some repeats from a client.
         WithholdRepeats = "withhold-repeats",
-        /// In about half of the rounds, an aggregator picks one client and does not send it the record.
+        /// An aggregator withholds some records from a client.
         WithholdRecords = "withhold-records",
-        /// A leader proposes repeats that name the wrong range of lots, first round or roster, and repeats of a series
-        /// that has ended. In about half of the repeats, an aggregator sends one client a header whose roster has only
-        /// the servers whose keys the aggregator holds, such as those with this deviation.
+        /// A leader proposes invalid repeats. An aggregator alters their rosters.
+        ///
+        /// The leader names the wrong range of lots, first round or roster, or a series that has ended. The aggregator
+        /// sends one client a header with only the servers whose keys it holds.
         AlterRepeats = "alter-repeats",
-        /// A client takes part in the first round of each series, and ignores the headers of its repeats.
+        /// A client takes part in no repeats.
         MissRepeats = "miss-repeats",
-        /// A client sends random bytes as its vector, in a validly signed envelope. A relay replaces its sum by random
-        /// bytes.
+        /// A client or relay sends random bytes as its vector.
+        ///
+        /// A client's envelope is still validly signed.
         WriteNoise = "write-noise",
         /// A client writes more messages into each coded round than fit.
         Overfill = "overfill",
-        /// The node precedes most kinds of signed messages, but not envelopes, with copies in which a signature is
-        /// invalid. It sometimes withholds the genuine message. A server also forges Raft messages and snapshots.
+        /// The node sends copies of its messages with invalid signatures.
+        ///
+        /// It does so for most kinds of signed messages, but not for envelopes. It sometimes withholds the genuine
+        /// message. A server also forges Raft messages and snapshots.
         ForgeSignatures = "forge-signatures",
-        /// In its hellos, a server fails to prove that it knows the committee secret. Its successive hellos to a peer
-        /// carry, in turn, a wrong proof, its proof from an earlier connection, the peer's own proof, and no proof.
+        /// In its hellos, a server fails to prove that it knows the committee secret.
+        ///
+        /// Its successive hellos to a peer carry, in turn, a wrong proof, its proof from an earlier connection, the
+        /// peer's own proof, and no proof.
         ForgeGroupProof = "forge-group-proof",
-        /// A client in a TDX guest registers a round key that its boot key has not signed. An aggregator replaces one
-        /// server's round key in the header of every fourth round by a key that no boot key has signed, and signs that
-        /// header with leaked identity keys.
+        /// A client in a guest, or an aggregator, presents a round key that no boot key has signed.
+        ///
+        /// The client registers that key. The aggregator replaces one server's key in every fourth header, and signs
+        /// that header with leaked identity keys.
         ForgeBootSignature = "forge-boot-signature",
-        /// A follower takes the approvals of aggregators that other servers have signed earlier, and proposes them for
-        /// the log again.
+        /// A follower proposes other servers' old approvals of aggregators again.
         ReplayApprovals = "replay-approvals",
-        /// Once a second, an aggregator sends each client the client's own earlier bundles, and falsely claims that
-        /// they are newer than its current one. A client that has announced only one bundle is not affected.
+        /// An aggregator sends clients their own old bundles, and claims that they are newer.
+        ///
+        /// A client that has announced only one bundle is not affected.
         ReplayBundles = "replay-bundles",
-        /// For 100 ms after each genuine header, while clients may be awaiting its countersignatures, an aggregator
-        /// sends the clients altered copies of that header, whose signatures are invalid.
+        /// An aggregator follows each header with copies that have invalid signatures.
+        ///
+        /// It does so for 100 ms, while clients may be awaiting the header's countersignatures.
         SendJunkHeaders = "send-junk-headers",
     }
 }
@@ -480,8 +517,9 @@ impl core::fmt::Display for LogEvent {
 words! {
     /// Why a node or a request is refused.
     Reason {
-        /// The peer claims to be a server, but has not proved that it knows the committee secret. Only servers check
-        /// this proof.
+        /// The peer has not proved that it knows the committee secret.
+        ///
+        /// Only servers check this proof.
         GroupProof = "group-proof",
         /// Another running node has the same identity.
         DuplicateIdentity = "duplicate-identity",
@@ -489,32 +527,38 @@ words! {
         Retired = "retired",
         /// The peer uses a different wire format version.
         WireVersion = "wire-version",
-        /// The peer runs a different version of the committee's state machine. If its wire format version or round
-        /// parameters differ too, the reason is `wire-version` or `parameters` instead.
+        /// The peer runs a different version of the committee's state machine.
+        ///
+        /// If its wire format version or round parameters differ too, the reason is `wire-version` or `parameters`
+        /// instead.
         MachineSignature = "machine-signature",
         /// The peer has different round parameters.
         Parameters = "parameters",
-        /// A server has excluded the client from the round, so the client declines the round, or its envelope is
-        /// rejected.
+        /// A server has excluded the client from the round.
         RefusedClient = "refused-client",
-        /// A client declines a round, because it does not accept the attestation of a server on the roster. While that
-        /// server's evidence is still being verified, the client waits instead of declining.
+        /// A client does not accept the attestation of a server on the roster.
+        ///
+        /// While that server's evidence is still being verified, the client waits instead of declining.
         UnfitServer = "unfit-server",
-        /// A header or a record builds on a different previous record or state than the verifying node has.
+        /// A header or record builds on a different previous record or state.
         WrongPrevious = "wrong-previous",
-        /// The roster has fewer servers than a server floor requires. This also matches `pin-missing`, with which a
-        /// client declines a roster that lacks a server that it pins.
+        /// The roster is below a server floor, or lacks a pinned server.
+        ///
+        /// The latter is logged as `pin-missing`.
         RosterTooSmall = "roster-too-small",
-        /// Fewer clients are registered or have taken part than the round needs. This also matches `below-floor`, with
-        /// which a server rejects a header whose participant floor is too low.
+        /// The round has too few clients, or too low a participant floor.
+        ///
+        /// The latter is logged as `below-floor`.
         TooFewParticipants = "too-few-participants",
-        /// A retirement is refused, because the other voters that are reachable are not a majority of the current
-        /// voters. The server that is to retire still counts as one of the current voters.
+        /// A retirement is refused, because the other reachable voters are not a majority.
+        ///
+        /// The server that is to retire still counts as one of the current voters.
         NoMajority = "no-majority",
         /// A server cannot be declared dead, because it still answers.
         StillAlive = "still-alive",
-        /// The peer's attestation evidence is missing or is rejected for any reason. The values from `evidence-missing`
-        /// to `tcb-status` each match one specific reason.
+        /// The peer's attestation evidence is missing or is rejected for any reason.
+        ///
+        /// The values from `evidence-missing` to `tcb-status` each match one specific reason.
         Attestation = "attestation",
         /// The peer presents no attestation evidence.
         EvidenceMissing = "evidence-missing",
@@ -522,20 +566,19 @@ words! {
         EvidenceOfAnotherLink = "evidence-of-another-link",
         /// The peer's platform has not produced a quote yet.
         QuotePending = "quote-pending",
-        /// The peer's attestation quote was made for another process, so it proves nothing about this peer.
+        /// The peer's quote was made for another process.
         ReportData = "report-data",
-        /// No release in the manifest has the MR_TD of the peer's guest. This does not match a guest that differs from
-        /// a release only in its RTMRs.
+        /// No release in the manifest has the MR_TD of the peer's guest.
+        ///
+        /// This does not match a guest that differs from a release only in its RTMRs.
         MeasurementUnknown = "measurement-unknown",
-        /// The peer's guest runs in debug mode, so its host can read its memory.
+        /// The peer's guest runs in debug mode.
         DebugTd = "debug-td",
-        /// Intel's collateral for the peer's platform has expired, or so has a certificate that the peer's quote
-        /// depends on.
+        /// The collateral or a certificate for the peer's platform has expired.
         CollateralExpired = "collateral-expired",
-        /// Intel has revoked a certificate that the peer's quote depends on, such as that of the peer's machine.
+        /// Intel has revoked a certificate that the peer's quote depends on.
         CertificateRevoked = "certificate-revoked",
-        /// Intel's collateral gives the patch level of the peer's TDX platform a status that is not in the release
-        /// manifest's `accepted_statuses`.
+        /// The manifest does not accept the status of the peer's patch level.
         TcbStatus = "tcb-status",
     }
 }
@@ -782,13 +825,12 @@ words! {
     Outcome {
         /// The message is in a confirmed record.
         Landed = "landed",
-        /// The client has put the message into an envelope, but has stopped waiting for proof of what became of it, for
-        /// example because no confirmed record arrived or the message's deadline passed. The message may have been
-        /// read, and may or may not have been published.
+        /// The message was sent and may have been read, but the client has no proof of what became of it.
         Unknown = "unknown",
-        /// The message was not revealed, and is not sent again. The client has sent it in three rounds that provably
-        /// left it unread, or the message was waiting in the queue when its deadline passed or the client stopped
-        /// gracefully.
+        /// The message was not revealed, and is not sent again.
+        ///
+        /// The client has sent it in three rounds that provably left it unread, or the message was waiting in the queue
+        /// when its deadline passed or the client stopped gracefully.
         Dropped = "dropped",
     }
 }
@@ -796,9 +838,9 @@ words! {
 words! {
     /// When a count starts.
     Since {
-        /// In a `check`, the count starts at the beginning of the step. In an `until`, it starts at the beginning of
-        /// the step's last action other than `wait`, or of the step if it has no such action. In an `eventually`, it
-        /// starts when the wait for the condition begins.
+        /// A `check` counts from the start of its step, and an `until` from the step's last action.
+        ///
+        /// A `wait` is not such an action. An `eventually` counts from the start of its timeout.
         Step = "step",
         /// The count starts at the node's latest start.
         Start = "start",
@@ -874,7 +916,9 @@ words! {
         Authenticity = "authenticity",
         /// A node's status is true, and it reports a stall when there is one.
         Status = "status",
-        /// No node loops without waiting. This cannot be waived, because such a run would never end.
+        /// No node loops without waiting.
+        ///
+        /// This cannot be waived, because such a run would never end.
         NoBusyLoop = "no-busy-loop",
     }
 }
@@ -882,70 +926,74 @@ words! {
 words! {
     /// Something that a procedure can leave unfinished or inconsistent.
     Leftover {
-        /// A step has stopped or crashed a node, and no step has started it again. This does not apply to a server that
-        /// is retired or has announced its retirement. Nor does it apply to an aggregator or a relay while an
-        /// aggregator of its instance is running.
+        /// A step has stopped or crashed a node, and no step has started it again.
+        ///
+        /// This does not apply to a server that is retired or has announced its retirement. Nor does it apply to an
+        /// aggregator or a relay while an aggregator of its instance is running.
         StoppedNode = "stopped-node",
         /// A server that has announced its retirement is still running.
         RetiredServer = "retired-server",
-        /// A running node has not been restarted since a step changed its settings, binary or platform condition. A
-        /// change of `RUST_LOG` does not count, and neither does a change of the platform to `silent`, or from `silent`
-        /// to `sound`.
+        /// A node was not restarted after a change of its settings, binary or platform.
+        ///
+        /// A change of `RUST_LOG` does not count, and neither does a change of the platform to `silent`, or from
+        /// `silent` to `sound`.
         NotRestarted = "not-restarted",
-        /// Nodes of one role in one instance have different values of a variable, where an unset variable has its
-        /// default value. Their `ZIPNET_SECRET`, `ZIPNET_MESSAGE`, `ZIPNET_CADENCE` and `RUST_LOG` may differ, and so
-        /// may the variables that name bootstrap peers, servers, aggregators or relays. Relays are compared only with
-        /// relays, and readers only with readers. A node that has never started, or that a step has left stopped, does
-        /// not count.
+        /// Nodes of one role have different values of a variable that they should share.
+        ///
+        /// Only nodes of one instance are compared, and an unset variable has its default value. Their `ZIPNET_SECRET`,
+        /// `ZIPNET_MESSAGE`, `ZIPNET_CADENCE` and `RUST_LOG` may differ, and so may the variables that name bootstrap
+        /// peers, servers, aggregators or relays. Relays are compared only with relays, and readers only with readers.
+        /// A node that has never started, or that a step has left stopped, does not count.
         DifferingSettings = "differing-settings",
-        /// The servers of an instance have different binaries installed, or its aggregators or its relays do, because
-        /// steps have upgraded only some of them or have upgraded them differently. Clients are not compared. A node
-        /// that has never started, or that a step has left stopped, does not count.
+        /// The servers, the aggregators or the relays of an instance have different binaries.
+        ///
+        /// A node that has never started, or that a step has left stopped, does not count.
         DifferingBinaries = "differing-binaries",
-        /// Steps have left a variable that holds a duration at 50 times its default or more, or at a fiftieth of it or
-        /// less. The same name is reported if a node's `ZIPNET_ROUND_DEADLINE` is below 1 s and at least ten rounds
-        /// were abandoned since the last finalized one. A node that has never started, or that a step has left stopped,
-        /// does not count.
+        /// Steps have left a duration that differs from its default by a factor of 50 or more.
+        ///
+        /// The same name is reported if a node's `ZIPNET_ROUND_DEADLINE` is below 1 s and at least ten rounds were
+        /// abandoned since the last finalized one. A node that has never started, or that a step has left stopped, does
+        /// not count.
         UnusualDuration = "unusual-duration",
-        /// Two nodes have the same identity (`ZIPNET_SECRET`). A node that has never started, or that a step has left
-        /// stopped, does not count.
+        /// Two nodes have the same identity (`ZIPNET_SECRET`).
+        ///
+        /// A node that has never started, or that a step has left stopped, does not count.
         SharedIdentity = "shared-identity",
-        /// A server was given a new identity, and its former identity, which no node has any more, still has a vote. A
-        /// server that a step has left stopped does not count.
+        /// A server's former identity, which no node has any more, still has a vote.
+        ///
+        /// A server that a step has left stopped does not count.
         OldVote = "old-vote",
         /// An operator's latest statement still names a server that has announced its retirement.
         OutdatedStatement = "outdated-statement",
-        /// Steps have approved an aggregator on some server, but not on every running server of its instance. Only the
-        /// latest approval on each server counts. The same name is reported if the `ZIPNET_AGGREGATOR` of a server
-        /// lists only aggregators other than the approved one, because a restart of that server would undo the
-        /// approval.
+        /// Only some servers have approved an aggregator, or a restart would undo an approval.
+        ///
+        /// Only the latest approval on each server counts. A restart undoes it if the server's `ZIPNET_AGGREGATOR`
+        /// lists only other aggregators.
         PartialApproval = "partial-approval",
-        /// A step has made a server refuse a client, and no step has withdrawn that refusal, wiped that server or
-        /// retired that server.
+        /// A server still refuses a client that a step made it refuse.
         RefusedClient = "refused-client",
-        /// A TDX guest was not given the newest manifest, or that manifest does not admit the image that is installed
-        /// on the guest. The newest manifest is that of the last `admit` action, or else the one with which the run
-        /// began. A guest that has never started, or that a step has left stopped, does not count.
+        /// A guest lacks the newest manifest, or that manifest does not admit its image.
+        ///
+        /// The newest manifest is that of the last `admit` action, or else the one with which the run began. A guest
+        /// that has never started, or that a step has left stopped, does not count.
         ManifestMismatch = "manifest-mismatch",
-        /// A TDX guest was started with a variable that differs from the value built into its image, so it ignored the
-        /// value that its host gave. This applies even if a later step has corrected the variable.
+        /// A guest has ignored a variable, because its image fixes another value.
+        ///
+        /// This applies even if a later step has corrected the variable.
         IgnoredSetting = "ignored-setting",
-        /// A step has set a disk to a condition other than `sound`, and no later step has set it back to `sound`.
+        /// A step has left a disk in a condition other than `sound`.
         FaultyDisk = "faulty-disk",
-        /// A step has set a TDX platform to a condition other than `sound`, and the platform is still in that
-        /// condition.
+        /// A step has left a TDX platform in a condition other than `sound`.
         FaultyPlatform = "faulty-platform",
-        /// A step has given an archive's web server a behavior other than `sound`, and the web server still has that
-        /// behavior.
+        /// A step has left an archive's web server with a behavior other than `sound`.
         FaultyWebServer = "faulty-web-server",
-        /// After the first archive had started, there was a time in which no archive of any instance was running,
-        /// whether because of a step or a fault. This applies even if one is running again at the end.
+        /// At some time after the first archive had started, no archive was running.
+        ///
+        /// The cause may be a step or a fault. This applies even if one is running again at the end.
         ArchiveOutage = "archive-outage",
-        /// A step has cut the network between two nodes that are both running at the end, and no step has healed that
-        /// partition.
+        /// A step's partition still separates two running nodes.
         Partition = "partition",
-        /// Before the final checks, clients reported the outcomes of at least 20 messages, and none of those messages
-        /// landed.
+        /// At least 20 messages had an outcome before the final checks, and none landed.
         LostMessages = "lost-messages",
     }
 }
@@ -1224,40 +1272,45 @@ words! {
         ClientsLeftOut = "zipnet_clients_left_out_total",
         /// It counts the envelopes that this client has sealed, including cover traffic.
         EnvelopesSealed = "zipnet_envelopes_sealed_total",
-        /// It is the number of honest participants among which a finalized round hides a message, if all servers but
-        /// one collude. Only thresholds of simulations can use it.
+        /// It is the number of honest participants among which a finalized round hides a message.
+        ///
+        /// Only thresholds of simulations can use it.
         Anonymity = "anonymity",
-        /// It is the number of messages that clients were given in a run, except those that were still queued when
-        /// their client stopped or crashed. Only thresholds of simulations can use it.
+        /// It counts the messages that clients were given in a run.
+        ///
+        /// Those that were still queued when their client stopped or crashed do not count. Only thresholds of
+        /// simulations can use it.
         DeliveryMessages = "delivery_messages",
-        /// It is the share of `delivery_messages` that have landed, in parts per million. A message that still awaits
-        /// its outcome at the end of the run counts as not landed. Only thresholds of simulations can use it.
+        /// It is the share of `delivery_messages` that have landed, in parts per million.
+        ///
+        /// A message that still awaits its outcome at the end of the run counts as not landed. Only thresholds of
+        /// simulations can use it.
         DeliveryPpm = "delivery_ppm",
         /// It counts the records that a simulated reader has delivered as provisional.
         ReaderProvisional = "reader_provisional",
-        /// It counts the confirmed records that a simulated reader has delivered without advancing its position,
-        /// because it had already delivered a later confirmed record.
+        /// It counts the confirmed records that a reader has delivered after a later confirmed one.
         ReaderLateConfirmations = "reader_late_confirmations",
-        /// It counts the times that a record or another event arrived for a simulated reader while its queue was full.
+        /// It counts the events that arrived while a reader's queue was full.
         ReaderOverflows = "reader_overflows",
         /// It counts a simulated reader's warnings that its saved position does not match the log.
         ReaderWrongPositions = "reader_wrong_positions",
-        /// It counts the failures of a simulated reader's disk or power while it saved a record or a position.
+        /// It counts the disk or power failures while a reader saved a record or position.
         ReaderFailedWrites = "reader_failed_writes",
-        /// It counts the starts of a simulated archive at which a file ended in a record that a power failure had left
-        /// incomplete.
+        /// It counts the starts at which an archive's file ended in an incomplete record.
         ArchiveTornStarts = "archive_torn_starts",
         /// It counts the starts of a simulated archive whose newest record was provisional.
         ArchiveProvisionalStarts = "archive_provisional_starts",
-        /// It counts the record files that a simulated archive has completed and renamed to their final names.
+        /// It counts the record files that an archive has completed.
         ArchiveFilesSealed = "archive_files_sealed",
-        /// It counts the files that a simulated archive has deleted, except those that the action `corrupt` had
-        /// damaged.
+        /// It counts the files that an archive has deleted.
+        ///
+        /// Those that the action `corrupt` had damaged do not count.
         ArchiveFilesDeleted = "archive_files_deleted",
         /// It counts the copies that a simulated archive has kept of damaged files.
         ArchiveDamagedCopies = "archive_damaged_copies",
-        /// It counts the requests that the web server of a simulated archive has answered with an altered file, or by
-        /// denying that a stored file exists. The behaviors `down`, `throttled` and `stale` add nothing to it.
+        /// It counts the answers in which an archive's web server altered or denied a file.
+        ///
+        /// The behaviors `down`, `throttled` and `stale` add nothing to it.
         ArchiveBadAnswers = "archive_bad_answers",
     }
 }
