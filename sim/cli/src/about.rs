@@ -1,5 +1,7 @@
 //! Identifies this build, for results, `--version` and `build-info`.
 
+use std::fs::File;
+use std::io::Read as _;
 use std::sync::OnceLock;
 
 use serde_json::{Map, json};
@@ -28,8 +30,9 @@ pub(crate) fn build() -> &'static Build {
 
 /// Like [`build`], with the SHA-256 of the binary, which takes longer.
 pub(crate) fn build_with_sha256() -> Build {
-    let bytes = own_binary().ok().and_then(|path| std::fs::read(path).ok());
-    Build { sha256: bytes.map(|bytes| hex::encode(Sha256::digest(bytes))), ..build().clone() }
+    let mut hasher = Sha256::new();
+    let read = read_binary(|chunk| hasher.update(chunk));
+    Build { sha256: read.map(|()| hex::encode(hasher.finalize())), ..build().clone() }
 }
 
 /// What `--version` prints after the name, like `0.1.0 (8f9bb1c0a)`. Does not read the binary.
@@ -86,7 +89,20 @@ pub(crate) fn digest(bytes: &[u8]) -> String {
 }
 
 fn binary() -> Option<String> {
-    Some(digest(&std::fs::read(own_binary().ok()?).ok()?))
+    let mut hasher = blake3::Hasher::new();
+    read_binary(|chunk| _ = hasher.update(chunk))?;
+    Some(hasher.finalize().to_hex().to_string())
+}
+
+/// Reads this binary in chunks. Allocating memory for all of it would take longer than hashing it.
+fn read_binary(mut take: impl FnMut(&[u8])) -> Option<()> {
+    let (mut file, mut chunk) = (File::open(own_binary().ok()?).ok()?, vec![0; 1 << 16]);
+    loop {
+        match file.read(&mut chunk).ok()? {
+            0 => return Some(()),
+            len => take(&chunk[..len]),
+        }
+    }
 }
 
 #[cfg(test)]
