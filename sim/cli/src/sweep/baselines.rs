@@ -76,15 +76,20 @@ pub(super) fn describe(finding: &Finding, is_verbose: bool) -> Vec<String> {
     lines
 }
 
-/// Saves the rates of these scenarios. Other entries of the file are kept.
+/// Saves the rates of these scenarios, and prints those that differ from their old entries. Other entries of the file are kept.
 pub(super) fn save(path: &Path, tasks: &[Task]) -> Result<(), String> {
     // Another sweep may have saved other scenarios meanwhile.
     let mut all = saved(path)?;
     for task in tasks {
-        let Selected { name, stored_names, .. } = &task.scenario;
+        let Selected { name, stored_names, title, .. } = &task.scenario;
         let results = timed(&Vec::from_iter(task.sweep.results()));
         match Baseline::of(&stored_names[0], &results).filter(|_| results.len() >= RUNS_MIN) {
-            Some(entry) => all.put(stored_names, entry),
+            Some(entry) => {
+                for change in all.find(stored_names, title).iter().flat_map(|old| old.compare(&results)) {
+                    to_stderr(&terminal::wrap("changed: ", &format!("{name}: {change}")));
+                }
+                all.put(stored_names, entry);
+            }
             None => {
                 let runs = results.len();
                 let text =
