@@ -61,6 +61,8 @@ pub(crate) struct Options {
     pub(crate) seeds: Choice,
     /// Whether to stop running a scenario once further seeds add little coverage.
     pub(crate) until_saturated: bool,
+    /// The events after which a scenario that passes gets no further seed.
+    pub(crate) event_budget: Option<u64>,
     /// The folder of the binaries to run instead of simulations.
     pub(crate) live: Option<PathBuf>,
     /// How many runs at a time.
@@ -113,7 +115,7 @@ impl Options {
     /// What all shards of this sweep are to run.
     fn plan(&self, scenarios: &[Selected]) -> Plan {
         let seeds = match self.seeds {
-            _ if self.until_saturated => Seeds::None,
+            _ if self.may_leave_out_seeds() => Seeds::None,
             Choice::Default => Seeds::count(DEFAULT_SEEDS),
             Choice::One(seed) => Seeds::Through { first: seed, last: seed },
             Choice::Sweep(seeds) => seeds,
@@ -121,6 +123,11 @@ impl Options {
         let scenarios = scenarios.iter().map(|scenario| scenario.path.clone()).collect();
         let seeds = seeds.range().map(|seeds| [*seeds.start(), *seeds.end()]);
         Plan { scenarios, seeds, build: Some(about::build().short().to_owned()), mode: Some(self.mode()) }
+    }
+
+    /// Whether a scenario can be finished before its last seed.
+    const fn may_leave_out_seeds(&self) -> bool {
+        self.until_saturated || self.event_budget.is_some()
     }
 
     fn mode(&self) -> Mode {
@@ -259,12 +266,12 @@ fn carry_out(tasks: &mut [Task], options: &Options, fence: &Fence, reporter: &mu
     });
 }
 
-/// The seeds that failed before come first, whichever scenario they belong to.
+/// The seeds that failed before come first, whichever scenario they belong to. Runs that may prove needless come last.
 fn next_job(tasks: &mut [Task]) -> Option<Job> {
     let mut first = |next: fn(&mut Task, usize) -> Option<Job>| {
         tasks.iter_mut().enumerate().find_map(|(index, task)| next(task, index))
     };
-    first(Task::next_remembered).or_else(|| first(Task::next))
+    first(Task::next_remembered).or_else(|| first(Task::next_needed)).or_else(|| first(Task::next))
 }
 
 /// How many cores this process may use.

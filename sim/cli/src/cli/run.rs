@@ -28,6 +28,10 @@ pub(super) struct RunFlags {
     /// Run only this seed. Checks over all seeds are skipped.
     #[arg(long, value_name = "S", value_parser = values::seed, help_heading = "Seeds")]
     seed: Option<u64>,
+    /// Give a scenario no further seed once its runs have N events, repetitions included, and its checks over all seeds
+    /// pass. The seeds that its file names always run. The runs are the same on every machine.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..), conflicts_with_all = ["seed", "shard", "live", "until_saturated", "save_baseline"], help_heading = "Seeds")]
+    event_budget: Option<u64>,
     /// Run shard I of N equal shards of the seeds. Each shard is a separate sweep with its own verdict.
     #[arg(long, value_name = "I/N", value_parser = shard, help_heading = "Seeds")]
     shard: Option<Shard>,
@@ -127,6 +131,7 @@ pub(super) fn run(flags: RunFlags) -> Result<Exit, Exit> {
         &sweep::Options {
             seeds,
             until_saturated: flags.until_saturated,
+            event_budget: flags.event_budget,
             jobs: flags.jobs.map_or_else(jobs, usize::from),
             live: binaries.map(|binaries| binaries.folder().to_owned()),
             shard: flags.shard.unwrap_or_default(),

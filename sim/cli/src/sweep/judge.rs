@@ -44,10 +44,20 @@ pub(crate) struct Judgement {
 
 /// Judges a scenario; `cut` is why it could not be finished.
 pub(crate) fn judge(task: &Task, cut: Option<&str>) -> Judgement {
+    judge_runs(task, (!task.is_finished()).then(|| cut.unwrap_or("the sweep ended early")))
+}
+
+/// Whether the checks over all seeds would pass if the scenario had no further run.
+pub(crate) fn passes_over_seeds(task: &Task) -> bool {
+    judge_runs(task, None).findings.is_empty()
+}
+
+/// Judges the runs so far; `cut` is why others are missing, if any are.
+fn judge_runs(task: &Task, cut: Option<&str>) -> Judgement {
     let mut findings = Vec::new();
-    let unfinished = !task.is_finished();
-    if unfinished {
-        let detail = format!("only {} were made: {}", task.runs(), cut.unwrap_or("the sweep ended early"));
+    let unfinished = cut.is_some();
+    if let Some(cut) = cut {
+        let detail = format!("only {} were made: {cut}", task.runs());
         let sentence = "Every requested run is executed.";
         findings.push(finding(Verdict::Inconclusive, COMPLETENESS, sentence, detail));
     }

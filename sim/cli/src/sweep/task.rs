@@ -14,8 +14,8 @@ use super::Options;
 use super::choice::{Choice, DEFAULT_SEEDS, HUNT_SEEDS, Permille, SEARCH_SEEDS, Seeds, Shard};
 use super::process::{Broken, Job, Outcome, Part};
 use super::selection::{Planted, Selected};
-use crate::sweep::determinism;
 use crate::sweep::one::Extra;
+use crate::sweep::{determinism, judge};
 
 /// A scenario and its runs.
 #[derive(Debug)]
@@ -36,6 +36,7 @@ pub(crate) struct Task {
     pub(crate) is_shard: bool,
     /// Whether it has to be saturated in the end.
     pub(crate) until_saturated: bool,
+    event_budget: Option<u64>,
     check_determinism: Permille,
     live: Option<PathBuf>,
     unlink: bool,
@@ -156,6 +157,7 @@ impl Task {
             judged_over_seeds,
             is_shard: options.shard.count > 1,
             until_saturated,
+            event_budget: options.event_budget,
             check_determinism: options.check_determinism,
             live: options.live.clone(),
             unlink,
@@ -209,6 +211,12 @@ impl Task {
         self.sweep.results().chain(hunted.filter_map(|done| done.as_ref().ok()))
     }
 
+    /// The events of all runs so far. The check of determinism repeats a run once, and that of unlinkability twice.
+    pub(crate) fn events(&self) -> u64 {
+        let executions = |run: &RunResult| 1 + u64::from(run.repeated) + 2 * u64::from(run.unlinked);
+        self.results().map(|run| run.events.saturating_mul(executions(run))).fold(0, u64::saturating_add)
+    }
+
     /// The seeds of the runs that crashed, or had to hold and did not.
     pub(crate) fn failed_seeds(&self) -> impl Iterator<Item = u64> {
         let swept = self
@@ -225,6 +233,10 @@ impl Task {
         if let Some(job) = self.next_remembered(index) {
             return Some(job);
         }
+        // One run at a time, so that a budget ends at the same seed with any number of jobs.
+        if self.event_budget.is_some() && self.is_running() {
+            return None;
+        }
         if let Some((seed, defect)) =
             self.hunt.as_mut().and_then(|hunt| Some((hunt.next()?, hunt.planted.defect.clone())))
         {
@@ -239,6 +251,11 @@ impl Task {
         Some(self.job(index, Part::Sweep, seed, self.mode.defect.clone(), repeat))
     }
 
+    /// Like [`Self::next`], but nothing while a run is under way that may end the search for a defect.
+    pub(crate) fn next_needed(&mut self, index: usize) -> Option<Job> {
+        if self.is_hunting() { None } else { self.next(index) }
+    }
+
     /// The next run that failed in an earlier sweep. It is repeated, since it may have failed only in that comparison.
     pub(crate) fn next_remembered(&mut self, index: usize) -> Option<Job> {
         let seed = self.sweep.remembered.pop_first()?;
@@ -249,6 +266,23 @@ impl Task {
     /// The faults that replace those of the scenario.
     pub(crate) const fn extra(&self) -> Extra {
         Extra { strike: self.mode.strike, swarm: self.mode.swarm }
+    }
+
+    fn is_running(&self) -> bool {
+        !self.sweep.running.is_empty() || self.is_hunting()
+    }
+
+    fn is_hunting(&self) -> bool {
+        self.hunt.as_ref().is_some_and(|hunt| !hunt.running.is_empty())
+    }
+
+    /// Whether the event budget is used up, and no check over all seeds needs another one.
+    fn may_end_for_budget(&self) -> bool {
+        let has_named_seeds = !self.sweep.waiting.pinned.is_empty() || !self.sweep.remembered.is_empty();
+        self.event_budget.is_some_and(|budget| self.events() >= budget)
+            && !has_named_seeds
+            && !self.is_running()
+            && judge::passes_over_seeds(self)
     }
 
     fn is_between_batches(&self) -> bool {
@@ -309,7 +343,9 @@ impl Task {
                 let went_wrong = result.as_ref().map_or(true, |result| result.verdict != Verdict::Held);
                 self.sweep.running.remove(&job.seed);
                 self.sweep.done.insert(job.seed, result);
-                if self.is_between_batches() && self.sweep.running.is_empty() && self.has_seen_enough() {
+                if self.is_between_batches() && self.sweep.running.is_empty() && self.has_seen_enough()
+                    || self.may_end_for_budget()
+                {
                     self.sweep.waiting.seeds = None;
                 }
                 went_wrong
@@ -331,7 +367,12 @@ impl Task {
 /// The scenario's own seeds that the sweep might not reach otherwise. The first shard runs them.
 fn pinned(scenario: &Selected, swept: Seeds, options: &Options) -> BTreeSet<u64> {
     let Some(swept) = swept.range().filter(|_| options.shard.index == 0) else { return BTreeSet::new() };
-    scenario.seeds.iter().copied().filter(|seed| options.until_saturated || !swept.contains(seed)).collect()
+    scenario
+        .seeds
+        .iter()
+        .copied()
+        .filter(|seed| options.may_leave_out_seeds() || !swept.contains(seed))
+        .collect()
 }
 
 /// Whether this shard runs an additional seed. It belongs to the shard whose range has it, or else to the first.
@@ -485,6 +526,7 @@ impl Schedule {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sweep::selection::Demand;
     use crate::sweep::tests::{canary, failed, options, plain, result, run_all};
 
     fn all(mut schedule: Schedule) -> Vec<u64> {
@@ -522,12 +564,54 @@ mod tests {
             let situations = |seed| situation(seed).iter().map(u64::to_string).collect();
             let run =
                 |job: &Job| RunResult { situations: situations(job.seed), ..result(job.seed, Verdict::Held) };
-            (run_all(&mut task, run).len(), crate::sweep::judge::judge(&task, None).exit.code())
+            (run_all(&mut task, run).len(), judge::judge(&task, None).exit.code())
         };
         assert_eq!(search(|seed| Some(seed % 3)), (50, 0));
         assert_eq!(search(|seed| Some(seed.min(3))), (150, 0));
         assert_eq!(search(Some), (400, 3), "every seed shows something new");
         assert_eq!(search(|_| None), (50, 3), "nothing is struck");
+    }
+
+    #[test]
+    fn an_event_budget_leaves_out_only_the_seeds_that_nothing_needs() {
+        let options = Options { event_budget: Some(250), seeds: Choice::Sweep(Seeds::count(8)), ..options() };
+        let sweep = |scenario, is_repeated| {
+            let mut task = Task::new(scenario, &options);
+            let made = run_all(&mut task, |job| RunResult {
+                events: 100,
+                repeated: is_repeated,
+                unlinked: is_repeated,
+                sometimes: [("late".to_owned(), job.seed == 4)].into(),
+                ..result(job.seed, Verdict::Held)
+            });
+            let seeds = Vec::from_iter(made.into_iter().map(|(_, seed)| seed));
+            (seeds, task.events(), judge::judge(&task, None).exit.code())
+        };
+        let needing = |id: &str| Selected {
+            sometimes: vec![Demand { id: id.into(), say: "It must happen.".into(), line: 1 }],
+            ..plain()
+        };
+        assert_eq!(sweep(plain(), false), (vec![0, 1, 2], 300, 0));
+        assert_eq!(sweep(plain(), true), (vec![0], 400, 0));
+        assert_eq!(sweep(Selected { seeds: vec![6, 77], ..plain() }, true), (vec![6, 77], 800, 0));
+        assert_eq!(sweep(needing("late"), false), (vec![0, 1, 2, 3, 4], 500, 0));
+        assert_eq!(sweep(needing("never"), false), (Vec::from_iter(0..8), 800, 3));
+    }
+
+    #[test]
+    fn with_an_event_budget_a_scenario_has_one_run_at_a_time() {
+        for scenario in [plain(), canary()] {
+            let mut task = Task::new(scenario, &Options { event_budget: Some(u64::MAX), ..options() });
+            assert!(task.next(0).is_some());
+            assert!(task.next(0).is_none());
+        }
+    }
+
+    #[test]
+    fn a_search_gets_a_second_job_only_if_no_other_scenario_needs_it() {
+        let mut tasks = [canary(), canary()].map(|scenario| Task::new(scenario, &options()));
+        let jobs = [(); 3].map(|()| crate::sweep::next_job(&mut tasks).unwrap());
+        assert_eq!(jobs.map(|job| (job.task, job.seed)), [(0, 0), (1, 0), (0, 1)]);
     }
 
     #[test]

@@ -29,6 +29,7 @@ pub(super) struct Tally {
     pub(super) unlinked: u64,
     /// One if the sweep as a whole lacks evidence, such as a shard.
     pub(super) lacking: u64,
+    events: u64,
     pub(super) simulated: Seconds,
     pub(super) cpu: Seconds,
 }
@@ -52,6 +53,7 @@ impl Tally {
         self.defects_found += u64::from(task.hunt.as_ref().is_some_and(|hunt| hunt.is_found()));
         self.repeated += runs(|result| result.repeated);
         self.unlinked += runs(|result| result.unlinked);
+        self.events = self.events.saturating_add(task.events());
         self.simulated = self.simulated + task.results().map(|result| result.simulated_s).sum();
         self.cpu = self.cpu + task.results().map(|result| result.cpu_s).sum();
     }
@@ -113,6 +115,8 @@ impl Tally {
             ),
             (self.unlinked > 0 || asks_unlink)
                 .then(|| format!("{} repeated to check unlinkability", counted(self.unlinked, "run"))),
+            // CI scripts read this line.
+            (!is_live).then(|| format!("{} events in all", self.events)),
             Some(format!(
                 "{time} {}, {cpu} of CPU time",
                 if is_live { "on real processes" } else { "simulated" }
@@ -163,6 +167,7 @@ mod tests {
             "20 runs: 18 passed, 2 failed (1 of them inconclusive)",
             "1 check over all seeds failed",
             "2 unfinished scenarios counted as failed",
+            "20000 events in all",
             "20m00s simulated, 2.0s of CPU time",
         ];
         assert_eq!(all.summary(false, false), expected);
