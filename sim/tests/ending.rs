@@ -170,6 +170,7 @@ fn a_healthy_instance_shows_what_was_left_behind() {
     has(warnings["not-restarted"].as_str().unwrap(), "server-1, server-2, server-3");
     has(warnings["partition"].as_str().unwrap(), "client-3");
     assert!(!warnings.contains_key("ends-healthy"), "{warnings:?}");
+    assert!(runs[0]["lingered_s"].as_f64().unwrap() < 30.0, "a warning must not cost a long wait");
 
     let leaves = format!("{step}[strict]\nleaves = ['not-restarted', 'partition']\n");
     let causes = Vec::from_iter(warnings.keys().filter(|kind| !leaves.contains(kind.as_str())));

@@ -82,6 +82,8 @@ pub const HOUSEKEEPING: Duration = Duration::from_millis(500);
 const QUIET_HOUSEKEEPING: Duration = Duration::from_secs(8);
 /// How long after the last change of a peer or a connection that interval applies.
 const QUIET_AFTER: Duration = Duration::from_secs(5);
+/// The shortest time between two checks of a simulated node's whole state: every eighth housekeeping.
+const STATE_CHECK: Duration = HOUSEKEEPING.saturating_mul(8);
 /// How long the status page shows that a peer refused this node.
 const REFUSAL_SHOWN: Duration = Duration::from_secs(60);
 
@@ -183,6 +185,7 @@ impl<H: Host> Endpoint<H> {
     pub async fn run(&mut self, driver: &mut dyn Driver<H>, controls: &mut Controls) -> Exit {
         self.use_stored_statements(driver);
         let mut orphaned = false;
+        let mut state_check_at = Time::default();
         let mut alarm: Option<Alarm<H>> = None;
         loop {
             let now = self.host.now();
@@ -201,7 +204,8 @@ impl<H: Host> Endpoint<H> {
             }
             self.check(now);
             driver.check(self, now);
-            if H::FOLLOWS && is_housekeeping {
+            if H::FOLLOWS && is_housekeeping && state_check_at <= now {
+                state_check_at = now.after(STATE_CHECK);
                 self.check_state(driver, now);
             }
             let due = driver.deadline().min(self.due());

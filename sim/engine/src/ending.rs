@@ -31,6 +31,8 @@ const ATTEMPT: Patience = Patience { least: Duration::from_secs(10), periods: 3 
 const DELIVERY: Patience = Patience { least: Duration::from_secs(120), periods: 40 };
 /// A stall cause lasts if a node reports it throughout this time. A client that missed a repeat may be out for 29 rounds.
 const LASTING: Patience = Patience { least: Duration::from_secs(60), periods: 32 };
+/// The same where a cause is only a warning, which is not worth tripling the cost of a run.
+const LASTING_FOR_WARNING: Patience = Patience { least: Duration::from_secs(10), periods: 4 };
 
 /// Collisions and faults do not explain the loss of this many messages, if none lands.
 const LOST_MANY: u64 = 20;
@@ -155,7 +157,8 @@ impl<S: Site> Run<'_, S> {
 
     /// The undeclared stall causes that a node keeps reporting.
     async fn lasting_causes(&mut self, declared: &Strict) -> Going<Causes> {
-        let end = self.now().after(self.allowed(LASTING));
+        let patience = if self.scenario.strict.is_some() { LASTING } else { LASTING_FOR_WARNING };
+        let end = self.now().after(self.allowed(patience));
         let mut lasting = self.status_causes().await;
         lasting.retain(|name, _| declared.causes.iter().all(|cause| !cause.names().contains(&name.as_str())));
         while !lasting.is_empty() && self.now() < end {

@@ -69,6 +69,10 @@ use witness::{Mark, Witness};
 /// How often metrics are compared with thresholds.
 const SAMPLE: Duration = Duration::from_millis(1_000);
 
+/// One run in 16 continues without faults after its procedure, which more than doubles its cost. Nearly all cases of the
+/// property `calm` come from such runs.
+const LINGERING_PERMILLE: u32 = 62;
+
 /// Lines of a node's log that a failure shows.
 const LINES_SHOWN: usize = 10;
 
@@ -308,7 +312,9 @@ impl<'a, S: Site> Run<'a, S> {
             lingers: S::LINGERS > Duration::ZERO
                 && chance.stream(Concern::Run, "end").decide(|end| {
                     // Mix in the title, so that the same seed decides differently for each scenario of a suite.
-                    end.count(Aspect::Lingers, |random| random.fork(&scenario.title).permille(250).into()) > 0
+                    end.count(Aspect::Lingers, |random| {
+                        random.fork(&scenario.title).permille(LINGERING_PERMILLE).into()
+                    }) > 0
                 }),
             idle: Idle::default(),
         }

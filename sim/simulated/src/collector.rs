@@ -36,6 +36,9 @@ use super::activity::Activity;
 use super::ledger::Ledger;
 use super::remains::Remains;
 
+/// The shortest time between two checks of a node's page of metrics. A wrong counter stays wrong.
+const SCRAPE_INTERVAL: Duration = Duration::from_secs(15);
+
 /// The event collector. Clones share the same state.
 #[derive(Clone, Debug)]
 pub(super) struct Collector(Arc<Mutex<State>>);
@@ -47,6 +50,8 @@ struct Known {
     /// The group of the latest process; servers only.
     group: Option<GroupId>,
     metrics: Option<Metrics>,
+    /// When its page of metrics is next checked.
+    scrape_at: Time,
     /// The faults that currently affect it.
     link_faults: BTreeSet<String>,
     remains: Remains,
@@ -108,6 +113,7 @@ impl Collector {
             subject,
             group: None,
             metrics: None,
+            scrape_at: Time::default(),
             link_faults: BTreeSet::new(),
             remains,
             newest: Vec::new(),
@@ -216,10 +222,15 @@ impl Collector {
         state.judge(node, now, seen);
     }
 
-    /// Checks a node's status, and its metrics at that moment.
+    /// Checks a node's status, and its metrics at that moment if that is due.
     pub(super) fn shows(&self, node: NodeId, now: Time, view: &status::View) {
         self.look(node, now, Seen::Status(view));
-        if let Some(page) = self.metrics(node, |metrics| metrics.render(now)) {
+        let page =
+            self.state().nodes.get_mut(node).filter(|known| known.scrape_at <= now).and_then(|known| {
+                known.scrape_at = now.after(SCRAPE_INTERVAL);
+                Some(known.metrics.as_ref()?.render(now))
+            });
+        if let Some(page) = page {
             self.look(node, now, Seen::Scraped(&page));
         }
     }

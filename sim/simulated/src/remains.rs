@@ -14,10 +14,10 @@ pub(super) const LOG: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("lo
 pub(super) const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
 
 /// Reading a disk takes as long as a round, so it is read only once the events since the last read weigh this much.
-const WORTH_A_LOOK: u32 = 64;
+const WORTH_A_LOOK: u32 = 128;
 
 /// One run in this many looks at every vote and record signature, like every run while a disk is slow.
-const THOROUGH_RUNS: u64 = 8;
+const THOROUGH_RUNS: u64 = 16;
 
 /// How many such looks a disk gets, which bounds their cost in a long run.
 const THOROUGH_LOOKS: u32 = 200;
@@ -51,7 +51,7 @@ impl Remains {
             }
             Seen::Acknowledges { term, index } if (term, index) > self.acknowledged => {
                 let (before, _) = core::mem::replace(&mut self.acknowledged, (term, index));
-                if before < term { (32, WORTH_A_LOOK) } else { (0, 16) }
+                if before < term { (32, WORTH_A_LOOK) } else { (0, 32) }
             }
             Seen::Fact(Fact::VoteSynced { .. }) => (8, WORTH_A_LOOK),
             Seen::Fact(Fact::SnapshotTaken { .. }) => (4, WORTH_A_LOOK),
