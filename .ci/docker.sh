@@ -6,7 +6,9 @@
 . .ci/tools.sh
 
 # The Containerfile's base images are replaced by these, which are made once and stay in the engine.
-export RUN_IMAGE=zipnet-test-debian:bookworm
+# They have this machine's distribution, so that its binaries find their C library.
+distribution=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
+export RUN_IMAGE=zipnet-test-debian:$distribution
 BUILD_IMAGE=zipnet-test-rust:$(rustc --version | cut -d ' ' -f 2)
 export BUILD_IMAGE
 
@@ -47,7 +49,7 @@ make_run_image() {
   rm -rf "$root"
   mkdir -p "$root"
   # With its own namespace, an interrupted run leaves nothing mounted.
-  unshare --mount debootstrap --variant minbase bookworm "$root" >"$root.txt" || { cat "$root.txt" && return 1; }
+  unshare --mount debootstrap --variant minbase "$distribution" "$root" >"$root.txt" || { cat "$root.txt" && return 1; }
   rm -r "$root"/var/cache/apt/archives/*.deb "$root"/var/lib/apt/lists/*
   tar --create --directory "$root" . | docker import - "$RUN_IMAGE" >/dev/null
   rm -r "$root"

@@ -1,10 +1,14 @@
 # shellcheck shell=bash
 # Runs the stages of .ci/run in parallel. A stage NAME is the function `stage_NAME`, with underscores for hyphens.
 
+# shellcheck source=.ci/tools.sh
+. .ci/tools.sh
+
 logs=out/ci
 stages=()  # all stages, in the order of their declaration
 plan=()    # the stages of this run, in the same order
-declare -A queue_of=() needs_of=() about=() niceness=() state=() pid=() began=() took=()
+skipped=() # the stages that this run leaves out, because they have passed before
+declare -A level_of=() events_max=() queue_of=() needs_of=() about=() niceness=() state=() pid=() began=() took=()
 
 # queue NAME NICENESS: the stages declared after this line run one at a time, in order. Queues run in parallel.
 queue() {
@@ -12,20 +16,33 @@ queue() {
   niceness[$1]=$2
 }
 
-# stage NAME NEEDS DESCRIPTION: the stage starts when the stages in NEEDS have passed.
+# stage LEVEL NAME NEEDS DESCRIPTION: the stage starts when the stages in NEEDS have passed.
 stage() {
-  stages+=("$1")
-  queue_of[$1]=$last_queue
-  needs_of[$1]=$2
-  about[$1]=$3
+  stages+=("$2")
+  level_of[$2]=$1
+  queue_of[$2]=$last_queue
+  needs_of[$2]=$3
+  about[$2]=$4
 }
+
+# limit_events NAME MILLIONS: the stage fails if its sweeps simulate more events.
+limit_events() { events_max[$1]=$(($2 * 1000000)); }
 
 is_stage() { [[ -n $1 && -n ${about[$1]:-} ]]; }
 is_planned() { [[ -n ${state[$1]:-} ]]; }
 
+# stages_of LEVEL
+stages_of() {
+  local name
+  for name in "${stages[@]}"; do
+    if [ "${level_of[$name]}" = "$1" ]; then echo "$name"; fi
+  done
+}
+
+# list_stages LEVEL
 list_stages() {
   local name
-  for name in "${stages[@]}"; do printf '  %-14s%s\n' "$name" "${about[$name]}"; done
+  for name in $(stages_of "$1"); do printf '  %-15s%s\n' "$name" "${about[$name]}"; done
 }
 
 # Plans the given stages and those that they need.
@@ -34,6 +51,18 @@ plan_stages() {
   mark_waiting "$@"
   for name in "${stages[@]}"; do
     if is_planned "$name"; then plan+=("$name"); fi
+  done
+}
+
+# The same for those of the stages that have not passed. A build that one of them needs runs again.
+plan_remaining_stages() {
+  local name remaining=()
+  for name in "$@"; do
+    if [ ! -e "$logs/$name.passed" ]; then remaining+=("$name"); fi
+  done
+  plan_stages "${remaining[@]}"
+  for name in "$@"; do
+    if ! is_planned "$name"; then skipped+=("$name"); fi
   done
 }
 
@@ -49,7 +78,8 @@ mark_waiting() {
 run_stages() {
   local name
   mkdir -p "$logs"
-  for name in "${plan[@]}"; do rm -f "$logs/$name".{txt,times}; done
+  for name in "${plan[@]}"; do rm -f "$logs/$name".{txt,times,passed}; done
+  sources=$(digest_of_sources)
   trap 'conclude $?' EXIT
   trap 'exit 129' HUP
   trap 'exit 130' INT
@@ -62,6 +92,12 @@ run_stages() {
     done
     sleep 0.5
   done
+}
+
+# Identifies the content of the checkout, committed or not. Outside a repository, it differs each time.
+digest_of_sources() {
+  { git ls-files -z --cached --others --exclude-standard || date +%s%N; } 2>/dev/null | sort --zero-terminated |
+    { xargs -0 sha256sum 2>&1 || true; } | sha256sum
 }
 
 is_ready() {
@@ -95,17 +131,39 @@ start() {
 }
 
 finish() {
-  local name=$1 code=0
+  local name=$1 code=0 remark=
   wait "${pid[$name]}" || code=$?
   took[$name]=$((SECONDS - began[$name]))
+  if [ "$code" -eq 0 ]; then remark=$(check_log "$name") || code=1; fi
   if [ "$code" -eq 0 ]; then state[$name]=passed; else state[$name]=FAILED; fi
   printf '\n== %s %s in %s\n' "$name" "${state[$name]}" "$(clock "${took[$name]}")"
   if ! is_streamed; then cat "$logs/$name.txt"; fi
+  if [ -n "$remark" ]; then echo "$remark" | tee --append "$logs/$name.txt"; fi
   if [ "$code" -ne 0 ]; then exit "$code"; fi
+  echo "$sources" >"$logs/$name.passed"
+}
+
+# Fails if the stage has left out a check that it may not, or has exceeded its events.
+check_log() {
+  local log=$logs/$1.txt limit=${events_max[$1]:-} events
+  if has_left_out "$log" && ! may_leave_out "$1"; then
+    echo "error: a check was left out, and MAY_LEAVE_OUT does not name \`$1\`"
+    return 1
+  fi
+  if [ -z "$limit" ]; then return 0; fi
+  events=$(awk '/^ +[0-9]+ events in all$/ { sum += $1 } END { printf "%d", sum }' "$log")
+  echo "the sweeps of this stage had $events events, of at most $limit"
+  if ((events == 0)); then
+    echo "error: no sweep has reported its events"
+    return 1
+  elif ((events > limit)); then
+    echo "error: too many events; shorten a scenario, or a sweep in .ci/suites.sh"
+    return 1
+  fi
 }
 
 conclude() {
-  local code=$1 name
+  local code=$1 name when
   # The output may be closed, and a second signal must not leave stages behind.
   set +e
   trap '' HUP INT TERM PIPE
@@ -123,13 +181,19 @@ conclude() {
       printf '%-14s%21s  not run\n' "$name" ''
     else
       printf '%-14s%7s%7s%7s  %s\n' "$name" "$(clock "${began[$name]}")" "$(clock "${took[$name]}")" \
-        "$(cpu_time "$name")" "${state[$name]}"
+        "$(cpu_time "$name")" "${state[$name]}$(in_part "$name")"
     fi
+  done
+  for name in "${skipped[@]}"; do
+    if [ "$(<"$logs/$name.passed")" = "$sources" ]; then when=earlier; else when="before the files changed"; fi
+    printf '%-14s%21s  passed%s %s\n' "$name" '' "$(in_part "$name")" "$when"
   done
   printf '%-14s%14s%7s\n\n' total "$(clock "$SECONDS")" "$(cpu_time "${plan[@]}")"
   if [ "$code" -eq 0 ]; then count_runs; else echo "error: not all stages passed; their logs are in $logs" >&2; fi
   exit "$code"
 }
+
+in_part() { if [ -e "$logs/$1.passed" ] && has_left_out "$logs/$1.txt"; then echo " in part"; fi; }
 
 # SIGTERM lets the simulator and `zipnet local` stop their nodes, which have process groups of their own.
 stop_stages() {

@@ -12,6 +12,12 @@ need_packages() {
   "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -qq install --yes --no-install-recommends --no-upgrade "$@"
 }
 
+# may_leave_out NAME: whether that stage or part passes although it has left a check out. On GitHub, the job must allow it.
+may_leave_out() { [[ -z ${GITHUB_ACTIONS:-} || " ${MAY_LEAVE_OUT:-} " == *" $1 "* ]]; }
+
+# has_left_out LOG
+has_left_out() { grep --quiet '^left out: ' "$1"; }
+
 # check_page PROGRAM: `zipnet local --page` serves its page and a confirmed message. Call it outside the checkout.
 check_page() (
   local address='' deadline=$((SECONDS + 300))

@@ -16,7 +16,7 @@ jobs:
   run:
     runs-on: ubuntu-latest
     # The job compiles from scratch, and a runner may have only two cores.
-    timeout-minutes: 180
+    timeout-minutes: 90
     # Some stages need root and Debian's packages. `--init` reaps the nodes that tests kill.
     container:
       image: rust:1-bookworm
@@ -27,6 +27,10 @@ jobs:
       - uses: actions/checkout@v7
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup toolchain install
+      # It installs actionlint and biome.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - run: .ci/run
       - uses: actions/upload-artifact@v7
         if: ${{ !cancelled() }}
@@ -37,11 +41,3 @@ jobs:
             out/procedures
             out/*.txt
             out/*.xml
-
-  # The container above has no actionlint, so `.ci/run` leaves this check out.
-  workflows:
-    runs-on: ubuntu-latest
-    timeout-minutes: 10
-    steps:
-      - uses: actions/checkout@v7
-      - uses: docker://rhysd/actionlint:1.7.12

@@ -41,6 +41,8 @@ jobs:
       - run: .ci/nightly 330 ${{ matrix.parts }}
         env:
           SEED: ${{ inputs.seed }}
+          # The job `engines` has these.
+          MAY_LEAVE_OUT: images cluster planted kubernetes workflow
       - uses: actions/cache/save@v6
         if: always() && steps.memory.outcome == 'success'
         with:
@@ -50,4 +52,25 @@ jobs:
         if: always()
         with:
           name: nightly-${{ matrix.parts }}
+          path: out/nightly
+
+  # These need the runner's own Docker engine.
+  engines:
+    runs-on: ubuntu-latest
+    timeout-minutes: 360
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          fetch-depth: 0
+      - run: sudo git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - run: rustup toolchain install
+      - run: sudo --preserve-env env "PATH=$PATH" .ci/nightly 330 images cluster planted kubernetes workflow
+        env:
+          SEED: ${{ inputs.seed }}
+          # Kubernetes needs cgroup v1, which the runners lack, and the workflow's container has no micromamba.
+          MAY_LEAVE_OUT: kubernetes workflow
+      - uses: actions/upload-artifact@v7
+        if: always()
+        with:
+          name: nightly-engines
           path: out/nightly

@@ -1,0 +1,55 @@
+name: full
+
+on:
+  push:
+    branches: [main]
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: full-${{ github.ref }}
+
+jobs:
+  full:
+    runs-on: ubuntu-latest
+    timeout-minutes: 180
+    # Some stages need root and Debian's packages. `--init` reaps the nodes that tests kill.
+    container:
+      image: rust:1-bookworm
+      options: --init
+    env:
+      CHECK_ADVISORIES: "1"
+      # The next job has this stage.
+      MAY_LEAVE_OUT: containers
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          # The latest release's tests come from the history.
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: rustup toolchain install
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: .ci/run full
+      - uses: actions/upload-artifact@v7
+        if: ${{ !cancelled() }}
+        with:
+          name: full
+          path: |
+            out/ci
+            out/procedures
+            out/*.txt
+            out/*.xml
+
+  # This needs the runner's own Docker engine.
+  containers:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v7
+      - run: sudo git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - run: rustup toolchain install
+      - run: sudo --preserve-env env "PATH=$PATH" .ci/run containers
