@@ -4,8 +4,8 @@ use std::fs::File;
 use std::io::Read as _;
 use std::sync::OnceLock;
 
+use ring::digest::{Context, SHA256};
 use serde_json::{Map, json};
-use sha2::{Digest as _, Sha256};
 use zipnet_facts::formats::{self, Format};
 use zipnet_reports::Build;
 
@@ -30,9 +30,10 @@ pub(crate) fn build() -> &'static Build {
 
 /// Like [`build`], with the SHA-256 of the binary, which takes longer.
 pub(crate) fn build_with_sha256() -> Build {
-    let mut hasher = Sha256::new();
+    // On a processor without SHA instructions, ring is about twice as fast as sha2.
+    let mut hasher = Context::new(&SHA256);
     let read = read_binary(|chunk| hasher.update(chunk));
-    Build { sha256: read.map(|()| hex::encode(hasher.finalize())), ..build().clone() }
+    Build { sha256: read.map(|()| hex::encode(hasher.finish())), ..build().clone() }
 }
 
 /// What `--version` prints after the name, like `0.1.0 (8f9bb1c0a)`. Does not read the binary.
@@ -118,6 +119,13 @@ mod tests {
         assert_eq!(version_with(&"0123456789".repeat(4)), format!("{package} (012345678)"));
         assert_eq!(version_with("v1"), format!("{package} (v1)"));
         assert_eq!(version(), version_with(build().commit.as_deref().unwrap_or_default()));
+    }
+
+    #[test]
+    fn both_digests_cover_the_whole_binary() {
+        let (bytes, build) = (std::fs::read(own_binary().unwrap()).unwrap(), build_with_sha256());
+        assert_eq!(build.binary, digest(&bytes));
+        assert_eq!(build.sha256, Some(hex::encode(ring::digest::digest(&SHA256, &bytes))));
     }
 
     #[test]
