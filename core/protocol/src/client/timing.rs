@@ -11,7 +11,7 @@ use crate::types::time::Time;
 use crate::wire::message::Header;
 
 /// The send delay. Each first round has a secret coin of its own, which depends on no message, header or earlier
-/// round. An aggregator therefore cannot arrange that only one client may write.
+/// round. An aggregator therefore cannot use the delay to leave only one client that may write.
 #[derive(Default)]
 pub(super) struct Delay {
     /// See [`super::Input::SendDelay`].
