@@ -85,6 +85,18 @@ const FIXTURES: &[(Format<'_>, u32, &str)] = &[
     (formats::TRACE, 2, "sim/tests/fixtures/07d5a64b/failing.trace"),
     (formats::BASELINE, 2, "sim/tests/fixtures/baseline-2.jsonl"),
     (formats::BASELINE, 3, "sim/tests/fixtures/baseline-3.jsonl"),
+    (formats::DEPLOYMENT, 1, "prod/tests/fixtures/9ac9bf62/independent"),
+    (formats::HISTORY, 1, "prod/tests/fixtures/9ac9bf62/independent/archive/history"),
+    (formats::DEPLOYMENT, 1, "prod/tests/fixtures/9ac9bf62/schemas/deployment.v1.json.gz"),
+    (formats::LOG_LINES, 1, "prod/tests/fixtures/9ac9bf62/schemas/log_lines.v1.json.gz"),
+    (formats::SCENARIO, 1, "prod/tests/fixtures/9ac9bf62/schemas/scenario.v1.json.gz"),
+    (formats::RESULTS, 1, "prod/tests/fixtures/9ac9bf62/schemas/results.v1.json.gz"),
+    (formats::SCENARIO, 1, "sim/tests/fixtures/9ac9bf62/scenarios"),
+    (formats::TRACE, 2, "sim/tests/fixtures/9ac9bf62/short-coded.trace"),
+    (formats::RESULTS, 1, "sim/tests/fixtures/9ac9bf62/results.jsonl"),
+    (formats::RESULTS, 1, "sim/tests/fixtures/9ac9bf62/shard-1.jsonl"),
+    (formats::RESULTS, 1, "sim/tests/fixtures/9ac9bf62/shard-2.jsonl"),
+    (formats::BASELINE, 3, "sim/tests/fixtures/9ac9bf62/baseline.jsonl"),
 ];
 
 /// The format that a top-level key of a file of test vectors belongs to.

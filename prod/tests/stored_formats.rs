@@ -15,6 +15,7 @@ use crate::support::{Instance, Node, run, until};
 mod changed;
 mod deployments;
 mod descriptors;
+mod independent;
 mod interface;
 
 fn fixture(path: &str) -> String {
@@ -74,7 +75,7 @@ fn stored_servers() -> String {
     ["server-1", "server-2", "server-3"].map(stored_id).join(",")
 }
 
-/// Copies a stored folder, and decompresses its databases.
+/// Copies a stored folder, and decompresses its gzipped files.
 fn unpack(from: impl AsRef<Path>, to: &Path) {
     fs::create_dir(to).unwrap();
     for path in entries(from) {

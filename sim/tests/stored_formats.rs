@@ -36,7 +36,9 @@ fn assert_contains(actual: &Value, expected: &Value, path: &str) {
 
 #[test]
 fn scenarios_of_every_release_run_and_mean_the_same() {
-    for (release, count) in [("d345382", 3), ("8f9bb1c", 3), ("07d5a64b", 3), ("3998179a", 2)] {
+    for (release, count) in
+        [("d345382", 3), ("8f9bb1c", 3), ("07d5a64b", 3), ("3998179a", 2), ("9ac9bf62", 2)]
+    {
         let out = Folder::empty(&format!("stored-formats-{release}")).0;
         let mut run =
             fixtures(release).command("run scenarios --seed 0 --check-determinism 0 --format json --out");
@@ -65,6 +67,7 @@ fn a_trace_has_all_its_events_and_its_result() {
         ("8f9bb1c", "cold-start", "scenarios/01-cold-start.toml", "held after 45.100 s and 15220 events"),
         ("07d5a64b", "short-coded", "scenarios/short-coded.toml", "held after 15.100 s and 4746 events"),
         ("3998179a", "short-coded", "scenarios/short-coded.toml", "held after 16.000 s and 3817 events"),
+        ("9ac9bf62", "short-coded", "scenarios/short-coded.toml", "held after 19.400 s and 4458 events"),
     ] {
         let folder = fixtures(release);
         let shown = folder.exits(&format!("show {name}.trace"), 0).out;
@@ -132,14 +135,16 @@ fn the_trace_of_a_release_is_replayed_with_its_choices() {
 
 #[test]
 fn baselines_with_titles_and_with_activity_read_back() {
-    for text in ["baseline-2.jsonl", "baseline-3.jsonl"].map(|name| fixtures(".").read(name)) {
+    for text in ["baseline-2.jsonl", "baseline-3.jsonl", "9ac9bf62/baseline.jsonl"]
+        .map(|name| fixtures(".").read(name))
+    {
         assert_eq!(zipnet_reports::baseline::Baselines::read(&text).unwrap().to_text(), text);
     }
 }
 
 #[test]
 fn result_lines_are_merged_to_the_same_totals() {
-    for release in ["8f9bb1c", "07d5a64b", "3998179a"] {
+    for release in ["8f9bb1c", "07d5a64b", "3998179a", "9ac9bf62"] {
         let read = |name: &str| fixtures(release).read(name);
         let merged = fixtures(release).exits("merge shard-1.jsonl shard-2.jsonl --format json", 0).out;
         let mut expected = json_lines(&read("expected/merged.jsonl"));
@@ -161,7 +166,7 @@ fn result_lines_are_merged_to_the_same_totals() {
 #[test]
 fn a_baseline_keeps_every_rate_when_another_scenario_is_added() {
     // Lines are sorted by scenario.
-    for (release, line) in [("8f9bb1c", 0), ("07d5a64b", 1), ("3998179a", 1)] {
+    for (release, line) in [("8f9bb1c", 0), ("07d5a64b", 1), ("3998179a", 1), ("9ac9bf62", 1)] {
         let (saved, before) =
             (Folder::empty("stored-formats-baseline"), fixtures(release).read("baseline.jsonl"));
         saved.write("baseline.jsonl", &before);
@@ -189,20 +194,35 @@ fn a_sweep_is_compared_with_a_baseline_of_format_2() {
 }
 
 #[test]
-fn a_sweep_repeats_and_keeps_the_failures_of_saved_results() {
-    let (stored, folder) = (fixtures("3998179a"), Folder::empty("stored-formats-results"));
-    for name in ["results.jsonl", "scenarios/short-coded.toml"] {
-        folder.write(name, stored.read(name));
-    }
-    let memory = "--previous results.jsonl --results results.jsonl --check-determinism 0";
-    folder.exits(&format!("run scenarios/short-coded.toml --defect chain-records --seed 9 {memory}"), 1);
+fn a_sweep_is_compared_with_the_activity_in_a_baseline_of_format_3() {
+    // The aggregator starts once in every run of any build.
+    let mut entry = json_lines(&fixtures("9ac9bf62").read("baseline.jsonl")).remove(0);
+    entry["activity"]["per_run"]["aggregator logged booting"] = serde_json::json!([9, 9]);
+    let folder = Folder::empty("stored-formats-activity");
+    folder.write("baseline.jsonl", format!("{entry}\n"));
+    let mut run = fixtures("9ac9bf62")
+        .command("run scenarios/short-coded.toml --seeds 5 --check-determinism 0 --format json --baseline");
+    let said = Said::of(run.arg(folder.0.join("baseline.jsonl"))).exits(1);
+    has(&said.out, "aggregator logged booting: 1, before 9");
+}
 
-    let clusters = |of: &Folder| json_lines(&of.read("results.jsonl")).pop().unwrap()["clusters"].take();
-    let mut expected = clusters(&stored);
-    let runs = expected[0]["runs"].as_array_mut().unwrap();
-    runs.push(serde_json::json!({ "seed": 9 }));
-    assert_eq!(runs.len(), 3);
-    assert_contains(&clusters(&folder), &expected, "clusters");
+#[test]
+fn a_sweep_repeats_and_keeps_the_failures_of_saved_results() {
+    for release in ["3998179a", "9ac9bf62"] {
+        let (stored, folder) = (fixtures(release), Folder::empty("stored-formats-results"));
+        for name in ["results.jsonl", "scenarios/short-coded.toml"] {
+            folder.write(name, stored.read(name));
+        }
+        let memory = "--previous results.jsonl --results results.jsonl --check-determinism 0";
+        folder.exits(&format!("run scenarios/short-coded.toml --defect chain-records --seed 9 {memory}"), 1);
+
+        let clusters = |of: &Folder| json_lines(&of.read("results.jsonl")).pop().unwrap()["clusters"].take();
+        let mut expected = clusters(&stored);
+        let runs = expected[0]["runs"].as_array_mut().unwrap();
+        runs.push(serde_json::json!({ "seed": 9 }));
+        assert_eq!(runs.len(), 3);
+        assert_contains(&clusters(&folder), &expected, "clusters");
+    }
 }
 
 #[test]

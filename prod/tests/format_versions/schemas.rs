@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use zipnet_facts::formats;
 
 use super::root;
+use crate::support::zipnet;
 
 /// Keywords that constrain nothing.
 const ANNOTATIONS: [&str; 4] = ["description", "title", "examples", "deprecated"];
@@ -22,12 +23,21 @@ const WIDENED: &[(&str, &str, &str)] = &[
 
 #[test]
 fn schemas_only_grow_within_a_version() {
-    for (format, path) in [
+    let files = [
         (formats::LOG_LINES, "docs/lines.schema.json".to_owned()),
         (formats::RESULTS, format!("reports/schema/results.v{}.json", formats::RESULTS.version)),
         (formats::SCENARIO, format!("scenarios/schema/scenario.v{}.json", formats::SCENARIO.version)),
-    ] {
+    ];
+    let files = files.map(|(format, path)| {
         let current: Value = serde_json::from_slice(&fs::read(root().join(&path)).unwrap()).unwrap();
+        (format, path, current)
+    });
+    let printed = (
+        formats::DEPLOYMENT,
+        "`zipnet deployment schema`".to_owned(),
+        zipnet(&["deployment", "schema"]).json(),
+    );
+    for (format, path, current) in files.into_iter().chain([printed]) {
         let name = format!("schemas/{}.v{}.json.gz", format.name, format.version);
         let releases = fs::read_dir(root().join("prod/tests/fixtures")).unwrap();
         let copies = releases.filter_map(|release| File::open(release.unwrap().path().join(&name)).ok());

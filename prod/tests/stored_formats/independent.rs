@@ -1,0 +1,217 @@
+//! What independent operators and their members stored: descriptions, requests, histories and installed nodes.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use tempfile::TempDir;
+
+use super::{assert_contains, entries, fixture, json, json_lines, text, unpack};
+use crate::support::{Ended, Process, command, until_fits, variables};
+
+#[test]
+fn every_node_keeps_its_identity_and_settings() {
+    let folders = Folders::unpack();
+    let mut count = 0;
+    for owner in ["alice", "bob", "carol", "dave"] {
+        let files = entries(fixture(&format!("9ac9bf62/expected/independent/{owner}")));
+        for node in files.iter().filter_map(|path| name(path).strip_suffix(".id")) {
+            let (role, folder) = (node.split('-').next().unwrap(), format!("{owner}/{node}"));
+            let id = folders.run(&folder, role, "keys id --config node.env");
+            assert_eq!(id.assert_code(0).stdout, expected(&format!("{folder}.id")));
+            let shown = folders.run(&folder, role, "config show --config node.env").stdout;
+            for setting in expected(&format!("{folder}.env")).lines() {
+                assert!(shown.lines().any(|line| line == setting), "{folder}: lost {setting}");
+            }
+            count += 1;
+        }
+    }
+    assert_eq!(count, 5);
+}
+
+#[test]
+fn a_pending_request_is_admitted_and_every_description_keeps_its_content() {
+    let folders = Folders::unpack();
+    folders
+        .zipnet("deployment request heidi client --instance acme.fixtures")
+        .assert_stdout(&member("heidi"));
+    folders.zipnet("deployment add alice client --request requests/heidi.request").assert_code(0);
+    let entry = format!("  \"{}\",\n", member("heidi"));
+    for owner in ["alice", "bob", "carol", "dave"] {
+        folders.zipnet(&format!("deployment apply {owner} alice/deployment.toml")).assert_code(0);
+        let [description, descriptor] =
+            ["deployment.toml", "descriptor.json"].map(|it| format!("{owner}/{it}"));
+        let written = folders.read(&description);
+        let (before, after) = written.split_once(&entry).unwrap();
+        assert_eq!([before, after].concat(), stored(&description));
+        assert_eq!(folders.read(&descriptor), stored(&descriptor));
+    }
+    let fingerprint = expected("fingerprint");
+    folders
+        .zipnet(&format!("deployment apply heidi alice/deployment.toml --fingerprint {fingerprint}"))
+        .assert_code(0);
+    folders
+        .run("heidi/client", "client", "keys id --config node.env")
+        .assert_code(0)
+        .assert_stdout(&member("heidi"));
+
+    // Only `member-names` has this name.
+    folders.zipnet("deployment remove alice erin").assert_code(0);
+    let listed = folders.read("alice/server/allowed-clients");
+    for (name, is_listed) in
+        [("dave", true), ("erin", false), ("frank", true), ("grace", false), ("heidi", true)]
+    {
+        assert_eq!(listed.contains(&member(name)), is_listed, "{name}");
+    }
+}
+
+#[test]
+fn the_founding_requests_give_the_same_descriptor() {
+    let folders = Folders::unpack();
+    let requests = ["alice", "bob", "carol", "aggregator", "dave", "erin", "grace"];
+    let requests = requests.map(|name| format!("requests/{name}.request")).join(" ");
+    let flags = "--min-operators 2 --min-participants 2 --max-absent 2 --num-slots 8 --slot-bytes 64";
+    folders.zipnet(&format!("deployment create founder {requests} {flags}")).assert_code(0);
+    assert_eq!(
+        json(&folders.read("founder/descriptor.json")),
+        json(&stored("outdated-server/descriptor.json"))
+    );
+}
+
+#[test]
+fn histories_confirm_the_earlier_rounds_and_are_signed_the_same() {
+    let folders = Folders::unpack();
+    let read =
+        folders.zipnet("tail --offline --descriptor alice/descriptor.json --archive archive --format json");
+    let confirmed = json_lines(&read.assert_code(0).stdout);
+    assert!(confirmed.iter().all(|record| record["confirmed"] == true));
+    assert_contains(&confirmed.into(), &json_lines(&expected("records.jsonl")).into());
+    folders.zipnet("archive archive --verify --descriptor alice/descriptor.json").assert_code(0);
+
+    fs::remove_dir_all(folders.path("archive/history")).unwrap();
+    folders
+        .zipnet("archive archive --verify --descriptor alice/descriptor.json")
+        .assert_stderr("needs history/");
+    for operator in ["bob", "carol"] {
+        let term = format!("--previous outdated-server/descriptor.json --until keys/{operator}.until");
+        let signed =
+            folders.zipnet(&format!("descriptor history --key keys/{operator}.key {term} --to archive"));
+        let path = signed.assert_code(0).stdout.trim();
+        assert_eq!(folders.read(path), stored(path));
+    }
+}
+
+#[test]
+fn installed_nodes_keep_their_files_and_their_pending_restart() {
+    let folders = Folders::unpack();
+    folders
+        .zipnet("deployment install alice/server")
+        .assert_code(0)
+        .assert_stdout("an earlier update needs a restart");
+    folders
+        .zipnet("deployment install dave/client")
+        .assert_code(0)
+        .assert_stdout("zipnet-client@dave is up to date");
+    for folder in ["zipnet", "zipnet-public/acme", "zipnet-public/dave"] {
+        for file in entries(fixture(&format!("9ac9bf62/independent/machine/etc/{folder}"))) {
+            let path = format!("machine/etc/{folder}/{}", name(&file));
+            if path.ends_with(".history") {
+                assert_contains(&json(&folders.read(&path)), &json(&stored(&path)));
+            } else {
+                assert_eq!(folders.read(&path), stored(&path), "{path}");
+            }
+        }
+    }
+}
+
+#[test]
+fn an_installed_node_refuses_an_older_folder_and_takes_an_update() {
+    let folders = Folders::unpack();
+    folders
+        .zipnet("deployment install outdated-server")
+        .assert_code(1)
+        .assert_stderr("this folder is older")
+        .assert_stderr(&format!("admits client {:.10} again", member("grace")));
+    folders.zipnet("deployment add alice client --request requests/heidi.request --install").assert_code(0);
+    assert!(folders.read("machine/etc/zipnet-public/acme/allowed-clients").contains(&member("heidi")));
+}
+
+#[test]
+fn a_member_joins_again_with_its_identity_and_its_newer_pins() {
+    let folders = Folders::unpack();
+    fs::copy(fixture("07d5a64b/slots/deployment/descriptor.json"), folders.path("other.json")).unwrap();
+    // The descriptor is from before the rotations. A client rewrites this file from the statements that it has
+    // loaded, which removes the empty line.
+    let statements = stored("frank/client/statements");
+    fs::write(folders.path("frank/client/statements"), format!("{statements}\n")).unwrap();
+    fs::remove_file(folders.path("frank/member.request")).unwrap();
+
+    folders.join("other.json", "frank").wait_text("another fingerprint");
+    let mut joined = folders.join("frank/descriptor.json", "frank");
+    until_fits("the stored statements", || folders.read("frank/client/statements"), |it| *it == statements);
+    joined.stop();
+    for path in ["frank/secret", "frank/member.request", "frank/descriptor.json"] {
+        assert_eq!(folders.read(path), stored(path), "{path}");
+    }
+}
+
+#[test]
+fn a_member_joins_with_the_secret_of_its_request() {
+    let folders = Folders::unpack();
+    folders.join("alice/descriptor.json", "heidi/client").stop_after("http://127.0.0.1").assert_code(0);
+    assert_eq!(folders.read("heidi/client/member.request"), stored("requests/heidi.request"));
+}
+
+/// A writable copy of all stored folders. Nodes are installed below its `machine`.
+struct Folders(TempDir);
+
+impl Folders {
+    fn unpack() -> Self {
+        let scratch = tempfile::tempdir().unwrap();
+        unpack(fixture("9ac9bf62/independent"), &scratch.path().join("copy"));
+        Self(scratch)
+    }
+
+    fn zipnet(&self, arguments: &str) -> Ended {
+        self.run(".", "zipnet", arguments)
+    }
+
+    fn run(&self, folder: &str, binary: &str, arguments: &str) -> Ended {
+        let environment = variables([("DESTDIR", self.path("machine").to_str().unwrap())]);
+        let mut command = command(binary, &environment);
+        let ended =
+            command.args(arguments.split_whitespace()).current_dir(self.path(folder)).output().unwrap();
+        let code = ended.status.code().unwrap();
+        let [stdout, stderr] = [ended.stdout, ended.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+        Ended { code, stdout, stderr }
+    }
+
+    fn join(&self, descriptor: &str, folder: &str) -> Process {
+        let [descriptor, folder] = [descriptor, folder].map(|it| self.path(it).display().to_string());
+        Process::of("zipnet", &["join", &descriptor, "--state-dir", &folder], &variables([]))
+    }
+
+    fn read(&self, path: &str) -> String {
+        fs::read_to_string(self.path(path)).unwrap()
+    }
+
+    fn path(&self, path: &str) -> PathBuf {
+        self.0.path().join("copy").join(path)
+    }
+}
+
+/// The peer id in a member's request.
+fn member(name: &str) -> String {
+    stored(&format!("requests/{name}.request")).lines().last().unwrap().to_owned()
+}
+
+fn stored(path: &str) -> String {
+    text(&format!("9ac9bf62/independent/{path}"))
+}
+
+fn expected(path: &str) -> String {
+    text(&format!("9ac9bf62/expected/independent/{path}"))
+}
+
+fn name(path: &Path) -> &str {
+    path.file_name().unwrap().to_str().unwrap()
+}
