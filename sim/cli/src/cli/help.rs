@@ -113,7 +113,12 @@ mod tests {
 
     #[test]
     fn examples_parse_and_fit_80_columns() {
-        let command = complete(Cli::command(), &[]);
+        // This crate does not have the built-in scenarios.
+        let any_name = |flag: Arg| match flag.get_id().as_str() {
+            "builtin" => flag.value_parser(clap::value_parser!(String)),
+            _ => flag,
+        };
+        let command = complete(Cli::command(), &[]).mut_subcommands(|command| command.mut_args(any_name));
         let texts: Vec<_> =
             command.get_subcommands().filter_map(Command::get_long_about).map(ToString::to_string).collect();
         let lines = texts.iter().flat_map(|text| text.lines());

@@ -30,7 +30,7 @@ pub(super) struct RunFlags {
     seed: Option<u64>,
     /// Give a scenario no further seed once its runs have N events, repetitions included, and its checks over all seeds
     /// pass. The seeds that its file names always run. The runs are the same on every machine.
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..), conflicts_with_all = ["seed", "shard", "live", "until_saturated", "save_baseline"], help_heading = "Seeds")]
+    #[arg(long, value_name = "N", value_parser = events, conflicts_with_all = ["seed", "shard", "live", "until_saturated", "save_baseline"], help_heading = "Seeds")]
     event_budget: Option<u64>,
     /// Run shard I of N equal shards of the seeds. Each shard is a separate sweep with its own verdict.
     #[arg(long, value_name = "I/N", value_parser = shard, help_heading = "Seeds")]
@@ -196,6 +196,11 @@ fn seeds(text: &str) -> Result<Seeds, String> {
             Ok(Seeds::Through { first, last })
         }
     }
+}
+
+fn events(text: &str) -> Result<u64, String> {
+    let count = text.parse().ok().filter(|count| *count > 0);
+    count.ok_or_else(|| format!("expected a whole number above zero, such as 100000, found `{text}`"))
 }
 
 fn shard(text: &str) -> Result<Shard, String> {

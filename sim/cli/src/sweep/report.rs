@@ -288,6 +288,8 @@ impl<'o> Reporter<'o> {
         if self.tally.lacking > 0 {
             self.suites.push(junit::of_whole(&self.findings, reason.unwrap_or_else(|| self.outcome())));
         }
+        self.covered
+            .extend(describe_left_out(tasks.iter().map(|task| task.left_out).fold(0, u64::saturating_add)));
         let skipped: usize = tasks.iter().map(skipped_checks).sum();
         if skipped > 0 {
             self.covered.push(format!("{} over all seeds skipped", counted_len(skipped, "check")));
@@ -567,6 +569,10 @@ fn flags(task: &Task) -> String {
 /// The smallest anonymity set in a scenario's runs without a planted defect.
 fn smallest_set(task: &Task) -> Option<u64> {
     task.sweep.results().filter_map(RunResult::smallest_anonymity_set).min()
+}
+
+fn describe_left_out(runs: u64) -> Option<String> {
+    (runs > 0).then(|| format!("the event budget left out {}", counted(runs, "run")))
 }
 
 fn describe_set(size: u64) -> String {

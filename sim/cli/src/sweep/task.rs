@@ -37,6 +37,8 @@ pub(crate) struct Task {
     /// Whether it has to be saturated in the end.
     pub(crate) until_saturated: bool,
     event_budget: Option<u64>,
+    /// How many runs that budget has left out.
+    pub(crate) left_out: u64,
     check_determinism: Permille,
     live: Option<PathBuf>,
     unlink: bool,
@@ -158,6 +160,7 @@ impl Task {
             is_shard: options.shard.count > 1,
             until_saturated,
             event_budget: options.event_budget,
+            left_out: 0,
             check_determinism: options.check_determinism,
             live: options.live.clone(),
             unlink,
@@ -343,9 +346,11 @@ impl Task {
                 let went_wrong = result.as_ref().map_or(true, |result| result.verdict != Verdict::Held);
                 self.sweep.running.remove(&job.seed);
                 self.sweep.done.insert(job.seed, result);
-                if self.is_between_batches() && self.sweep.running.is_empty() && self.has_seen_enough()
-                    || self.may_end_for_budget()
-                {
+                if self.is_between_batches() && self.sweep.running.is_empty() && self.has_seen_enough() {
+                    self.sweep.waiting.seeds = None;
+                }
+                if self.may_end_for_budget() {
+                    self.left_out = self.sweep.len() - self.sweep.begun();
                     self.sweep.waiting.seeds = None;
                 }
                 went_wrong

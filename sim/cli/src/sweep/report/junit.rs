@@ -27,6 +27,10 @@ pub(super) fn suite(task: &Task, judgement: &Judgement, options: &Options) -> Su
         let name = format!("without {}", hunt.planted.defect);
         cases.push(Case { name, outcome, wall, properties, attachment: None });
     }
+    if let Some(message) = super::describe_left_out(task.left_out) {
+        let (name, outcome) = ("further seeds".to_owned(), CaseOutcome::Skipped { message });
+        cases.push(Case { name, outcome, wall: Seconds::ZERO, properties: Vec::new(), attachment: None });
+    }
     let verdict =
         judgement.findings.iter().fold(Verdict::Held, |verdict, finding| verdict.and(finding.verdict));
     let outcome = match judgement.findings.first() {
