@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 
-use crate::support::{Instance, NAME, Process, command, page, send_signal, variables, zipnet};
+use crate::support::{Instance, NAME, Process, command, page, sample, send_signal, variables, zipnet};
 
 /// A marker in every secret, which occurs in no regular output.
 const MARK: &str = "zq7Kx9";
@@ -137,16 +137,15 @@ fn os(variables: &[(&str, &str)]) -> BTreeMap<OsString, OsString> {
 }
 
 fn ask_all(what: &str, flags: &[&str], environment: &BTreeMap<OsString, OsString>) {
-    for role in ["server", "aggregator", "client"] {
-        for question in QUESTIONS {
-            let arguments = [question, flags].concat();
-            let (code, text) = said(role, &arguments, environment);
-            assert!(
-                matches!(code, Some(0 | 1 | 2 | 78)),
-                "{what}: {role} {question:?} ended with {code:?}: {text}"
-            );
-            holds_no_secret(&format!("{what}: {role} {question:?}"), &text);
-        }
+    let cases = ["server", "aggregator", "client"].map(|role| QUESTIONS.map(|question| (role, question)));
+    for (role, question) in sample(cases.concat()) {
+        let arguments = [question, flags].concat();
+        let (code, text) = said(role, &arguments, environment);
+        assert!(
+            matches!(code, Some(0 | 1 | 2 | 78)),
+            "{what}: {role} {question:?} ended with {code:?}: {text}"
+        );
+        holds_no_secret(&format!("{what}: {role} {question:?}"), &text);
     }
     let (code, text) = said("zipnet", &["status", "--state-dir", "/no/such/folder"], environment);
     assert!(matches!(code, Some(1 | 78)), "{what}: {text}");
@@ -220,7 +219,7 @@ fn what_is_given_on_standard_input_is_not_repeated() {
     let state = scratch.path().join("state");
     let common = [("ZIPNET_INSTANCE", NAME), ("ZIPNET_STATE_DIR", state.to_str().unwrap())];
     for (number, text) in broken_files().into_iter().enumerate() {
-        for question in QUESTIONS {
+        for question in sample(QUESTIONS) {
             let arguments = [question, &["--config", "/dev/stdin"]].concat();
             let (code, said) = told("server", &arguments, &os(&common[1..]), &text);
             assert!(matches!(code, Some(0 | 1 | 2 | 78)), "file {number}: {question:?}: {said}");

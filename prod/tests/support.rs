@@ -12,3 +12,8 @@ pub(crate) mod world;
 pub(crate) use machine::*;
 pub(crate) use processes::*;
 pub(crate) use publishing::*;
+
+/// Every fifth case, or all of them in the test target `slow`.
+pub(crate) fn sample<T>(cases: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
+    cases.into_iter().step_by(if env!("CARGO_CRATE_NAME") == "slow" { 1 } else { 5 })
+}

@@ -9,21 +9,15 @@ use std::process::{Child, Command, Stdio};
 use zipnet_reports::trace::{Header, Trace, Writer};
 use zipnet_reports::{Line, RunResult, Verdict};
 
-use crate::folder::{Folder, HEALTHY};
-use crate::support::{Said, has, has_all, is_full_search, root, shipped_text};
+use crate::folder::{CHAIN, COLD_START, Folder, HEALTHY};
+use crate::support::{Said, has, has_all, is_full_search, root, shipped_text, without_progress};
 
 mod action;
 mod identity;
 mod kubernetes;
 mod memory;
 mod selection;
-mod tutorials;
 mod viewing;
-
-const COLD_START: &str = "scenarios/runbooks/01-cold-start.toml";
-
-/// The sentence of the property that the defect `chain-records` violates.
-const CHAIN: &str = "Every record names the digest of the record before it";
 
 /// The arguments of a sweep of [`COLD_START`].
 fn sweep(flags: &str) -> String {
@@ -61,11 +55,6 @@ fn lines(text: &str) -> Vec<RunResult> {
     runs.collect()
 }
 
-/// Standard error without the lines of progress that a slow machine gets.
-fn without_progress(text: &str) -> String {
-    text.split_inclusive('\n').filter(|line| !line.starts_with("Running [") || line.contains('\r')).collect()
-}
-
 #[test]
 fn a_run_is_the_same_alone_in_a_sweep_and_with_any_number_of_jobs() {
     let here = healthy("jobs");
@@ -83,6 +72,19 @@ fn a_run_is_the_same_alone_in_a_sweep_and_with_any_number_of_jobs() {
     for result in &one_by_one {
         assert_eq!(result.verdict, Verdict::Held);
         assert!(result.counts.elections > 0 && result.counts.syncs > 0 && result.counts.messages > 0);
+    }
+}
+
+#[test]
+fn an_event_budget_ends_at_the_same_seed_with_any_number_of_jobs_and_says_so() {
+    let here = healthy("event-budget");
+    let runs = passing(&here, "a.toml --seeds 2 --check-determinism 0");
+    let (budget, events) = (runs[0].events + 1, runs[0].events + runs[1].events);
+    for jobs in [1, 4] {
+        let flags = format!("--event-budget {budget} --check-determinism 0 --jobs {jobs} --junit junit.xml");
+        let said = here.exits(&format!("run a.toml --seeds 9 {flags}"), 0).out;
+        has_all(&said, &["seeds 0..1,", &format!(" {events} events in all\n"), "left out 7 runs"]);
+        has(&here.read("junit.xml"), "the event budget left out 7 runs");
     }
 }
 
@@ -159,24 +161,6 @@ fn a_run_that_fails_travels_as_a_file_and_is_made_again_from_it() {
 }
 
 #[test]
-fn a_run_that_fails_is_shrunk_to_what_it_needs() {
-    let folder = Folder::with_scenarios("shrunk");
-    let said = folder.exits(&format!("shrink {COLD_START} --seed 0 --defect chain-records"), 0).all();
-    has(&said, CHAIN);
-
-    let (text, whole) = (folder.read("01-cold-start-shrunk.toml"), folder.read(COLD_START));
-    assert!(text.contains("choices = []") && folder.0.join("01-cold-start-shrunk.trace").exists(), "{text}");
-    assert!(text.contains("servers = 3") && !text.contains("[[expect]]"), "{text}");
-    assert!(text.matches("until").count() < whole.matches("until").count() / 2, "{text}");
-    let command = said.lines().last().unwrap();
-    assert!(command.starts_with("zipnet-sim run 01-cold-start-shrunk.toml --seed "), "{command}");
-    folder.exits(command.trim_start_matches("zipnet-sim "), 1);
-
-    let said = folder.exits(&format!("shrink {COLD_START} --seed 0"), 4).all();
-    has(&said, "passes with seed 0, so there is no failure to investigate");
-}
-
-#[test]
 fn a_failure_is_explained() {
     let (here, explain) = (Folder::empty("explained"), "explain a.toml --seed 0 --futures 2");
     let clients = r#"down = ["client:all"]
@@ -200,57 +184,6 @@ do = [{ start = { node = "client:all", bootstrap = "server:any" } }, { wait = { 
     let hurried = here.run(&format!("{explain} --defect chain-records --wall-budget 1ms")).out;
     assert!(!hurried.contains("The nearest passing run is"), "{hurried}");
     here.exits_in(explain, &[4], "it holds");
-}
-
-/// Fails in one of four runs. With this title, no run up to the first failure goes on after the last step.
-const FAILS_BY_CHANCE: &str = r#"schema = 1
-title = "Rounds are finalized"
-prose = "One of four clients is restarted, and it must not be the first."
-
-[topology]
-servers = 3
-aggregators = 1
-clients = 4
-
-[[step]]
-id = "boot"
-say = "The nodes boot."
-do.wait = { for = "100ms" }
-
-[[step]]
-id = "restart"
-say = "A client other than the first is restarted."
-do = [{ restart = { node = "client:any", signal = "KILL", down = "10ms" } }, { wait = { for = "100ms" } }]
-check.no-log-event = { node = "client-1", event = "booting" }
-"#;
-
-#[test]
-fn the_event_that_decided_a_run_is_found() {
-    let folder = Folder::empty("decided");
-    let assert_found = |input: &str| {
-        let sweep = folder.run(&format!("run {input} --seeds 40 --fail-fast --check-determinism 0")).out;
-        let (_, failed) = sweep.split_once(" seed ").expect("some seed fails");
-        let seed = failed.split_whitespace().next().unwrap();
-        let said = folder.run(&format!("explain {input} --seed {seed} --futures 4 --wall-budget 1h")).out;
-        has_all(&said, &["\n>", " of 4 runs fail before, "]);
-        assert!(!said.contains("The wall budget ran out"), "{said}");
-    };
-    folder.write("luck.toml", FAILS_BY_CHANCE);
-    assert_found("luck.toml");
-    if !is_full_search() {
-        return;
-    }
-
-    // A duplicated envelope breaks a property here, and whether one is duplicated depends on the seed.
-    let text = shipped_text("canaries/fold-once.toml");
-    let (text, _) = text.split_once("[canary]").unwrap();
-    let changes = [("permille = 200", "permille = 0"), ("mean_gap = \"200ms\"", "mean_gap = \"30s\"")];
-    let text = changes.into_iter().fold(text.to_owned(), |text, (from, to)| {
-        has(&text, from);
-        text.replace(from, to)
-    });
-    folder.write("fold.toml", text);
-    assert_found("fold.toml --defect fold-once");
 }
 
 #[test]

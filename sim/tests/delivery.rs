@@ -3,11 +3,13 @@
 use crate::folder::{Folder, HEALTHY};
 use crate::support::{has, has_all, json_lines};
 
-const SMALL: &str = "delivery --clients 4 --messages 20 --loads 5 --jobs 2";
+const SMALL: &str = "delivery --clients 4 --loads 5 --jobs 2";
 
 #[test]
 fn delivery_accounts_for_every_message() {
-    let points = json_lines(&Folder::empty("delivery-json").exits(&format!("{SMALL} --format json"), 0).out);
+    let points = json_lines(
+        &Folder::empty("delivery-json").exits(&format!("{SMALL} --messages 20 --format json"), 0).out,
+    );
     let kinds: Vec<_> = points.iter().map(|it| (it["layout"].as_str(), it["churn"] == true)).collect();
     let (slots, coded) = (Some("slots"), Some("coded"));
     assert_eq!(kinds, [(slots, false), (slots, true), (coded, false), (coded, true)]);
@@ -25,7 +27,7 @@ fn delivery_accounts_for_every_message() {
 #[test]
 fn delivery_draws_both_layouts() {
     let folder = Folder::empty("delivery-plot");
-    let said = folder.exits(&format!("{SMALL} --out plot.svg --scenarios points"), 0).out;
+    let said = folder.exits(&format!("{SMALL} --messages 4 --out plot.svg --scenarios points"), 0).out;
     has_all(&said, &["slots with churn", "coded with churn", "100.00", "100% |"]);
     assert!(said.lines().all(|line| line.len() <= 80), "{said}");
     assert_eq!(folder.read("plot.svg").matches("% load</title>").count(), 4);

@@ -3,60 +3,8 @@
 
 use serde_json::Value;
 
-use crate::support::{
-    Said, is_full_search, json_runs, read_scenario, scratch, shipped, shipped_text, simulator,
-};
-
-/// The title takes part in deciding which runs go on for two minutes after the last step. With this one, seeds 0 to 6 do not.
-const SMALL: &str = r#"
-schema = 1
-title = "Three servers, an aggregator and four clients finalize rounds"
-prose = "The smallest deployment."
-
-[topology]
-servers = 3
-aggregators = 1
-clients = 4
-[topology.server_env]
-ZIPNET_MIN_PARTICIPANTS = "2"
-
-[[workload]]
-id = "chatter"
-say = "Everybody publishes."
-do.publish = { permille = 1000 }
-
-[[step]]
-id = "rounds"
-say = "Rounds are finalized."
-until.rounds-finalized = { count = 3, within = "60s" }
-"#;
-
-/// Writes a scenario and returns its path.
-fn scenario(test: &str, more: &str) -> String {
-    let path = scratch(test).join("small.toml");
-    std::fs::write(&path, format!("{SMALL}{more}")).unwrap();
-    path.display().to_string()
-}
-
-/// The exit code and the result lines of a sweep.
-fn run(arguments: &[&str]) -> (i32, Vec<Value>) {
-    let said = Said::of(simulator().args(["run", "--format", "json"]).args(arguments));
-    (said.code, json_runs(&said.out))
-}
-
-/// The exit code of a command, and what it prints.
-fn said(arguments: &[&str]) -> (i32, String) {
-    let said = Said::of(simulator().args(arguments));
-    (said.code, said.all())
-}
-
-fn verdict(line: &Value) -> &str {
-    line["verdict"].as_str().unwrap()
-}
-
-fn property(line: &Value) -> &str {
-    line["failure"]["property"].as_str().unwrap()
-}
+use crate::small::{ONE_MORE_ROUND, RARE_CRASH, SMALL, property, run, said, scenario, verdict};
+use crate::support::{Said, scratch, shipped_text, simulator};
 
 #[test]
 fn a_branch_has_the_past_of_its_run_and_another_future() {
@@ -350,36 +298,6 @@ do.wait = { for = "60s" }
 }
 
 #[test]
-fn what_a_leader_without_a_vote_does_to_the_log_costs_nobody_his_anonymity() {
-    let judged_by_anonymity = |name: &str| {
-        let text = shipped_text(name);
-        let (head, _) = text.split_once("[[expect]]").unwrap();
-        head.replacen("prose =", "judged_by = [\"anonymity\"]\nprose =", 1)
-    };
-    let alone = |name: &str, defect: &str, seeds: &str| {
-        let path = scratch("alone").join(name.rsplit('/').next().unwrap());
-        std::fs::write(&path, judged_by_anonymity(name)).unwrap();
-        run(&[&path.display().to_string(), "--seeds", seeds, "--defect", defect, "--check-determinism", "0"])
-            .1
-    };
-    let (sound_seeds, failing_seeds) = if is_full_search() { ("50", "5") } else { ("2", "2") };
-    // By itself it ends at `one-leader`, as its canary shows.
-    for line in alone("canaries/known-leader.toml", "known-leader", sound_seeds) {
-        assert_ne!(verdict(&line), "violated", "{line}");
-        assert!(line["counts"]["rounds_finalized"].as_u64().unwrap() > 0, "{line}");
-    }
-    for (name, defect) in [
-        ("canaries/pad-ends.toml", "pad-ends"),
-        ("canaries/promise-kept.toml", "promise-kept"),
-        ("misuse/13-participant-taken-back.toml", "promise-kept"),
-    ] {
-        let found = alone(name, defect, failing_seeds);
-        let by_algebra = |line: &Value| verdict(line) == "violated" && property(line) == "anonymity";
-        assert!(found.iter().any(by_algebra), "{defect}: {found:?}");
-    }
-}
-
-#[test]
 fn an_observer_cannot_tell_whether_a_client_writes() {
     let (code, lines) = run(&[&scenario("unlinkable", ""), "--seeds", "3", "--unlink"]);
     assert_eq!(code, 0, "{lines:?}");
@@ -390,25 +308,6 @@ fn an_observer_cannot_tell_whether_a_client_writes() {
         assert_eq!((verdict(line), property(line)), ("violated", "unlinkable"), "{line}");
         let shown = line["failure"]["detail"].as_str().unwrap();
         assert!(shown.contains("    writes  ") && shown.contains("    silent  "), "{shown}");
-    }
-}
-
-#[test]
-fn every_kind_of_leak_tells_two_runs_apart() {
-    let file = scenario("leaks", "");
-    for (leak, shown) in [
-        ("retry", "envelope"),
-        ("receipt", "records-wanted"),
-        ("size", "records-wanted"),
-        ("field", "Round(32769)"),
-        ("order", "records-wanted"),
-        ("timing", ""),
-        ("log-line", "1 under way"),
-        ("metric", "zipnet_"),
-    ] {
-        let (_, lines) = run(&[&file, "--seed", "1", "--unlink", "--defect", &format!("leak-{leak}")]);
-        assert_eq!(property(&lines[0]), "unlinkable", "{leak}: {lines:?}");
-        assert!(lines[0]["failure"]["detail"].as_str().unwrap().contains(shown), "{leak}: {lines:?}");
     }
 }
 
@@ -499,112 +398,21 @@ fn what_is_read_is_not_written_over() {
 
 #[test]
 fn a_write_that_is_not_synced_shows_at_a_crash_point() {
-    let more = "[[step]]\nid = \"more\"\nsay = \"One more.\"\nuntil.rounds-finalized = { count = 1, within = \"60s\" }\n";
-    let (file, out) = (scenario("crash", more), scratch("crash").join("crashed.toml").display().to_string());
+    let (file, out) =
+        (scenario("crash", ONE_MORE_ROUND), scratch("crash").join("crashed.toml").display().to_string());
     let (code, text) = said(&["crash", &file, "--step", "more", "--defect", "append-synced", "--out", &out]);
     assert!(code == 1 && text.contains("The scenario fails if server-"), "{text}");
     let (_, again) = run(&[&out, "--seed", "0", "--defect", "append-synced"]);
     assert_eq!(again[0]["failure"]["property"], "durability");
     let (_, sound) = run(&[&out, "--seed", "0"]);
     assert_eq!(verdict(&sound[0]), "held");
-
-    // The sample is the writes that open a round, instead of those of a whole round.
-    let opening = r#"
-[[step]]
-id = "idle"
-say = "The round ends."
-do.wait = { for = "1s" }
-[[step]]
-id = "more"
-say = "The next round opens."
-until.log-event = { node = "server:all", event = "round-opened", within = "60s" }
-"#;
-    let file = if is_full_search() { file } else { scenario("crash-sample", opening) };
-    let (code, text) = said(&["crash", &file, "--step", "more"]);
-    assert!(code == 0 && text.contains("were visited (100 %)"), "{text}");
     assert_eq!(said(&["crash", &file, "--step", "none"]).0, 78);
-}
-
-#[test]
-fn the_trace_of_a_long_run_has_its_end_and_a_replay_brings_back_the_rest() {
-    let file = scenario(
-        "long",
-        "[[step]]\nid = \"wait\"\nsay = \"Too long.\"\ndo.wait = { for = \"9m\" }\n[limits]\nmax_events = 70000\n",
-    );
-    let traces = scratch("long").display().to_string();
-    run(&[&file, "--seed", "0", "--traces", &traces]);
-    let (short, whole) = (format!("{traces}/long-small-seed-0.trace"), format!("{traces}/whole.trace"));
-    let (_, shown) = said(&["show", &short]);
-    assert!(shown.contains("lacks most events before") && shown.contains(" server-1 "), "{shown}");
-    assert_eq!(said(&["replay", &short, "--until", "1s"]).0, 4);
-    assert_eq!(said(&["query", &short, "--event", "LogStarted"]).0, 3);
-    assert_eq!(said(&["replay", &short, "--out", &whole]).0, 0);
-    let events = |trace| said(&["show", trace, "--events"]).1.lines().count();
-    assert!(events(&short) < 66_000 && events(&whole) > 70_000);
-    assert_eq!(said(&["diff", &short, &whole]).0, 0);
 }
 
 #[test]
 fn runs_branch_where_something_rare_has_happened() {
     assert_eq!(said(&["branch", &scenario("no-branch", "")]).0, 4);
-    let file = scenario(
-        "branches",
-        r#"
-[[fault]]
-id = "reset"
-say = "Connections break."
-times = 1
-do.reset = { target = "client-1", mean_gap = "1s" }
-
-[[fault]]
-id = "crash"
-say = "Rarely, a server loses its power."
-do.crash = { target = "server-1", mean_gap = "60s", down = "1s", disk = "lose-all" }
-during = ["more"]
-
-[[step]]
-id = "more"
-say = "Some more."
-until.rounds-finalized = { count = 3, within = "90s" }
-
-[[expect]]
-id = "broken"
-say = "A connection breaks."
-sometimes.fault-fired = { fault = "reset" }
-"#,
-    );
+    let file = scenario("branches", RARE_CRASH);
     let (code, text) = said(&["branch", &file, "--branches", "4"]);
     assert!(code == 0 && text.contains("4 of 4 runs held from there, 4 of them distinct"), "{text}");
-
-    // The run itself holds, and one of its branches does not.
-    let (code, text) = said(&["branch", &file, "--defect", "append-synced"]);
-    let again: Vec<_> = text.lines().last().unwrap().split_whitespace().skip(1).collect();
-    assert!(code == 1 && again.contains(&"--branches"), "{text}");
-    assert_eq!(said(&again), (code, text.clone()));
-}
-
-#[test]
-fn the_models_object_to_a_broken_rule() {
-    for (file, defect, words) in [
-        (
-            "canaries/complete-roster",
-            "complete-roster",
-            "applies submit-partial and reports a finalized round",
-        ),
-        ("canaries/keys-renewed", "keys-renewed", "tries to wipe its round key without a reason"),
-        ("canaries/deadline-restarts", "deadline-restarts", "tries to open a round without a reason"),
-        ("canaries/vote-synced", "vote-synced", "has not stored its vote"),
-        ("canaries/slot-read", "slot-read", "landed without a reason"),
-        ("faults/staged-rounds", "roster-signed", "seals, although part of the roster has not signed"),
-        ("faults/staged-rounds", "client-floor", "seals, although"),
-    ] {
-        let mut scenario = read_scenario(&shipped(&format!("{file}.toml")));
-        (scenario.canary, scenario.expects) = (None, Vec::new());
-        scenario.judged_by = Some([zipnet_scenarios::words::Property::Model].into());
-        let path = scratch("model").join("judged.toml");
-        std::fs::write(&path, scenario.to_toml()).unwrap();
-        let (_, text) = said(&["run", path.to_str().unwrap(), "--seeds", "2", "--defect", defect]);
-        let unwrapped = text.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert!(unwrapped.contains(words), "{defect}: {text}");
-    }
 }

@@ -1,82 +1,12 @@
 //! Failures name their cause, a run that checked nothing does not pass, and input files are read however they were saved.
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 
 use regex_lite::Regex;
 
-use crate::folder::{Folder, HEALTHY};
-
-const RUN: &str = "run a.toml --seed 0 --jobs 1";
-
-/// The text contains these words, wherever its lines were wrapped.
-#[track_caller]
-fn assert_says(text: &str, words: &str) {
-    let unwrapped = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(unwrapped.contains(words), "`{words}` is not in:\n{text}");
-}
-
-/// The first 15 lines of the failure of seed 0.
-fn first_lines(out: &str) -> String {
-    let failure = out.lines().skip_while(|line| !line.trim_start().starts_with("--- "));
-    failure.take(15).collect::<Vec<_>>().join("\n")
-}
-
-/// The failure names the mistake, `shrink` keeps and lists it, and the failure of the shrunk scenario names it again.
-fn assert_mistake_is_kept(folder: &Folder, variable: &str, value: &str) {
-    let setting = format!("{variable} = \"{value}\"");
-    assert_says(&first_lines(&folder.exits(RUN, 6).out), &setting);
-    let said = folder.exits("shrink a.toml --seed 0 --jobs 1 --out shrunk.toml", 0).out;
-    let (_, mistakes) = said.split_once("Likely mistakes").expect(&said);
-    assert_says(mistakes.split_once("What remains:").unwrap().0, &format!("{variable}={value}"));
-    let shrunk = folder.read("shrunk.toml");
-    assert_says(&shrunk, &setting);
-    assert!(!shrunk.contains("publish"), "the unrelated step is still there:\n{shrunk}");
-    let again = said.lines().last().unwrap().strip_prefix("zipnet-sim ").unwrap();
-    assert_says(&first_lines(&folder.exits(again, 6).out), &setting);
-}
-
-const UNRELATED: &str = r#"do.publish = { node = "client-1", payload = "hello" }"#;
-
-#[test]
-fn shrink_keeps_a_mistyped_instance_name() {
-    let steps = [
-        UNRELATED,
-        r#"do.stop = { node = "server-3" }"#,
-        r#"do.start = { node = "server-3", env = { ZIPNET_INSTANCE = "acme.mainet" } }
-until.rounds-finalized = { count = 2, node = "server-3", within = "20s" }"#,
-    ];
-    let folder = Folder::new("instance", &steps);
-    assert_mistake_is_kept(&folder, "ZIPNET_INSTANCE", "acme.mainet");
-}
-
-#[test]
-fn shrink_keeps_a_participant_floor_that_is_too_high() {
-    let steps = [
-        UNRELATED,
-        r#"do.set-env = { node = "server:all", env = { ZIPNET_MIN_PARTICIPANTS = "20" } }"#,
-        r#"do.restart = { node = "server:all" }
-until.rounds-finalized = { count = 2, within = "20s" }"#,
-    ];
-    let folder = Folder::new("floor", &steps);
-    assert_mistake_is_kept(&folder, "ZIPNET_MIN_PARTICIPANTS", "20");
-}
-
-#[test]
-fn an_aggregator_with_a_new_identity_is_the_first_cause_and_a_listed_mistake() {
-    let steps = [
-        r#"do.stop = { node = "aggregator-1" }"#,
-        r#"do.start = { node = "aggregator-1", identity = "fresh" }
-until.rounds-finalized = { count = 3, within = "60s" }"#,
-    ];
-    let folder = Folder::new("identity", &steps);
-    let said = folder.exits(RUN, 6).out;
-    assert_says(&said, "aggregator-away on server-1, server-2, server-3: aggregator-1 (old identity) is");
-    assert!(said.find("not-approved on").unwrap() < said.find("aggregator-away on").unwrap(), "{said}");
-    let said = folder.exits("shrink a.toml --seed 0 --jobs 1 --out shrunk.toml", 0).out;
-    assert_says(&said, "the identity of `start aggregator-1");
-}
+use crate::folder::{Folder, HEALTHY, RUN, UNRELATED};
+use crate::support::{assert_says, first_lines};
 
 #[test]
 fn a_failure_names_what_the_procedure_left_undone() {
@@ -245,58 +175,6 @@ until.rounds-finalized = { count = 2, within = "20s" }"#,
     assert_says(&said, r#"disk server-3 state="sound" (no effect on server-3)"#);
     folder.exits("shrink a.toml --seed 0 --jobs 1 --out shrunk.toml", 0);
     assert_says(&folder.read("shrunk.toml"), r#"state = "sound""#);
-}
-
-#[test]
-fn shrink_keeps_the_retirement_that_makes_a_pin_stale() {
-    let steps = [
-        r#"do.set-env = { node = "client:all", env = { ZIPNET_SERVERS = "server-3" } }"#,
-        r#"do.restart = { node = "client:all" }"#,
-        r#"do = [{ retire = { node = "server-3" } }, { stop = { node = "server-3" } }]"#,
-        r#"until.rounds-finalized = { count = 3, within = "30s" }"#,
-    ];
-    let folder = Folder::new("pin", &steps);
-    assert_mistake_is_kept(&folder, "ZIPNET_SERVERS", "server-3");
-    assert_says(&folder.read("shrunk.toml"), "retire");
-}
-
-#[test]
-fn shrink_keeps_the_restart_that_applies_a_setting() {
-    let steps = [
-        r#"do.set-env = { node = "client-1", env = { ZIPNET_SERVERS = "server-1" } }"#,
-        r#"do.set-env = { node = "client-1", env = { ZIPNET_SERVERS = "server-2" } }"#,
-        r#"do = [{ restart = { node = "client-1" } }, { crash = { node = "client-2" } }]
-until.voters = { count = 2, within = "5s" }"#,
-    ];
-    let folder = Folder::new("applied", &steps);
-    folder.exits("shrink a.toml --seed 0 --jobs 1 --out shrunk.toml", 0);
-    let shrunk = folder.read("shrunk.toml");
-    assert!(shrunk.contains("restart") && shrunk.contains("crash"), "{shrunk}");
-}
-
-#[test]
-fn shrink_keeps_a_stop_of_the_wrong_server_unless_told_to_remove_actions() {
-    let steps = [
-        r#"do = [{ restart = { node = "client-1" } }, { stop = { node = "server-2" } }]"#,
-        r#"until.exited = { node = "server-3", code = 0, within = "10s" }"#,
-        r#"do.wipe = { node = "server-3" }"#,
-    ];
-    let folder = Folder::new("wrong-server", &steps);
-    folder.exits("shrink a.toml --seed 0 --jobs 1 --out kept.toml", 0);
-    let kept = folder.read("kept.toml");
-    assert!(["server-2", "restart", "wipe"].iter().all(|action| kept.contains(action)), "{kept}");
-    folder.exits("shrink a.toml --seed 0 --jobs 1 --out least.toml --remove-actions", 0);
-    let least = folder.read("least.toml");
-    assert!(!least.contains("restart") && !least.contains("wipe"), "{least}");
-}
-
-#[test]
-fn shrink_keeps_the_message_whose_outcome_is_awaited() {
-    let step = r#"do.publish = { node = "client-1", payload = "hello" }
-until.outcome = { node = "client-1", equals = "unknown", within = "20s" }"#;
-    let folder = Folder::new("outcome", &[step]);
-    folder.exits("shrink a.toml --seed 0 --jobs 1 --out shrunk.toml", 0);
-    assert_says(&folder.read("shrunk.toml"), "hello");
 }
 
 #[test]
@@ -477,6 +355,8 @@ fn results_and_baselines_may_have_a_byte_order_mark_crlf_and_blank_lines() {
     folder.write("baseline.jsonl", resaved(&format!("{baseline}\n")));
     let said = folder.exits(&format!("{sweep} --baseline baseline.jsonl"), 1).out;
     assert_says(&said, "a minute, before 1000000.0");
+    let said = folder.exits(&format!("{sweep} --save-baseline baseline.jsonl"), 0).err;
+    assert_says(&said, "changed: a: sent append: ");
 }
 
 #[test]

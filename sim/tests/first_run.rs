@@ -154,7 +154,8 @@ fn a_green_sweep_has_a_line_for_each_scenario_and_counters_on_request() {
 Summary \[.{6}\] 1 scenario: 1 passed
  {17}5 runs: 5 passed
 ( {17}.* repeated to check .*
-)* {17}\S+ simulated, \S+ of CPU time
+)* {17}\d+ events in all
+ {17}\S+ simulated, \S+ of CPU time
  {17}smallest anonymity set: \d+ clients?
  {17}seeds 0..4, \d+ rounds, up to \d+ nodes, default mode, build [0-9a-f]{16}
  {17}every expectation held

@@ -32,6 +32,17 @@ say = "Rounds are finalized."
 until.rounds-finalized = { count = 2, within = "40s" }
 "#;
 
+pub(crate) const COLD_START: &str = "scenarios/runbooks/01-cold-start.toml";
+
+/// The sentence of the property that the defect `chain-records` violates.
+pub(crate) const CHAIN: &str = "Every record names the digest of the record before it";
+
+/// One run of the scenario of [`Folder::new`].
+pub(crate) const RUN: &str = "run a.toml --seed 0 --jobs 1";
+
+/// A step that causes no failure.
+pub(crate) const UNRELATED: &str = r#"do.publish = { node = "client-1", payload = "hello" }"#;
+
 /// A folder in which commands run, and the guard that deletes it if it is temporary.
 pub(crate) struct Folder(
     pub(crate) PathBuf,

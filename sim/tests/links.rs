@@ -42,7 +42,8 @@ fn pages_that_code_and_configuration_name_exist() {
     let mut broken = Vec::new();
     for file in files(&root()).into_iter().filter(|file| !file.ends_with(file!())) {
         let text = fs::read_to_string(&file).unwrap_or_default();
-        let missing = page.find_iter(&text).filter(|name| !root().join(name.as_str()).is_file());
+        let names = text.lines().filter(|line| line.contains("docs/")).flat_map(|line| page.find_iter(line));
+        let missing = names.filter(|name| !root().join(name.as_str()).is_file());
         broken.extend(missing.map(|name| format!("{}: {}", file.display(), name.as_str())));
     }
     assert!(broken.is_empty(), "missing pages:\n{}", broken.join("\n"));

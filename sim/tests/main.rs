@@ -3,7 +3,6 @@
 mod background;
 mod cli_surface;
 mod cli_sweep;
-mod cold_start;
 mod consensus;
 mod delivery;
 mod ending;
@@ -16,8 +15,8 @@ mod links;
 mod live;
 mod markers;
 mod rules;
+mod small;
 mod stored_formats;
-mod struck_steps;
 mod support;
 mod tampering;
 mod workspace;

@@ -43,8 +43,9 @@ fn every_rule_names_its_checks_and_they_exist() {
     ["core", "sim", "prod", "reports", "fuzz"]
         .iter()
         .for_each(|folder| sources(&root().join(folder), &mut texts));
-    let has = |what: &str| texts.iter().any(|text| text.contains(what));
-    let is_test = |name: &str| has(&format!("fn {name}("));
+    let declarations = texts.iter().flat_map(|text| text.split("fn ").skip(1));
+    let functions: BTreeSet<_> = declarations.filter_map(|rest| Some(rest.split_once('(')?.0)).collect();
+    let is_test = |name: &str| functions.contains(name);
     let is_property = |name: &str| properties::sentence(name).is_some();
     let is_scenario = |name: &str| root().join("scenarios").join(name).with_extension("toml").exists();
     let benches = read("core/protocol/benches/primitives.rs");

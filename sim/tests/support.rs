@@ -4,7 +4,6 @@
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
-use std::sync::Mutex;
 
 use serde_json::Value;
 use zipnet_scenarios::Scenario;
@@ -70,6 +69,11 @@ pub(crate) fn is_full_search() -> bool {
     std::env::var_os("ZIPNET_FULL_SEARCH").is_some_and(|value| value == "1")
 }
 
+/// Every fifth case, or all of them in the test target `slow`.
+pub(crate) fn sample<T>(cases: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
+    cases.into_iter().step_by(if env!("CARGO_CRATE_NAME") == "slow" { 1 } else { 5 })
+}
+
 /// The exit code and output of a command.
 pub(crate) struct Said {
     pub(crate) code: i32,
@@ -125,18 +129,22 @@ pub(crate) fn has_all(text: &str, parts: &[&str]) {
     }
 }
 
-/// Maps the items on every core. The results are in no particular order.
-pub(crate) fn in_parallel<T, R: Send>(
-    items: impl Iterator<Item = T> + Send,
-    work: impl Fn(T) -> R + Sync,
-) -> Vec<R> {
-    let items = Mutex::new(items);
-    let worker = || std::iter::from_fn(|| items.lock().unwrap().next()).map(&work).collect::<Vec<_>>();
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    std::thread::scope(|scope| {
-        let threads: Vec<_> = (0..cores).map(|_| scope.spawn(worker)).collect();
-        threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect()
-    })
+/// Standard error without the lines of progress that a slow machine gets.
+pub(crate) fn without_progress(text: &str) -> String {
+    text.split_inclusive('\n').filter(|line| !line.starts_with("Running [") || line.contains('\r')).collect()
+}
+
+/// The text contains these words, wherever its lines were wrapped.
+#[track_caller]
+pub(crate) fn assert_says(text: &str, words: &str) {
+    let unwrapped = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(unwrapped.contains(words), "`{words}` is not in:\n{text}");
+}
+
+/// The first 15 lines of the failure of seed 0.
+pub(crate) fn first_lines(out: &str) -> String {
+    let failure = out.lines().skip_while(|line| !line.trim_start().starts_with("--- "));
+    failure.take(15).collect::<Vec<_>>().join("\n")
 }
 
 /// Runs cargo in the workspace and returns its standard output.

@@ -31,12 +31,19 @@ fn every_test_file_is_compiled() {
     let mut checked = 0;
     for package in metadata["packages"].as_array().unwrap() {
         let tests = Path::new(package["manifest_path"].as_str().unwrap()).with_file_name("tests");
-        let Ok(main) = fs::read_to_string(tests.join("main.rs")) else { continue };
-        for path in fs::read_dir(&tests).unwrap().map(|entry| entry.unwrap().path()) {
-            let name = path.file_name().unwrap().to_str().unwrap();
-            if let Some(module) = name.strip_suffix(".rs").filter(|module| *module != "main") {
-                assert!(main.contains(&format!("\nmod {module};")), "main.rs lacks {}", path.display());
-                checked += 1;
+        for (root, folder) in [("main.rs", "."), ("slow.rs", "slow")] {
+            let Ok(text) = fs::read_to_string(tests.join(root)) else { continue };
+            for path in
+                fs::read_dir(tests.join(folder)).into_iter().flatten().map(|entry| entry.unwrap().path())
+            {
+                let name = path.file_name().unwrap().to_str().unwrap();
+                if let Some(module) =
+                    name.strip_suffix(".rs").filter(|module| !["main", "slow"].contains(module))
+                {
+                    let is_declared = text.lines().any(|line| line.trim() == format!("mod {module};"));
+                    assert!(is_declared, "{root} lacks {}", path.display());
+                    checked += 1;
+                }
             }
         }
     }

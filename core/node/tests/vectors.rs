@@ -233,8 +233,7 @@ fn links() {
     let kept = std::fs::read_to_string(&path).expect("the vectors are part of the source");
     assert!(kept == text, "links.json does not hold what is computed; UPDATE=1 rewrites it");
     let reference = directory("protocol").join("../reference/zipnet_messages.py");
-    let run =
-        Command::new("python3").arg("-B").arg(reference).args(["protocol", "node"].map(directory)).output();
+    let run = Command::new("python3").arg("-B").arg(reference).arg("links").arg(&path).output();
     match run {
         Err(reason) if std::env::var_os("CI").is_some() => panic!("python3 cannot be run: {reason}"),
         Err(reason) => eprintln!("python3 cannot be run ({reason}): the reference was not consulted"),

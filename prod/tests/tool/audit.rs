@@ -281,6 +281,10 @@ fn what_happened_becomes_a_scenario() {
 impl Run {
     fn live() -> Self {
         let mut instance = Instance::start(2, |node| {
+            // Witnesses take seconds, and each round in that time makes every audit slower.
+            if node.role == "server" {
+                node.set("ZIPNET_ROUND_PERIOD", "1s");
+            }
             if node.role != "client" {
                 let folder = node.folder.with_extension("logs").display().to_string();
                 node.set("ZIPNET_AUDIT_LOG", folder);

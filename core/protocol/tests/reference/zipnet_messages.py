@@ -3,6 +3,7 @@
 
     python3 zipnet_messages.py [directory of the vectors [directory of the vectors of links]]
     python3 zipnet_messages.py audit FILE           audits a round that `zipnet parts` exported
+    python3 zipnet_messages.py links FILE           checks only the vectors of links
 
 Like the first half, it is written from docs/protocol.md, uses only the standard library and shares no code with the
 crate. It decodes and encodes every message, verifies every signature, and applies a log entry by entry. With `audit`,
@@ -1107,6 +1108,8 @@ def main():
             return audit_file(sys.argv[2])
         except Refused as reason:
             sys.exit(f"it is not what it says: {reason}")
+    if sys.argv[1:2] == ["links"]:
+        return check_links(json.loads(pathlib.Path(sys.argv[2]).read_text(encoding="utf-8")))
     directory = pathlib.Path(sys.argv[1]) if len(sys.argv) > 1 else here.parent / "vectors"
 
     def load(name):

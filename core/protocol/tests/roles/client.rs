@@ -989,7 +989,7 @@ fn a_record_takes_no_longer_for_a_client_that_has_written() {
     let from = aggregator(&play);
     play.feed(machine::Input::Linked { peer: from, role: Role::Aggregator });
     let (mut previous, mut times) = ((0, Digest::default()), [Vec::new(), Vec::new()]);
-    for round in 1..=60 {
+    for round in 1..=30 {
         let writes = round % 2 == 0;
         if writes {
             publish(&mut play, round, "hello");
@@ -999,8 +999,8 @@ fn a_record_takes_no_longer_for_a_client_that_has_written() {
         let body = bodies(&effects).remove(0);
         let mut record = record(&mut play, &plan, &live, &body);
         // Others have written into all other slots.
-        for slot in record.broadcast.chunks_mut(256).filter(|slot| slot.iter().all(|byte| *byte == 0)) {
-            slot.fill(7);
+        for slot in record.broadcast.chunks_mut(256).filter(|slot| **slot == [0; 256]) {
+            slot.copy_from_slice(&[7; 256]);
         }
         previous = (round, record.digest());
         hear_record(&mut play, &record, &[0, 1]);

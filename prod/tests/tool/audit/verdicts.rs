@@ -10,6 +10,7 @@ use zipnet_facts::{Fact, RoundEnd};
 use zipnet_reports::audit_log::{Entry, Header, MAGIC, Reader};
 
 use super::{RUN, Run, finds, identity, read};
+use crate::support::sample;
 
 /// Changes the entry at a place.
 type Edit = fn(&mut Vec<Entry>, usize);
@@ -48,7 +49,7 @@ fn a_dropped_log_or_file_is_inconclusive() {
 
 #[test]
 fn a_file_that_is_cut_before_a_witnessed_checkpoint_is_inconclusive() {
-    for seed in 0..16_u64 {
+    for seed in sample(0..16_u64) {
         let mut case = Case::new(seed);
         let (witnessed, ends) = (case.witnessed(), block_ends(case.bytes()));
         let needed = ends.partition_point(|end| entries_in(&case.bytes()[..*end]) < witnessed);
@@ -61,7 +62,7 @@ fn a_file_that_is_cut_before_a_witnessed_checkpoint_is_inconclusive() {
 
 #[test]
 fn a_flipped_bit_never_passes() {
-    for seed in 100..116 {
+    for seed in sample(100..116) {
         let mut case = Case::new(seed);
         let length = case.bytes().len();
         let (place, bit) = (case.below(length), case.below(8));
@@ -77,7 +78,7 @@ fn a_changed_entry_with_repaired_hashes_never_passes() {
         unchanged.rewrite(node, node, |_| {});
     }
     ends_with(&unchanged, &[0], "written again without a change");
-    for (seed, (what, edit)) in (200..232).zip(EDITS.into_iter().cycle()) {
+    for (seed, (what, edit)) in sample((200..232).zip(EDITS.into_iter().cycle())) {
         let mut case = Case::new(seed);
         let (witnessed, process) = (case.witnessed(), case.header().process);
         let place = case.below(witnessed);

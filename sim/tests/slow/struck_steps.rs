@@ -4,7 +4,7 @@
 //!
 //! By default a sample of the cases runs once, and with `ZIPNET_FULL_SEARCH=1` all of them do. `ZIPNET_STRUCK_SEEDS`
 //! runs every step with that many seeds, varying the target. `ZIPNET_STRUCK_ONLY` selects the cases that contain its
-//! text: `ZIPNET_STRUCK_SEEDS=100 ZIPNET_STRUCK_ONLY=03-add cargo test struck_steps::`.
+//! text: `ZIPNET_STRUCK_SEEDS=100 ZIPNET_STRUCK_ONLY=03-add cargo test --test slow struck_steps::`.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,10 +12,9 @@ use std::path::Path;
 
 use zipnet_sim::strike::{self, Case, Trouble};
 
+use super::parallel::in_parallel;
 use crate::folder::Folder;
-use crate::support::{
-    Said, in_parallel, is_full_search, json_runs, read_scenario, root, scratch, shipped, simulator,
-};
+use crate::support::{Said, is_full_search, json_runs, read_scenario, root, scratch, shipped, simulator};
 
 /// The procedures.
 const PROCEDURES: [&str; 15] = [

@@ -8,7 +8,8 @@ use std::path::Path;
 
 use zipnet_sim::random::Random;
 
-use crate::support::{Said, in_parallel, is_full_search, scratch, simulator};
+use super::parallel::in_parallel;
+use crate::support::{Said, is_full_search, scratch, simulator};
 
 const SEEDS: u64 = 100;
 

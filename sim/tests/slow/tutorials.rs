@@ -5,6 +5,7 @@
 //! - `background`: its command keeps running until the end of the page.
 //! - `continued`: it has no command, and shows later output of the last one in the background.
 //! - `repeat`: each command is repeated until it prints the lines, which depend on a state that takes time to reach.
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -14,9 +15,8 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use regex_lite::Regex;
 
-use super::without_progress;
 use crate::folder::Folder;
-use crate::support::{SIM, Said, root};
+use crate::support::{SIM, Said, root, without_progress};
 
 #[test]
 fn the_page_on_ci_works() {
@@ -39,14 +39,12 @@ fn the_page_on_checking_a_trace_works() {
 }
 
 #[test]
-#[ignore = "needs the node binaries and a minute of CPU time; .ci/run runs it"]
 fn the_readme_works() {
     let log = follow("README.md");
     assert!(!log.contains("error:"), "{log}");
 }
 
 #[test]
-#[ignore = "needs the node binaries; .ci/run runs it"]
 fn the_tutorial_works() {
     follow("docs/tutorial.md");
 }

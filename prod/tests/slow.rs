@@ -1,0 +1,10 @@
+//! The tests that take too long for every change. `cargo test --test slow` runs them.
+
+#[expect(dead_code, unused_imports, reason = "the target `integration` uses the rest")]
+mod support;
+
+// The target `integration` has a sample of these cases.
+mod secrets;
+mod tool {
+    mod audit;
+}

@@ -1,0 +1,20 @@
+//! The tests that take too long for every change. `cargo test --test slow` runs them.
+
+#[expect(dead_code, reason = "the target `integration` uses the rest")]
+mod folder;
+mod small;
+#[expect(dead_code, reason = "the target `integration` uses the rest")]
+mod support;
+
+// The target `integration` has a sample of these cases.
+mod tampering;
+
+mod slow {
+    mod baselines;
+    mod cold_start;
+    mod parallel;
+    mod searches;
+    mod shrinking;
+    mod struck_steps;
+    mod tutorials;
+}
