@@ -3,8 +3,11 @@
 #[expect(dead_code, unused_imports, reason = "the target `integration` uses the rest")]
 mod support;
 
-// The target `integration` has a sample of these cases.
+// The target `integration` has these too, with fewer cases.
 mod secrets;
 mod tool {
+    mod archive;
     mod audit;
+    mod deployment;
+    mod descriptor;
 }

@@ -13,7 +13,10 @@ pub(crate) use machine::*;
 pub(crate) use processes::*;
 pub(crate) use publishing::*;
 
+/// Whether this is the test target `slow`, in which tests have all their cases.
+pub(crate) const IS_SLOW: bool = matches!(env!("CARGO_CRATE_NAME").as_bytes(), b"slow");
+
 /// Every fifth case, or all of them in the test target `slow`.
 pub(crate) fn sample<T>(cases: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
-    cases.into_iter().step_by(if env!("CARGO_CRATE_NAME") == "slow" { 1 } else { 5 })
+    cases.into_iter().step_by(if IS_SLOW { 1 } else { 5 })
 }

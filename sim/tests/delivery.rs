@@ -3,31 +3,12 @@
 use crate::folder::{Folder, HEALTHY};
 use crate::support::{has, has_all, json_lines};
 
-const SMALL: &str = "delivery --clients 4 --loads 5 --jobs 2";
-
-#[test]
-fn delivery_accounts_for_every_message() {
-    let points = json_lines(
-        &Folder::empty("delivery-json").exits(&format!("{SMALL} --messages 20 --format json"), 0).out,
-    );
-    let kinds: Vec<_> = points.iter().map(|it| (it["layout"].as_str(), it["churn"] == true)).collect();
-    let (slots, coded) = (Some("slots"), Some("coded"));
-    assert_eq!(kinds, [(slots, false), (slots, true), (coded, false), (coded, true)]);
-    for point in &points {
-        let count = |name: &str| point["delivery"][name].as_u64().unwrap();
-        let reported = ["landed", "lost", "unknown", "dropped", "pending"].map(count);
-        let interrupted = ["interrupted_landed", "interrupted_lost", "interrupted_queued"].map(count);
-        assert_eq!(reported.iter().chain(&interrupted).sum::<u64>(), count("offered"), "{point}");
-        assert!(count("landed") >= 10 && count("offered") >= 20, "{point}");
-        assert!((3.0..6.0).contains(&point["load_per_round"].as_f64().unwrap()), "{point}");
-    }
-    assert_eq!(points[2]["landed_percent"], 100.0, "without faults, the code loses nothing");
-}
+const SMALL: &str = "delivery --clients 4 --messages 4 --loads 5 --jobs 2";
 
 #[test]
 fn delivery_draws_both_layouts() {
     let folder = Folder::empty("delivery-plot");
-    let said = folder.exits(&format!("{SMALL} --messages 4 --out plot.svg --scenarios points"), 0).out;
+    let said = folder.exits(&format!("{SMALL} --out plot.svg --scenarios points"), 0).out;
     has_all(&said, &["slots with churn", "coded with churn", "100.00", "100% |"]);
     assert!(said.lines().all(|line| line.len() <= 80), "{said}");
     assert_eq!(folder.read("plot.svg").matches("% load</title>").count(), 4);

@@ -193,19 +193,6 @@ fn the_final_checks_count_toward_no_limit_and_no_rate() {
 }
 
 #[test]
-fn a_node_in_an_endless_loop_is_named_and_its_trace_replays() {
-    let (canary, traces) = (shipped("canaries/loops-end.toml"), tempfile::tempdir().unwrap());
-    let mut sweep = simulator();
-    sweep.arg("run").arg(canary).args(["--seed=0", "--defect=loops-end", "--format=json", "--traces"]);
-    let failure = &json_runs(&Said::of(sweep.arg(traces.path())).exits(1).out)[0]["failure"];
-    assert_eq!((&failure["property"], &failure["node"]), (&"no-busy-loop".into(), &"server-2".into()));
-    assert_eq!(failure["events"][0]["node"], "server-2");
-    let files = Vec::from_iter(fs::read_dir(traces.path()).unwrap().map(|file| file.unwrap().path()));
-    assert_eq!(files.len(), 1, "{files:?}");
-    has(&Said::of(simulator().arg("replay").arg(&files[0])).all(), "no-busy-loop");
-}
-
-#[test]
 fn every_shipped_scenario_is_strict() {
     let suites =
         ["runbooks", "misuse", "faults", "regressions", "canaries", "../.ci/large", "../.ci/delivery"];

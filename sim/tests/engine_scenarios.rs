@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 use crate::small::{ONE_MORE_ROUND, RARE_CRASH, SMALL, property, run, said, scenario, verdict};
-use crate::support::{Said, scratch, shipped_text, simulator};
+use crate::support::{Said, scratch, simulator};
 
 #[test]
 fn a_branch_has_the_past_of_its_run_and_another_future() {
@@ -326,31 +326,6 @@ fn a_run_of_a_swarm_is_repeated_by_its_command_its_trace_and_its_resolved_scenar
 fn pads_that_follow_from_the_identity_are_guessed() {
     let (_, lines) = run(&[&scenario("guessed", ""), "--seed", "1", "--defect", "key-drawn"]);
     assert!(lines[0]["failure"]["detail"].as_str().unwrap().contains("without its round key"), "{lines:?}");
-}
-
-#[test]
-fn a_scenario_that_lists_the_choices_of_a_run_has_the_same_run() {
-    let folder = scratch("choices");
-    let soak = shipped_text("faults/soak.toml").replacen("time_limit = \"20m\"", "time_limit = \"40s\"", 1);
-    let (file, traces) = (folder.join("soak.toml").display().to_string(), folder.display().to_string());
-    let made = |choices: Option<&[&str]>, more: &[&str]| {
-        let listed = choices.map(|choices| format!("choices = {choices:?}\n")).unwrap_or_default();
-        std::fs::write(&file, listed + &soak).unwrap();
-        run(&[&[&file, "--seed", "3"], more].concat()).1.remove(0)
-    };
-    let drawn = made(None, &["--traces", &traces]);
-    let (_, choices) = said(&["show", &format!("{traces}/choices-soak-seed-3.trace"), "--choices"]);
-    for concern in ["fault", "workload", "power", "link", "disk"] {
-        assert!(choices.contains(&format!("\n{concern} ")), "{concern}");
-    }
-    assert_eq!(made(Some(&choices.lines().collect::<Vec<_>>()), &[])["chain"], drawn["chain"]);
-
-    let plain = made(Some(&["disk nobody #0 takes=1", "power server-1 #0 remains=1"]), &[]);
-    assert!(plain["faults"].as_object().unwrap().values().all(|times| times == 0), "{plain}");
-    assert_eq!(
-        plain["not_controlled"][0],
-        "the choice `disk nobody #0 takes=1` and 1 more, which the run never reached"
-    );
 }
 
 #[test]

@@ -18,6 +18,5 @@ mod rules;
 mod small;
 mod stored_formats;
 mod support;
-mod tampering;
 mod workspace;
 mod world;

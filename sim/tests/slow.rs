@@ -6,9 +6,6 @@ mod small;
 #[expect(dead_code, reason = "the target `integration` uses the rest")]
 mod support;
 
-// The target `integration` has a sample of these cases.
-mod tampering;
-
 mod slow {
     mod baselines;
     mod cold_start;
@@ -16,5 +13,6 @@ mod slow {
     mod searches;
     mod shrinking;
     mod struck_steps;
+    mod tampering;
     mod tutorials;
 }

@@ -69,11 +69,6 @@ pub(crate) fn is_full_search() -> bool {
     std::env::var_os("ZIPNET_FULL_SEARCH").is_some_and(|value| value == "1")
 }
 
-/// Every fifth case, or all of them in the test target `slow`.
-pub(crate) fn sample<T>(cases: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
-    cases.into_iter().step_by(if env!("CARGO_CRATE_NAME") == "slow" { 1 } else { 5 })
-}
-
 /// The exit code and output of a command.
 pub(crate) struct Said {
     pub(crate) code: i32,

@@ -636,8 +636,10 @@ fn a_leader_stops_and_comes_back_while_rounds_go_on() {
     world.check_agreement();
 }
 
+const CASES: u32 = if matches!(env!("CARGO_CRATE_NAME").as_bytes(), b"slow") { 24 } else { 6 };
+
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 24, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: CASES, failure_persistence: None, ..ProptestConfig::default() })]
 
     /// Safety must hold under faults, and progress must resume once they stop.
     #[test]

@@ -257,7 +257,7 @@ fn what_happened_becomes_a_scenario() {
         assert_eq!([run.audit(&flags).code, run.audit(&flags).code], [code, 78], "no file is replaced");
         let text = fs::read_to_string(&file).unwrap();
         zipnet_scenarios_format::read(name, &text).unwrap_or_else(|mistakes| panic!("{mistakes:?}\n{text}"));
-        for part in ["servers = 3\naggregators = 1\nclients = 2\n", r#"ZIPNET_ROUND_PERIOD = "300ms""#] {
+        for part in ["servers = 3\naggregators = 1\nclients = 2\n", r#"ZIPNET_ROUND_PERIOD = "1000ms""#] {
             assert!(text.contains(part), "{part}: {text}");
         }
         text

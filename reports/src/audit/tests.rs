@@ -321,7 +321,8 @@ fn a_lie_about_a_round_that_was_forgotten_is_not_verified() {
         let entries = facts.zip(0..).map(|(fact, seq)| entry(&header, seq * 1_000, seq, fact)).collect();
         whole(header, entries)
     };
-    let audit = |lie| audit_of(&[log(1, None), log(2, None), log(3, lie)]);
+    let (first, second) = (log(1, None), log(2, None));
+    let audit = |lie| audit_of(&[first.clone(), second.clone(), log(3, lie)]);
     assert_eq!([None, Some(3 * WINDOW - 9)].map(|lie| audit(lie).exit()), [Exit::Held, Exit::Violated]);
     assert!(matches!(check(&audit(Some(7)), "completeness"), Judgement::CannotTell { .. }));
 }

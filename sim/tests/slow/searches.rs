@@ -2,8 +2,12 @@
 
 use serde_json::Value;
 
+use crate::folder::Folder;
 use crate::small::{ONE_MORE_ROUND, RARE_CRASH, property, run, said, scenario, verdict};
-use crate::support::{is_full_search, read_scenario, scratch, shipped, shipped_text};
+use crate::support::{
+    Said, has, is_full_search, json_lines, json_runs, read_scenario, scratch, shipped, shipped_text,
+    simulator,
+};
 
 #[test]
 fn what_a_leader_without_a_vote_does_to_the_log_costs_nobody_his_anonymity() {
@@ -125,4 +129,60 @@ fn a_branch_finds_a_failure_that_its_command_repeats() {
     let again: Vec<_> = text.lines().last().unwrap().split_whitespace().skip(1).collect();
     assert!(code == 1 && again.contains(&"--branches"), "{text}");
     assert_eq!(said(&again), (code, text.clone()));
+}
+
+#[test]
+fn a_node_in_an_endless_loop_is_named_and_its_trace_replays() {
+    let (canary, traces) = (shipped("canaries/loops-end.toml"), tempfile::tempdir().unwrap());
+    let mut sweep = simulator();
+    sweep.arg("run").arg(canary).args(["--seed=0", "--defect=loops-end", "--format=json", "--traces"]);
+    let failure = &json_runs(&Said::of(sweep.arg(traces.path())).exits(1).out)[0]["failure"];
+    assert_eq!((&failure["property"], &failure["node"]), (&"no-busy-loop".into(), &"server-2".into()));
+    assert_eq!(failure["events"][0]["node"], "server-2");
+    let files = Vec::from_iter(std::fs::read_dir(traces.path()).unwrap().map(|file| file.unwrap().path()));
+    assert_eq!(files.len(), 1, "{files:?}");
+    has(&Said::of(simulator().arg("replay").arg(&files[0])).all(), "no-busy-loop");
+}
+
+#[test]
+fn a_scenario_that_lists_the_choices_of_a_run_has_the_same_run() {
+    let folder = scratch("choices");
+    let soak = shipped_text("faults/soak.toml").replacen("time_limit = \"20m\"", "time_limit = \"40s\"", 1);
+    let (file, traces) = (folder.join("soak.toml").display().to_string(), folder.display().to_string());
+    let made = |choices: Option<&[&str]>, more: &[&str]| {
+        let listed = choices.map(|choices| format!("choices = {choices:?}\n")).unwrap_or_default();
+        std::fs::write(&file, listed + &soak).unwrap();
+        run(&[&[&file, "--seed", "3"], more].concat()).1.remove(0)
+    };
+    let drawn = made(None, &["--traces", &traces]);
+    let (_, choices) = said(&["show", &format!("{traces}/choices-soak-seed-3.trace"), "--choices"]);
+    for concern in ["fault", "workload", "power", "link", "disk"] {
+        assert!(choices.contains(&format!("\n{concern} ")), "{concern}");
+    }
+    assert_eq!(made(Some(&choices.lines().collect::<Vec<_>>()), &[])["chain"], drawn["chain"]);
+
+    let plain = made(Some(&["disk nobody #0 takes=1", "power server-1 #0 remains=1"]), &[]);
+    assert!(plain["faults"].as_object().unwrap().values().all(|times| times == 0), "{plain}");
+    assert_eq!(
+        plain["not_controlled"][0],
+        "the choice `disk nobody #0 takes=1` and 1 more, which the run never reached"
+    );
+}
+
+#[test]
+fn delivery_accounts_for_every_message() {
+    let command = "delivery --clients 4 --loads 5 --jobs 2 --messages 20 --format json";
+    let points = json_lines(&Folder::empty("delivery-json").exits(command, 0).out);
+    let kinds: Vec<_> = points.iter().map(|it| (it["layout"].as_str(), it["churn"] == true)).collect();
+    let (slots, coded) = (Some("slots"), Some("coded"));
+    assert_eq!(kinds, [(slots, false), (slots, true), (coded, false), (coded, true)]);
+    for point in &points {
+        let count = |name: &str| point["delivery"][name].as_u64().unwrap();
+        let reported = ["landed", "lost", "unknown", "dropped", "pending"].map(count);
+        let interrupted = ["interrupted_landed", "interrupted_lost", "interrupted_queued"].map(count);
+        assert_eq!(reported.iter().chain(&interrupted).sum::<u64>(), count("offered"), "{point}");
+        assert!(count("landed") >= 10 && count("offered") >= 20, "{point}");
+        assert!((3.0..6.0).contains(&point["load_per_round"].as_f64().unwrap()), "{point}");
+    }
+    assert_eq!(points[2]["landed_percent"], 100.0, "without faults, the code loses nothing");
 }

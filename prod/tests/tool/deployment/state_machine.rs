@@ -12,7 +12,7 @@ use proptest::test_runner::{Config, RngSeed, TestRunner};
 
 use super::Folder;
 use super::independent::{MEMBERS, founded};
-use crate::support::NAME;
+use crate::support::{IS_SLOW, NAME};
 
 type Ids = BTreeSet<String>;
 
@@ -144,7 +144,11 @@ fn every_sequence_of_commands_ends_as_the_model_says() {
     ];
     let step = (0..3_usize, proptest::sample::select(actions), 0..1000_usize, manner, any::<bool>());
     let seed = env::var("SEED").map_or(0, |seed| seed.parse().unwrap());
-    let cases = if env::var_os("ZIPNET_FULL_SEARCH").is_some() { 100 } else { 6 };
+    let cases = match env::var_os("ZIPNET_FULL_SEARCH") {
+        _ if !IS_SLOW => 2,
+        None => 6,
+        Some(_) => 100,
+    };
     let config = Config {
         cases,
         rng_seed: RngSeed::Fixed(seed),

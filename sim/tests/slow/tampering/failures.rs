@@ -5,7 +5,7 @@ use zipnet_sim::random::Random;
 
 use super::{assert_merge, edit, leaves, print_lines};
 use crate::folder::{Folder, HEALTHY};
-use crate::support::{has, json_lines, sample};
+use crate::support::{has, json_lines};
 
 const FAILED: [i32; 6] = [1, 3, 4, 6, 65, 78];
 
@@ -47,7 +47,7 @@ fn merging_never_improves_a_result() {
         (vec![sweep(&folder, "a.toml --seeds 1 --swarm", 0)], 0),
         (vec![sweep(&folder, "a.toml --seed 5 --unlink", 3)], 3),
     ];
-    for _ in sample(0..30) {
+    for _ in 0..30 {
         let chosen: Vec<_> = sweeps.iter().filter(|_| random.permille(400)).collect();
         let mut files: Vec<_> = chosen.iter().flat_map(|(shards, _)| shards.clone()).collect();
         random.shuffle(&mut files);
@@ -131,7 +131,7 @@ fn no_change_turns_failed_shards_into_a_pass() {
 
     for failing in [one_slow, shards("a.toml --defect chain-records", 1)] {
         assert_merge(&folder, &failing, &[1], "unchanged");
-        for case in sample(0..60) {
+        for case in 0..60 {
             let mut copy = failing.clone();
             let lines = &mut copy[random.index(2)];
             let at = random.index(lines.len());

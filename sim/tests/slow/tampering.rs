@@ -16,7 +16,7 @@ use zipnet_reports::trace::{Header, Trace, Writer};
 use zipnet_sim::random::Random;
 
 use crate::folder::{Folder, HEALTHY};
-use crate::support::{json_lines, sample};
+use crate::support::json_lines;
 
 mod failures;
 
@@ -367,7 +367,7 @@ fn merge_notices_a_dropped_line_and_a_cut_file() {
     }
     assert_merge(&folder, &shards, &[0], "unchanged");
     let text = print_lines(&shards[1]);
-    for _ in sample(0..20) {
+    for _ in 0..20 {
         // A file that only lacks its last line end is complete.
         let at = random.index(text.len() - 1);
         folder.write("1.jsonl", &text.as_bytes()[..at]);
