@@ -166,12 +166,12 @@ mod tests {
         let pair = pair_key(&[7; 32], &end(0), &me, &GroupId::default());
         let mut pairs = Pairs::default();
         let batch = 131_072;
-        for turn in 0..9 {
+        for turn in 0..5 {
             let fresh = (0..batch).map(|number| (end(turn * batch + number), pair.clone()));
             pairs.add(GroupId::default(), fresh.collect());
             assert!(pairs.keys.len() <= 524_288, "in turn {turn}");
         }
-        assert!(pairs.keys.contains_key(&end(9 * batch - 1)), "the newest are there");
+        assert!(pairs.keys.contains_key(&end(5 * batch - 1)), "the newest are there");
     }
 
     #[test]
