@@ -298,20 +298,6 @@ do.wait = { for = "60s" }
 }
 
 #[test]
-fn an_observer_cannot_tell_whether_a_client_writes() {
-    let (code, lines) = run(&[&scenario("unlinkable", ""), "--seeds", "3", "--unlink"]);
-    assert_eq!(code, 0, "{lines:?}");
-    assert!(lines.iter().all(|line| line["unlinked"] == true), "{lines:?}");
-    let silent = ["--seeds", "3", "--unlink", "--defect", "cover-sent"];
-    let (_, lines) = run(&[&[&*scenario("no-cover", "")], &silent[..]].concat());
-    for line in &lines {
-        assert_eq!((verdict(line), property(line)), ("violated", "unlinkable"), "{line}");
-        let shown = line["failure"]["detail"].as_str().unwrap();
-        assert!(shown.contains("    writes  ") && shown.contains("    silent  "), "{shown}");
-    }
-}
-
-#[test]
 fn a_run_of_a_swarm_is_repeated_by_its_command_its_trace_and_its_resolved_scenario() {
     let (file, out) = (scenario("swarm", ""), scratch("swarm").display().to_string());
     let planted = ["--seed", "2", "--defect", "chain-records"];

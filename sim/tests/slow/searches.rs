@@ -186,3 +186,17 @@ fn delivery_accounts_for_every_message() {
     }
     assert_eq!(points[2]["landed_percent"], 100.0, "without faults, the code loses nothing");
 }
+
+#[test]
+fn an_observer_cannot_tell_whether_a_client_writes() {
+    let (code, lines) = run(&[&scenario("unlinkable", ""), "--seeds", "3", "--unlink"]);
+    assert_eq!(code, 0, "{lines:?}");
+    assert!(lines.iter().all(|line| line["unlinked"] == true), "{lines:?}");
+    let silent = ["--seeds", "3", "--unlink", "--defect", "cover-sent"];
+    let (_, lines) = run(&[&[&*scenario("no-cover", "")], &silent[..]].concat());
+    for line in &lines {
+        assert_eq!((verdict(line), property(line)), ("violated", "unlinkable"), "{line}");
+        let shown = line["failure"]["detail"].as_str().unwrap();
+        assert!(shown.contains("    writes  ") && shown.contains("    silent  "), "{shown}");
+    }
+}
