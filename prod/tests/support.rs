@@ -13,10 +13,16 @@ pub(crate) use machine::*;
 pub(crate) use processes::*;
 pub(crate) use publishing::*;
 
-/// Whether this is the test target `slow`, in which tests have all their cases.
-pub(crate) const IS_SLOW: bool = matches!(env!("CARGO_CRATE_NAME").as_bytes(), b"slow");
+/// Chooses a test's size: for `cargo test`, for the test target `slow`, or for that target with `ZIPNET_FULL_SEARCH`.
+pub(crate) fn size<T>(usual: T, slow: T, full: T) -> T {
+    match (env!("CARGO_CRATE_NAME"), std::env::var_os("ZIPNET_FULL_SEARCH")) {
+        ("slow", None) => slow,
+        ("slow", Some(_)) => full,
+        _ => usual,
+    }
+}
 
 /// Every fifth case, or all of them in the test target `slow`.
 pub(crate) fn sample<T>(cases: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
-    cases.into_iter().step_by(if IS_SLOW { 1 } else { 5 })
+    cases.into_iter().step_by(size(5, 1, 1))
 }

@@ -20,8 +20,8 @@ use zipnet_transport::archive::Source;
 use super::objects;
 use super::site::{nginx, pins, write_archive};
 use crate::support::{
-    Ended, IS_SLOW, Instance, NAME, Process, command, concurrently, own_host, run, until, until_fits,
-    variables, zipnet,
+    Ended, Instance, NAME, Process, command, concurrently, own_host, run, size, until, until_fits, variables,
+    zipnet,
 };
 
 /// Each log has a sealed and a partial file.
@@ -218,11 +218,7 @@ fn a_position_does_not_pass_what_is_still_in_the_pipe() {
 /// `.ci/nightly` runs it with 100,000 rounds.
 #[test]
 fn a_reader_that_is_killed_ten_times_misses_nothing_of_a_throttled_and_stale_archive() {
-    let rounds = match std::env::var_os("ZIPNET_FULL_SEARCH") {
-        _ if !IS_SLOW => 900..=1_100,
-        None => 1..=1_100,
-        Some(_) => 1..=50_000,
-    };
+    let rounds = size(900..=1_100, 1..=1_100, 1..=50_000);
     let (scratch, pins) = (tempfile::tempdir().unwrap(), pins());
     let [folder, at, out] = ["archive", "at", "out"].map(|file| name(scratch.path(), file));
     let all = write_archive(Path::new(&folder), rounds);

@@ -12,7 +12,7 @@ use proptest::test_runner::{Config, RngSeed, TestRunner};
 
 use super::Folder;
 use super::independent::{MEMBERS, founded};
-use crate::support::{IS_SLOW, NAME};
+use crate::support::{NAME, size};
 
 type Ids = BTreeSet<String>;
 
@@ -144,13 +144,8 @@ fn every_sequence_of_commands_ends_as_the_model_says() {
     ];
     let step = (0..3_usize, proptest::sample::select(actions), 0..1000_usize, manner, any::<bool>());
     let seed = env::var("SEED").map_or(0, |seed| seed.parse().unwrap());
-    let cases = match env::var_os("ZIPNET_FULL_SEARCH") {
-        _ if !IS_SLOW => 2,
-        None => 6,
-        Some(_) => 100,
-    };
     let config = Config {
-        cases,
+        cases: size(2, 6, 100),
         rng_seed: RngSeed::Fixed(seed),
         max_shrink_iters: 30,
         failure_persistence: None,
