@@ -4,6 +4,7 @@ use core::fmt::Debug;
 use core::future::Future;
 use core::pin::Pin;
 use core::task::{Context, Poll};
+use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -32,6 +33,7 @@ use crate::status::{Nodes, View};
 pub enum Control {
     Stop,
     Publish { request: RequestId, payload: Vec<u8>, reply: Option<Replies> },
+    Submit { request: RequestId, payload: Vec<u8>, expiry: Expiry, reply: Replies },
     Expire(RequestId),
     Nodes(oneshot::Sender<Nodes>),
     Transfer { to: Option<PeerId>, reply: oneshot::Sender<Result<PeerId, NoTransfer>> },
@@ -58,8 +60,28 @@ pub type Output = Box<dyn FnMut(&Report) + Send>;
 pub struct Replies {
     /// Whether the client accepts the message.
     pub(crate) accepted: oneshot::Sender<Result<(), PublishError>>,
-    /// The outcome, and the number of participants in its round.
-    pub(crate) fate: oneshot::Sender<(Fate, Option<u32>)>,
+    /// The outcome.
+    pub(crate) fate: oneshot::Sender<Settled>,
+}
+
+/// When a message [expires](Handle::expire) by itself. By default, it never does.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Expiry {
+    /// How long it may wait after the client has accepted it, including any suspension of the machine.
+    pub within: Option<Duration>,
+    /// Whether it is dropped after a suspension. A message in an envelope is dropped only if that one stays unread.
+    pub at_suspension: bool,
+}
+
+/// Everything that a [`Receipt`] reports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Settled {
+    /// The outcome and its round.
+    pub fate: Fate,
+    /// The number of participants in that round, if the message is in a record.
+    pub participants: Option<u32>,
+    /// Whether it was dropped because of [`Expiry::at_suspension`].
+    pub by_suspension: bool,
 }
 
 /// The outcome of a message.
@@ -110,11 +132,16 @@ pub enum NoTransfer {
 /// Resolves to the outcome of an accepted message, or to `None` if the node ends first. Dropping it does not cancel the
 /// message.
 #[derive(Debug)]
-pub struct Receipt(oneshot::Receiver<(Fate, Option<u32>)>);
+pub struct Receipt(oneshot::Receiver<Settled>);
 
 impl Receipt {
     /// Polls for the outcome together with the participants of its round, if the message is in a record.
     pub fn poll_with_participants(&mut self, context: &mut Context<'_>) -> Poll<Option<(Fate, Option<u32>)>> {
+        self.poll_settled(context).map(|known| known.map(|settled| (settled.fate, settled.participants)))
+    }
+
+    /// Polls for the outcome with all its details.
+    pub fn poll_settled(&mut self, context: &mut Context<'_>) -> Poll<Option<Settled>> {
         self.0.poll_unpin(context).map(Result::ok)
     }
 }
@@ -193,12 +220,22 @@ impl Handle {
         request: RequestId,
         payload: Vec<u8>,
     ) -> Option<Result<Receipt, PublishError>> {
+        self.submit_with(request, payload, Expiry::default()).await
+    }
+
+    /// Like [`Self::submit`], for a message that expires.
+    pub async fn submit_with(
+        &self,
+        request: RequestId,
+        payload: Vec<u8>,
+        expiry: Expiry,
+    ) -> Option<Result<Receipt, PublishError>> {
         let ((accepted, answer), (fate, receipt)) = (oneshot::channel(), oneshot::channel());
-        self.send(Control::Publish { request, payload, reply: Some(Replies { accepted, fate }) });
+        self.send(Control::Submit { request, payload, expiry, reply: Replies { accepted, fate } });
         Some(answer.await.ok()?.map(|()| Receipt(receipt)))
     }
 
-    /// Ends the wait for a message: its receipt resolves now, and it is not sealed again. See
+    /// Withdraws a message: its receipt resolves now, and it is not sealed again. See
     /// [`zipnet_core::client::Input::Expire`].
     pub fn expire(&self, request: RequestId) {
         self.send(Control::Expire(request));

@@ -3,7 +3,7 @@
 //! Everything that happens to a node passes through one queue. Decisions are made by a state machine of [`zipnet_core`]
 //! or by a pure rule of [`crate::connection::admit`]. Role-specific behavior is delegated to a [`Driver`].
 //!
-//! - `start`: construction; `inbox`: the queues; `check`, `invariants`: what holds between events
+//! - `start`: construction; `inbox`: the queues; `alarm`: timers; `check`, `invariants`: what holds between events
 //! - `handshake`, `links`: from a connection to a link; `frames`: incoming messages; `records`: shorter forms
 //! - `evidence`, `counterparts`: attestation of linked peers, and of the nodes that share pads with this one
 //! - `readers`: the limits on readers that are exempt from attestation
@@ -11,6 +11,7 @@
 //! - `statements`: the operators' statements; `lists`: which peers have allow-lists
 //! - `work`: the keyring's jobs; `view`: the status; `written`: write tracking for small files
 
+mod alarm;
 mod check;
 mod counterparts;
 mod dial;
@@ -34,7 +35,7 @@ mod written;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -49,6 +50,7 @@ use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::time::Time;
 use zipnet_facts::ExitCode;
 
+use self::alarm::Alarm;
 pub use self::dial::BACKOFF_MAX;
 use self::dial::Dial;
 use self::evidence::Attesting;
@@ -90,9 +92,6 @@ const REFUSAL_SHOWN: Duration = Duration::from_secs(60);
 const _: () = assert!(BACKOFF_MAX.as_secs() < REFUSAL_SHOWN.as_secs(), "a lasting refusal stays visible");
 const _: () =
     assert!(HELLO_TIMEOUT.as_secs() > CHALLENGE.as_secs(), "HELLO_TIMEOUT does not exceed CHALLENGE");
-
-/// A timer and the time at which it fires.
-type Alarm<H> = (Time, Pin<Box<<<H as Host>::Runtime as AsyncRuntime>::Sleep>>);
 
 /// The state of a node that announces its address and takes part in gossip.
 struct Listener {
@@ -186,7 +185,7 @@ impl<H: Host> Endpoint<H> {
         self.use_stored_statements(driver);
         let mut orphaned = false;
         let mut state_check_at = Time::default();
-        let mut alarm: Option<Alarm<H>> = None;
+        let (mut alarm, mut expiry) = (Alarm::new(), Alarm::new());
         loop {
             let now = self.host.now();
             let is_housekeeping = self.housekeeping_at <= now;
@@ -208,25 +207,39 @@ impl<H: Host> Endpoint<H> {
                 state_check_at = now.after(STATE_CHECK);
                 self.check_state(driver, now);
             }
-            let due = driver.deadline().min(self.due());
-            // A timer that fires early is harmless, and cheaper than a new one for every input.
-            let now = self.host.now();
-            let (_, sleep) = match alarm.take() {
-                Some((at, sleep)) if at <= due && at > now => alarm.insert((at, sleep)),
-                Some(_) | None => alarm.insert((due, Box::pin(H::Runtime::sleep(due.since(now))))),
-            };
-            let asked =
-                async { if orphaned { std::future::pending().await } else { controls.0.next().await } };
-            match select(self.inbox.next(), select(pin!(asked), sleep.as_mut())).await {
-                Either::Left((Some(event), _)) => self.handle(driver, event),
-                Either::Left((None, _)) => unreachable!("the event queue was closed"),
-                Either::Right((Either::Left((Some(control), _)), _)) => self.control(driver, control),
-                // The last handle is gone, so nothing could stop the node later.
-                Either::Right((Either::Left((None, _)), _)) => {
-                    orphaned = true;
-                    self.stop(driver);
+            alarm.set(&self.host, driver.deadline().min(self.due()));
+            // No event of a message ends this wait. After a suspension, that would run the late timers sooner in a client
+            // that writes than in one that does not.
+            loop {
+                driver.expire(self);
+                if let Some(due) = driver.next_expiry().filter(|_| !H::FOLLOWS) {
+                    expiry.set(&self.host, due);
                 }
-                Either::Right((Either::Right(((), _)), _)) => alarm = None,
+                let asked =
+                    async { if orphaned { std::future::pending().await } else { controls.0.next().await } };
+                match select(self.inbox.next(), select(pin!(asked), select(&mut alarm, &mut expiry))).await {
+                    Either::Left((Some(event), _)) => self.handle(driver, event),
+                    Either::Left((None, _)) => unreachable!("the event queue was closed"),
+                    Either::Right((Either::Left((Some(control), _)), _)) => {
+                        let is_secret = matches!(
+                            control,
+                            Control::Publish { .. } | Control::Submit { .. } | Control::Expire(_)
+                        );
+                        self.control(driver, control);
+                        if is_secret && !alarm.is_due(&self.host) {
+                            self.run_effects(driver);
+                            continue;
+                        }
+                    }
+                    // The last handle is gone, so nothing could stop the node later.
+                    Either::Right((Either::Left((None, _)), _)) => {
+                        orphaned = true;
+                        self.stop(driver);
+                    }
+                    Either::Right((Either::Right((Either::Left(_), _)), _)) => {}
+                    Either::Right((Either::Right((Either::Right(_), _)), _)) => continue,
+                }
+                break;
             }
         }
     }
@@ -334,6 +347,7 @@ impl<H: Host> Endpoint<H> {
             Control::Clients { reply, .. } => drop(reply.send(Vec::new())),
             Control::Parts { reply, .. } => drop(reply.send(None)),
             Control::Publish { .. }
+            | Control::Submit { .. }
             | Control::Expire(_)
             | Control::Retire
             | Control::RetireDead(_)

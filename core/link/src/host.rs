@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::{Mutex, MutexGuard};
+use std::time::Duration;
 
 use openraft_rt::AsyncRuntime;
 use zipnet_core::checks::Checks;
@@ -10,6 +11,9 @@ use zipnet_core::types::time::Time;
 
 use crate::connection::transport::Link;
 use crate::event::Event;
+
+/// The machine counts as suspended if [`Host::now`] gains this much on [`Host::awake`] between two inputs.
+pub const SUSPENSION_MIN: Duration = Duration::from_secs(1);
 
 /// The environment of one node. Clones are cheap and share their state.
 pub trait Host: Clone + Send + Sync + 'static {
@@ -23,6 +27,9 @@ pub trait Host: Clone + Send + Sync + 'static {
     type Checks: Checks;
 
     /// Whether [`Host::follow`] receives the machine's inputs, which have to be copied for that.
+    ///
+    /// Such a host also has to wake a client after a message's deadline, with any request. A timer in the client would
+    /// make the order of a simulation's tasks depend on who writes.
     const FOLLOWS: bool = false;
 
     /// This node's transport.
@@ -31,8 +38,12 @@ pub trait Host: Clone + Send + Sync + 'static {
     fn files(&self) -> Self::Files;
     /// This node's rules.
     fn checks(&self) -> &Self::Checks;
-    /// Monotonic time.
+    /// Monotonic time, which includes the time for which the machine was suspended.
     fn now(&self) -> Time;
+    /// Monotonic time that stops during a suspension, as the runtime's timers do. It may have another origin.
+    fn awake(&self) -> Time {
+        self.now()
+    }
     /// Seconds since the Unix epoch, by a clock that may jump or be wrong.
     fn wall_clock(&self) -> u64;
     /// Fresh secret randomness.

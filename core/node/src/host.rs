@@ -43,6 +43,10 @@ impl<W: Observer, C: Checks> Host for NodeHost<W, C> {
         self.world.now()
     }
 
+    fn awake(&self) -> Time {
+        self.world.awake()
+    }
+
     fn wall_clock(&self) -> u64 {
         self.world.wall_clock()
     }

@@ -24,8 +24,12 @@ pub trait World: Clone + fmt::Debug + Send + Sync + 'static {
     fn link(&self) -> &Self::Link;
     /// The state folder of this node.
     fn disk(&self) -> &Self::Disk;
-    /// Monotonic time; never goes back while the node runs.
+    /// Monotonic time; never goes back while the node runs. It includes the time for which the machine was suspended.
     fn now(&self) -> Time;
+    /// Monotonic time that stops during a suspension, as the runtime's timers do. It may have another origin.
+    fn awake(&self) -> Time {
+        self.now()
+    }
     /// Seconds since the Unix epoch, from a clock that may jump or be wrong. It is used to check that attestation
     /// evidence is current, and to seed counters that should increase across restarts.
     fn wall_clock(&self) -> u64;

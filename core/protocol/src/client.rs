@@ -28,6 +28,7 @@ use self::baseline::Baseline;
 use self::countersignatures::Requirement;
 use self::keys::Keys;
 use self::relays::Relays;
+pub use self::send_queue::Overdue;
 use self::send_queue::{Phase, SendQueue};
 pub use self::series::SERIES_PATIENCE;
 use self::series::{Part, Participation};
@@ -118,7 +119,19 @@ pub enum Input {
         /// The message, of at most [`RoundParams::payload_bytes`]. A slot pads it with zeros.
         payload: Vec<u8>,
     },
-    /// The publisher's deadline for a message has passed. It is reported at once, and never sealed again: as
+    /// Limits the wait of the message that was just published. Once it is [overdue](Client::overdue), it is sealed in no
+    /// further first round.
+    Limit {
+        /// The id under which the message was published.
+        request: RequestId,
+        /// When it becomes overdue. A deadline also affects how [attempts](ATTEMPTS_MAX) are counted.
+        deadline: Option<Time>,
+        /// Whether [`Input::Resumed`] makes it overdue, as soon as it is in no envelope that could be read.
+        at_suspension: bool,
+    },
+    /// The machine was suspended since the last input.
+    Resumed,
+    /// A message is withdrawn or [overdue](Client::overdue). It is reported at once, and never sealed again: as
     /// `Outcome::Dropped` if it is in no envelope, otherwise as `Outcome::Unknown`. Round 0 stands for no round.
     Expire {
         /// The id under which the message was published.
@@ -156,6 +169,10 @@ impl fmt::Debug for Input {
         match self {
             Self::Common(input) => input.fmt(f),
             Self::Publish { request, payload } => write!(f, "Publish({request:?}, {} bytes)", payload.len()),
+            Self::Limit { request, deadline, at_suspension } => {
+                write!(f, "Limit({request:?}, {deadline:?}, {at_suspension})")
+            }
+            Self::Resumed => f.write_str("Resumed"),
             Self::Expire { request } => write!(f, "Expire({request:?})"),
             Self::ParticipantFloor(floor) => write!(f, "ParticipantFloor({floor})"),
             Self::SendDelay(rounds) => write!(f, "SendDelay({rounds})"),
@@ -169,6 +186,9 @@ impl fmt::Debug for Input {
 }
 
 /// How many times in all a message that provably stays unread is sealed before it is reported as dropped.
+///
+/// For a message with a deadline, a first round that its whole roster has disclaimed is not counted. With attested
+/// servers, that takes countersignatures.
 pub const ATTEMPTS_MAX: u32 = 3;
 
 /// After this many further rounds without a confirmed record, a message's outcome is `Outcome::Unknown`. It exceeds the
@@ -413,6 +433,16 @@ impl<C: Checks> Client<C> {
                 // Skip `advance`, for the same reason as above.
                 return self.check();
             }
+            Input::Limit { request, deadline, at_suspension } => {
+                self.queue.limit(request, deadline, at_suspension);
+                return self.check();
+            }
+            // This has no effects, so that the driver can put it before any input.
+            Input::Resumed => {
+                self.queue.resumed();
+                self.streak = None;
+                return self.check();
+            }
             Input::ParticipantFloor(floor) => self.participant_floor = floor,
             Input::SendDelay(rounds) => {
                 self.delay.rounds = rounds;
@@ -476,6 +506,18 @@ impl<C: Checks> Client<C> {
             deadline = deadline.or(until, "the disclaimers of an abandoned round");
         }
         self.key_deadline(deadline.or(self.series.leaves_at(), "a repeat"))
+    }
+
+    /// The earliest deadline of a message. It is not part of [`Client::deadline`], because a tick can cause traffic.
+    #[must_use]
+    pub fn next_expiry(&self) -> Option<Time> {
+        self.queue.next_expiry().filter(|_| !self.stopped)
+    }
+
+    /// A message for which the driver has to give [`Input::Expire`]. Until it does, the messages behind that one wait.
+    #[must_use]
+    pub fn overdue(&self, now: Time) -> Option<(RequestId, Overdue)> {
+        self.queue.overdue(now).filter(|_| !self.stopped)
     }
 
     /// Checks whether [`Input::Publish`] would accept this message.

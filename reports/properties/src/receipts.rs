@@ -16,6 +16,7 @@ use zipnet_link::control::Fate;
 
 use super::{Property, Seen, Subject, hash, messages};
 
+mod attempts;
 mod publisher;
 
 /// How many headers and records are remembered. Clients report no outcomes for older rounds.
@@ -36,7 +37,8 @@ pub struct Receipts {
     disclaimed: Newest<BTreeSet<PeerId>>,
     /// The servers that have signed each record. Empty where keyrings cannot be observed.
     signed: Newest<BTreeSet<PeerId>>,
-    liars: bool,
+    /// The servers that have been Byzantine.
+    liars: BTreeSet<PeerId>,
     cases: u64,
 }
 
@@ -50,13 +52,14 @@ struct Client {
     expired: BTreeSet<RequestId>,
     /// The records that it has reported as confirmed, by round.
     confirmed: BTreeMap<Round, (LogId, Digest)>,
-    /// Under which first header each message was sealed last, and under how many.
-    sealed: BTreeMap<RequestId, (Digest, u32)>,
+    /// Under which first header each message was sealed last.
+    sealed: BTreeMap<RequestId, Digest>,
     /// The repeats of that header that hold it.
     repeats: BTreeMap<RequestId, Vec<Digest>>,
     /// A message whose outcome is due at this moment, and the violation if the moment passes without it.
     overdue: Option<(Time, RequestId, String)>,
     receipts: publisher::Owed,
+    attempts: attempts::Attempts,
 }
 
 /// The `NEWEST` most recently added values, by digest.
@@ -144,15 +147,20 @@ impl Receipts {
         client.repeats.remove(&request);
         let owed = sealed(&header).map(|now| now.header.round).and_then(|now| {
             let mut earlier = client.sealed.range(..request);
-            earlier.find_map(|(request, (header, _))| {
+            earlier.find_map(|(request, header)| {
                 // It takes longer to learn that a round was abandoned.
                 let round = sealed(header).filter(|sealed| sealed.broadcast.is_some())?.header.round;
                 (round.0.saturating_add(TOLD_AFTER) <= now.0).then_some((*request, round, now))
             })
         });
-        let (last, attempts) = client.sealed.entry(request).or_default();
-        (*last, *attempts) = (header, *attempts + 1);
-        if *attempts > ATTEMPTS_MAX && !subject.liar {
+        client.sealed.insert(request, header);
+        let attempts = client.attempts.used(request, &self.liars) + 1;
+        let roster =
+            sealed(&header).into_iter().flat_map(|sealed| &sealed.header.servers).map(|server| server.peer);
+        let disclaimed = self.disclaimed.get(&header);
+        let undisclaimed = roster.filter(|server| disclaimed.is_none_or(|servers| !servers.contains(server)));
+        client.attempts.sealed(request, header, undisclaimed.collect());
+        if attempts > ATTEMPTS_MAX && !subject.liar {
             return Err(format!("{} seals message {} for the {attempts}th time", subject.name, request.0));
         }
         if let Some((owed, round, now)) = owed.filter(|_| !subject.liar) {
@@ -231,16 +239,34 @@ impl Receipts {
                 outcome.name()
             ));
         }
+        // An expiry and a stop name no round.
+        let has_given_up = outcome == Outcome::Dropped && round != Round::default();
+        let attempts = client.attempts.used(request, &self.liars);
+        if has_given_up
+            && client.attempts.is_exempt(request)
+            && attempts < ATTEMPTS_MAX
+            && self.liars.is_empty()
+        {
+            return Err(format!(
+                "{name} dropped message {} before its deadline, after {attempts} attempts",
+                request.0
+            ));
+        }
+        client.attempts.forget(request);
         let repeats = client.repeats.remove(&request).unwrap_or_default();
-        let first = client.sealed.remove(&request).map(|(header, _)| header);
+        let first = client.sealed.remove(&request);
         let mut rounds = repeats.iter().chain(&first).filter_map(|header| self.headers.get(header));
-        let size = rounds.find(|it| it.header.round == round && !self.liars).and_then(|it| it.participants);
+        let size = rounds
+            .find(|it| it.header.round == round && self.liars.is_empty())
+            .and_then(|it| it.participants);
         client
             .receipts
             .logs(request, Fate { outcome, round }, size)
             .map_err(|how| format!("{name} {how}"))?;
         match first {
-            Some(first) if !self.liars => self.judge_series(subject, first, &repeats, outcome, round),
+            Some(first) if self.liars.is_empty() => {
+                self.judge_series(subject, first, &repeats, outcome, round)
+            }
             Some(_) | None => Ok(()),
         }
     }
@@ -295,7 +321,15 @@ impl Property for Receipts {
     }
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        self.liars |= subject.liar && subject.role == Role::Server;
+        if subject.liar && subject.role == Role::Server {
+            self.liars.insert(subject.peer);
+        }
+        if let Seen::Step(step) = seen {
+            if subject.role == Role::Client {
+                self.clients.entry(subject.node).or_default().attempts.step(step);
+            }
+            return Ok(());
+        }
         if seen.begins() || seen.is_gap() {
             // Request ids start over in each process.
             let whole = seen.begins();
@@ -328,6 +362,9 @@ impl Property for Receipts {
                 }
                 Some(Fact::Disclaimed { header, .. }) => {
                     self.disclaimed.get_or_make(*header, BTreeSet::new).insert(subject.peer);
+                    for (_, client) in self.clients.iter_mut() {
+                        client.attempts.disclaimed(header, &subject.peer);
+                    }
                 }
                 Some(Fact::Published { request, outcome, round }) if !subject.liar => {
                     return self.published(subject, (*request, *outcome, *round));
@@ -336,6 +373,10 @@ impl Property for Receipts {
             },
         }
         Ok(())
+    }
+
+    fn follows_steps(&self) -> bool {
+        true
     }
 
     fn cases(&self) -> u64 {
@@ -351,14 +392,16 @@ impl Property for Receipts {
 mod tests {
     use core::time::Duration;
 
+    use zipnet_core::client::Input;
     use zipnet_core::layout::params::RoundParams;
     use zipnet_core::layout::slot::write_slot;
+    use zipnet_core::machine::Outbox;
 
     use zipnet_core::layout::coded::Decoded;
 
     use super::super::sample::{
         Judge, RecordSample, coded_record, delivered, disclaimed, first_header, header_digest, lines_lost,
-        record, repeat_header, started,
+        record, repeat_header, started, violated,
     };
     use super::*;
 
@@ -391,6 +434,29 @@ mod tests {
     fn show(judge: &mut Judge<Receipts>, record: &RecordSample) {
         judge.fact("client-1", record.seen()).expect("a record");
         judge.see("client-1", record.whole()).expect("the whole of it");
+    }
+
+    #[test]
+    fn disclaimed_rounds_are_free_with_a_deadline() {
+        let request = RequestId(1);
+        let seal = |judge: &mut Judge<Receipts>, round| {
+            judge.envelope("client-1", round, Some(&PAYLOAD))?;
+            judge.see("client-1", Seen::Sealed { request, header: header_digest(round, 1) })
+        };
+        let after_three = |deadline, servers: &[&str]| {
+            let (mut judge, limit) = (judge(), Input::Limit { request, deadline, at_suspension: false });
+            judge.step("client-1", limit, &Outbox::new()).expect("a limit");
+            (2..=3).try_for_each(|round| seal(&mut judge, round)).expect("three attempts");
+            for server in servers {
+                (1..=3).try_for_each(|round| judge.fact(server, disclaimed(round))).expect("disclaimers");
+            }
+            judge
+        };
+        let (deadline, roster) = (Some(Time::NEVER), ["server-1", "server-2"]);
+        seal(&mut after_three(deadline, &roster), 4).expect("no attempt is used");
+        violated(seal(&mut after_three(None, &roster), 4), "4th time");
+        violated(seal(&mut after_three(deadline, &roster[..1]), 4), "4th time");
+        violated(after_three(deadline, &roster).fact("client-1", told(Outcome::Dropped)), "after 0 attempts");
     }
 
     #[test]

@@ -2,12 +2,13 @@
 
 mod inquiry;
 mod relays;
+mod suspension;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_channel::oneshot;
 use zipnet_core::checks::{Check, Checks as _};
-use zipnet_core::client::{self, Client, PublishError};
+use zipnet_core::client::{self, Client, Overdue, PublishError};
 use zipnet_core::crypto::pad::PadParty;
 use zipnet_core::machine::{Effect, Input, Outcome, Report, RequestId};
 use zipnet_core::signatures::descriptor::Operators;
@@ -18,11 +19,12 @@ use zipnet_core::wire::message::RosterServer;
 
 use self::inquiry::{Inquiry, PAUSE};
 use self::relays::{Reach, Routing, SILENCE, by_preference};
+use self::suspension::Clocks;
 use crate::config::tuning::{ROUND_DEADLINE, count};
 use crate::config::{ClientPart, Config, Part};
 use crate::connection::admit::ConnectionId;
 use crate::connection::admit::evidence::process;
-use crate::control::{Control, Controls, Exit, Fate, Output, Replies};
+use crate::control::{Control, Controls, Exit, Expiry, Fate, Output, Replies, Settled};
 use crate::drivers::outbound::{Warnings, check_state_of_search, dial_targets, finds_aggregator};
 use crate::drivers::runner::Runner;
 use crate::endpoint::driver::{Counterparts, DialTargets, Driver, Handshake, Peers, Status};
@@ -71,6 +73,8 @@ pub async fn run<H: Host>(
         warnings: Warnings::new(endpoint.started),
         output,
         routing: None,
+        clocks: Clocks::read(host),
+        dropped_by_suspension: None,
         inquiry: Inquiry::new(endpoint.started, &endpoint.own.peer),
     };
     if !part.relays.is_empty() {
@@ -93,7 +97,7 @@ pub async fn run<H: Host>(
     }
     if let Some(message) = part.message.clone() {
         // Its length was checked with the configuration, and the queue is empty.
-        driver.publish(host, RequestId(0), message.into_bytes()).unwrap_or_default();
+        driver.publish(host, RequestId(0), message.into_bytes(), Expiry::default()).unwrap_or_default();
     }
     Ok(endpoint.run(&mut driver, controls).await)
 }
@@ -106,7 +110,7 @@ struct ClientDriver<H: Host> {
     local_pins: BTreeSet<PeerId>,
     is_unpinned: bool,
     /// Where to send each message's outcome and the size of its anonymity set.
-    receipts: BTreeMap<RequestId, oneshot::Sender<(Fate, Option<u32>)>>,
+    receipts: BTreeMap<RequestId, oneshot::Sender<Settled>>,
     /// Outcomes that wait until all other effects are done. Only an author has any, so they must not delay an envelope.
     outcomes: Vec<Report>,
     warnings: Warnings,
@@ -114,13 +118,58 @@ struct ClientDriver<H: Host> {
     /// `None` without `ZIPNET_RELAYS`.
     routing: Option<Routing>,
     inquiry: Inquiry,
+    /// The clocks before the last input.
+    clocks: Clocks,
+    /// The message that is being expired because of a suspension.
+    dropped_by_suspension: Option<RequestId>,
 }
 
 impl<H: Host> ClientDriver<H> {
-    fn publish(&mut self, host: &H, request: RequestId, payload: Vec<u8>) -> Result<(), PublishError> {
+    /// Every input takes this path once messages can wait, so that no header overtakes the news of a suspension.
+    fn feed(&mut self, host: &H, input: client::Input) {
+        self.check_clocks(host);
+        self.runner.step(host, input);
+    }
+
+    fn check_clocks(&mut self, host: &H) {
+        let earlier = std::mem::replace(&mut self.clocks, Clocks::read(host));
+        if self.clocks.show_suspension_since(earlier) {
+            self.runner.step(host, client::Input::Resumed);
+        }
+    }
+
+    fn publish(
+        &mut self,
+        host: &H,
+        request: RequestId,
+        payload: Vec<u8>,
+        expiry: Expiry,
+    ) -> Result<(), PublishError> {
         self.runner.machine.accepts(&payload)?;
-        self.runner.step(host, client::Input::Publish { request, payload });
+        let deadline = expiry.within.map(|within| host.now().after(within));
+        self.feed(host, client::Input::Publish { request, payload });
+        if expiry != Expiry::default() {
+            self.feed(host, client::Input::Limit { request, deadline, at_suspension: expiry.at_suspension });
+        }
         Ok(())
+    }
+
+    fn submit(
+        &mut self,
+        host: &H,
+        request: RequestId,
+        payload: Vec<u8>,
+        expiry: Expiry,
+        reply: Option<Replies>,
+    ) {
+        // A refusal is not logged, because it would identify an author.
+        let accepted = self.publish(host, request, payload, expiry);
+        if let Some(Replies { accepted: answer, fate }) = reply {
+            if accepted.is_ok() {
+                self.receipts.insert(request, fate);
+            }
+            answer.send(accepted).ok();
+        }
     }
 
     /// The links with servers, if the client has found its aggregator. It needs servers for nothing else.
@@ -141,8 +190,22 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
         self.runner.deadline()
     }
 
+    fn next_expiry(&self) -> Option<Time> {
+        self.runner.machine.next_expiry()
+    }
+
+    fn expire(&mut self, endpoint: &mut Endpoint<H>) {
+        let now = endpoint.host.now();
+        self.check_clocks(&endpoint.host);
+        while let Some((request, cause)) = self.runner.machine.overdue(now) {
+            self.dropped_by_suspension = (cause == Overdue::Suspension).then_some(request);
+            self.feed(&endpoint.host, client::Input::Expire { request });
+            endpoint.run_effects(self);
+        }
+    }
+
     fn step(&mut self, host: &H, input: Input) {
-        self.runner.step(host, input);
+        self.feed(host, input.into());
     }
 
     fn next_effect(&mut self, endpoint: &Endpoint<H>) -> Option<Effect> {
@@ -168,7 +231,8 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
             {
                 let is_in_record = matches!(outcome, Outcome::Landed | Outcome::Collided);
                 let participants = self.runner.rounds.participants(round).filter(|_| is_in_record);
-                receipt.send((Fate { outcome, round }, participants)).ok();
+                let by_suspension = self.dropped_by_suspension.take() == Some(request);
+                receipt.send(Settled { fate: Fate { outcome, round }, participants, by_suspension }).ok();
             }
             endpoint.host.observe(Event::Core(report));
         }
@@ -177,16 +241,12 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
     fn control(&mut self, endpoint: &mut Endpoint<H>, control: Control) -> Option<Control> {
         match control {
             Control::Publish { request, payload, reply } => {
-                // A refusal is not logged, because it would identify an author.
-                let accepted = self.publish(&endpoint.host, request, payload);
-                if let Some(Replies { accepted: answer, fate }) = reply {
-                    if accepted.is_ok() {
-                        self.receipts.insert(request, fate);
-                    }
-                    answer.send(accepted).ok();
-                }
+                self.submit(&endpoint.host, request, payload, Expiry::default(), reply);
             }
-            Control::Expire(request) => self.runner.step(&endpoint.host, client::Input::Expire { request }),
+            Control::Submit { request, payload, expiry, reply } => {
+                self.submit(&endpoint.host, request, payload, expiry, Some(reply));
+            }
+            Control::Expire(request) => self.feed(&endpoint.host, client::Input::Expire { request }),
             other => return Some(other),
         }
         None
@@ -395,7 +455,7 @@ impl<H: Host> Counterparts<H> for ClientDriver<H> {
     }
 
     fn judged(&mut self, endpoint: &mut Endpoint<H>, server: PadParty, admitted: bool) {
-        self.runner.step(&endpoint.host, client::Input::ServerJudged { server, admitted });
+        self.feed(&endpoint.host, client::Input::ServerJudged { server, admitted });
         endpoint.run_effects(self);
     }
 }
@@ -436,3 +496,6 @@ impl<H: Host> Status<H> for ClientDriver<H> {
         }))
     }
 }
+
+#[cfg(test)]
+mod tests;

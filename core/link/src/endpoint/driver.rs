@@ -25,6 +25,14 @@ pub trait Driver<H: Host>: Handshake<H> + Peers<H> + Counterparts<H> + Status<H>
     /// When the machine needs [`Input::Tick`].
     fn deadline(&self) -> Time;
 
+    /// The earliest deadline of a client's messages. It is secret, so no other work may be done when it passes.
+    fn next_expiry(&self) -> Option<Time> {
+        None
+    }
+
+    /// Reports a client's overdue messages, and sends nothing. Called after each event and at [`Self::next_expiry`].
+    fn expire(&mut self, _: &mut Endpoint<H>) {}
+
     /// Gives the machine an input.
     fn step(&mut self, host: &H, input: Input);
 

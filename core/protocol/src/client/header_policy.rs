@@ -231,7 +231,7 @@ impl<C: Checks> Client<C> {
             && self.queue.peek().is_some_and(|next| next.text_len() > usize::from(header.nonce[0]));
         let is_delayed = self.delay.holds_back(&self.checks);
         let skipped = too_small || !is_due || is_delayed || is_held_back || self.has_written_in(round);
-        let message = if skipped { None } else { self.queue.start_sealing() };
+        let message = if skipped { None } else { self.queue.start_sealing(self.now) };
         // Cover traffic takes the same path as a message, so the time from header to envelope does not distinguish
         // them.
         let cover = message.is_none();

@@ -4,6 +4,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::hint::black_box;
 
+use super::send_queue::Attempt;
 use super::{Awaited, Client, DISCLAIM_PATIENCE, ROUNDS_KEPT};
 use crate::checks::{Check, Checks};
 use crate::layout::coded::Entry;
@@ -125,10 +126,14 @@ impl<C: Checks> Client<C> {
             }
         }
         let Some(awaited) = self.awaited.remove(&(round, header)) else { return };
+        // The hosts of attested servers hold the identity keys. They could forge disclaimers, read the message in any
+        // number of rounds, and intersect the participants.
+        let is_forgeable = self.config.gates_servers && self.requirement.is_none();
+        let attempt = if is_forgeable { Attempt::Counted } else { Attempt::FreeWithDeadline };
         if let Some(part) = awaited.part {
-            self.stayed_unread(part, round, out);
+            self.stayed_unread(part, round, attempt, out);
         } else if let Some(number) = awaited.written {
-            self.queue.retry(number, round, out);
+            self.queue.retry(number, round, attempt, out);
         }
     }
 
@@ -202,7 +207,7 @@ impl<C: Checks> Client<C> {
         let is_there = black_box(layout.holds(awaited.slot, payload.as_bytes(), &record.broadcast));
         let Some(number) = awaited.written else { return };
         if !record.participants.get(awaited.index) {
-            return self.queue.retry(number, record.round, out);
+            return self.queue.retry(number, record.round, Attempt::Counted, out);
         }
         let has_landed = is_there || !self.checks.enforce(Check::SlotRead);
         let outcome = if has_landed { Outcome::Landed } else { Outcome::Collided };

@@ -4,11 +4,13 @@
 //! input reaches may therefore walk the queued messages.
 
 use alloc::collections::{BTreeMap, BTreeSet};
+use core::hint::black_box;
 
 use super::ATTEMPTS_MAX;
 use crate::layout::slot::Payload;
 use crate::machine::{Outbox, Outcome, Report, RequestId};
 use crate::types::id::Round;
+use crate::types::time::Time;
 
 /// Messages whose outcome is not known, by sequence number. A retry keeps its position.
 #[derive(Default)]
@@ -19,15 +21,38 @@ pub(super) struct SendQueue {
     /// The entries whose envelopes were made and are awaited. All others are queued.
     sealed: BTreeSet<u64>,
     next_number: u64,
+    /// The deadlines of the entries that have not expired.
+    deadlines: BTreeSet<(Time, u64)>,
+    /// The entries that a suspension makes overdue.
+    until_suspension: BTreeSet<u64>,
+    /// The entries with lower numbers were published before the last suspension.
+    awake_from: u64,
 }
 
 struct Entry {
     request: RequestId,
     payload: Payload,
-    /// How often it was sealed before.
+    /// How many of its envelopes have counted towards [`ATTEMPTS_MAX`].
     attempts: u32,
-    /// Its deadline has passed, and its outcome was reported.
+    deadline: Option<Time>,
+    /// It was withdrawn or overdue, and its outcome was reported.
     expired: bool,
+}
+
+/// Why a message may wait no longer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Overdue {
+    /// Its deadline has passed.
+    Deadline,
+    /// The machine was suspended, and the message is in no envelope that could be read.
+    Suspension,
+}
+
+/// Whether an envelope that stayed unread counts towards [`ATTEMPTS_MAX`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Attempt {
+    Counted,
+    FreeWithDeadline,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -42,10 +67,38 @@ pub(super) enum Phase {
 
 impl SendQueue {
     pub(super) fn push(&mut self, request: RequestId, payload: Payload) {
-        let entry = Entry { request, payload, attempts: 0, expired: false };
+        let entry = Entry { request, payload, attempts: 0, deadline: None, expired: false };
         self.entries.insert(self.next_number, entry);
         self.next_number =
             self.next_number.checked_add(1).expect("the send queue's counter overflowed 64 bits");
+    }
+
+    /// Sets the limits of the newest message, unless `request` was refused or already has a deadline.
+    pub(super) fn limit(&mut self, request: RequestId, deadline: Option<Time>, at_suspension: bool) {
+        let Some((&number, entry)) = self.entries.iter_mut().next_back() else { return };
+        if entry.request == request && entry.deadline.is_none() && !entry.expired {
+            entry.deadline = deadline;
+            self.deadlines.extend(deadline.map(|deadline| (deadline, number)));
+            self.until_suspension.extend(at_suspension.then_some(number));
+        }
+    }
+
+    pub(super) fn resumed(&mut self) {
+        self.awake_from = self.next_number;
+    }
+
+    pub(super) fn next_expiry(&self) -> Option<Time> {
+        self.deadlines.first().map(|(deadline, _)| *deadline)
+    }
+
+    /// A suspension takes precedence over a deadline that has passed during it.
+    pub(super) fn overdue(&self, now: Time) -> Option<(RequestId, Overdue)> {
+        let mut suspended = self.until_suspension.range(..self.awake_from);
+        let (number, cause) = match suspended.find(|number| self.phase(**number) == Phase::Queued) {
+            Some(number) => (*number, Overdue::Suspension),
+            None => (self.deadlines.first().filter(|(deadline, _)| *deadline <= now)?.1, Overdue::Deadline),
+        };
+        Some((self.entries.get(&number)?.request, cause))
     }
 
     pub(super) fn len(&self) -> usize {
@@ -88,9 +141,16 @@ impl SendQueue {
         self.payload(self.oldest_queued()?)
     }
 
-    /// Selects the oldest queued message for the current round.
-    pub(super) fn start_sealing(&mut self) -> Option<&Payload> {
-        let number = self.oldest_queued()?;
+    /// Selects the oldest queued message for the current round, unless it is overdue. The round then gets cover traffic,
+    /// because the time to skip overdue messages would reveal them. An empty queue takes the same lookups.
+    pub(super) fn start_sealing(&mut self, now: Time) -> Option<&Payload> {
+        let oldest = self.oldest_queued();
+        let number = oldest.unwrap_or(self.next_number);
+        let deadline = self.entries.get(&number).and_then(|entry| entry.deadline).unwrap_or(Time::NEVER);
+        let was_suspended = self.until_suspension.contains(&number) & (number < self.awake_from);
+        if black_box(oldest.is_none() | (deadline <= now) | was_suspended) {
+            return None;
+        }
         assert!(self.sealing.replace(number).is_none(), "the send queue started sealing twice");
         self.payload(number)
     }
@@ -110,16 +170,18 @@ impl SendQueue {
     }
 
     /// Requeues a message that provably stayed unread, unless it has expired or used up its attempts.
-    pub(super) fn retry(&mut self, number: u64, round: Round, out: &mut Outbox) {
+    pub(super) fn retry(&mut self, number: u64, round: Round, attempt: Attempt, out: &mut Outbox) {
         let Some(entry) = self.entries.get_mut(&number) else { return };
-        entry.attempts = entry.attempts.saturating_add(1);
+        if attempt == Attempt::Counted || entry.deadline.is_none() {
+            entry.attempts = entry.attempts.saturating_add(1);
+        }
         self.sealed.remove(&number);
         if entry.attempts >= ATTEMPTS_MAX || entry.expired {
             self.complete(number, Outcome::Dropped, round, out);
         }
     }
 
-    /// Reports a message whose deadline has passed. One that is in an envelope stays until that envelope's outcome is
+    /// Reports a withdrawn or overdue message. One that is in an envelope stays until that envelope's outcome is
     /// known, so that the client's traffic does not change. `sealed_in` finds the round of a sealed message.
     pub(super) fn expire(
         &mut self,
@@ -135,6 +197,7 @@ impl SendQueue {
             Phase::Sealing => current,
             Phase::Sealed => sealed_in(number),
         };
+        self.forget_limits(number);
         self.entries.entry(number).and_modify(|entry| entry.expired = true);
         out.report(Report::Published {
             request,
@@ -154,8 +217,16 @@ impl SendQueue {
     /// Removes a message and reports its outcome, unless its expiry was reported.
     pub(super) fn complete(&mut self, number: u64, outcome: Outcome, round: Round, out: &mut Outbox) {
         self.sealed.remove(&number);
+        self.forget_limits(number);
         if let Some(Entry { request, expired: false, .. }) = self.entries.remove(&number) {
             out.report(Report::Published { request, outcome, round });
+        }
+    }
+
+    fn forget_limits(&mut self, number: u64) {
+        self.until_suspension.remove(&number);
+        if let Some(deadline) = self.entries.get_mut(&number).and_then(|entry| entry.deadline.take()) {
+            self.deadlines.remove(&(deadline, number));
         }
     }
 
@@ -186,6 +257,12 @@ impl SendQueue {
                 "the send queue did not remove an expired entry"
             );
         }
+        let deadlines = self.entries.iter().filter_map(|(number, entry)| Some((entry.deadline?, *number)));
+        assert!(
+            self.deadlines == deadlines.collect()
+                && self.until_suspension.iter().all(|number| self.entries.contains_key(number)),
+            "the send queue's limits disagree with its entries"
+        );
         let open = self.entries.values().filter(|entry| !entry.expired).map(|entry| entry.request);
         assert!(
             unanswered.is_subset(&open.collect()),

@@ -11,7 +11,8 @@ use crate::types::time::Time;
 use crate::wire::message::Header;
 
 /// The send delay. Each first round has a secret coin of its own, which depends on no message, header or earlier
-/// round. An aggregator therefore cannot use the delay to leave only one client that may write.
+/// round. An aggregator therefore cannot steer the coins. It can still leave only one client with a waiting message, by
+/// showing it no header while it makes the other clients' messages fail.
 #[derive(Default)]
 pub(super) struct Delay {
     /// See [`super::Input::SendDelay`].

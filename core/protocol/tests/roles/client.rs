@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use zipnet_core::checks::{Check, Checks, Strict};
-use zipnet_core::client::{Client, Config, DISCLAIM_PATIENCE, Input, PublishError};
+use zipnet_core::client::{Client, Config, DISCLAIM_PATIENCE, Input, Overdue, PublishError};
 use zipnet_core::crypto::key::PublicKey;
 use zipnet_core::crypto::pad::PadParty;
 use zipnet_core::layout::params::RoundParams;
@@ -1071,6 +1071,67 @@ fn expired_message_is_reported_once_and_sealed_no_more() {
     assert!(outcomes(&disclaim(&mut play, disclaimers)).is_empty());
     assert_eq!(envelopes_for(&mut play, &Plan::round(2)), 1);
     assert_eq!(play.machine.backlog(), (0, 0), "that envelope is cover");
+}
+
+/// Publishes message 1 with these limits.
+fn publish_limited(play: &mut Play<Client<Strict>>, deadline: Option<Time>, at_suspension: bool) {
+    publish(play, 1, "limited");
+    assert!(play.feed(Input::Limit { request: RequestId(1), deadline, at_suspension }).is_empty());
+}
+
+#[test]
+fn a_header_cannot_overtake_an_expiry() {
+    for (deadline, at_suspension, overdue) in [
+        (Some(Time(10)), false, None),
+        (Some(Time(9)), false, Some(Overdue::Deadline)),
+        (Some(Time(9)), true, Some(Overdue::Suspension)),
+        (None, true, Some(Overdue::Suspension)),
+    ] {
+        let mut play = plain();
+        let tick_at = play.machine.deadline().at;
+        publish_limited(&mut play, deadline, at_suspension);
+        assert_eq!((play.machine.deadline().at, play.machine.next_expiry()), (tick_at, deadline));
+        play.now = Time(9);
+        assert!(play.feed(Input::Resumed).is_empty());
+        assert_eq!(envelopes_for(&mut play, &Plan::round(1)), 1);
+        assert_eq!(play.machine.backlog(), if overdue.is_some() { (1, 0) } else { (0, 1) });
+        assert_eq!(play.machine.overdue(play.now), Some(RequestId(1)).zip(overdue));
+        play.feed(Input::Expire { request: RequestId(1) });
+        assert_eq!((play.machine.overdue(play.now), play.machine.next_expiry()), (None, None));
+    }
+}
+
+#[test]
+fn a_suspension_ends_a_sealed_message_only_if_it_stays_unread() {
+    let mut play = plain();
+    publish_limited(&mut play, None, true);
+    let (live, _) = join(&mut play, &Plan::round(1));
+    play.feed(Input::Resumed);
+    assert_eq!((play.machine.overdue(play.now), play.machine.rounds_in_a_row(play.now)), (None, 0));
+    let disclaimers = play.cast.disclaim(&live.header, &[0, 1, 2]);
+    disclaim(&mut play, disclaimers);
+    join(&mut play, &Plan::round(2));
+    assert_eq!(play.machine.overdue(play.now), Some((RequestId(1), Overdue::Suspension)));
+}
+
+#[test]
+fn a_disclaimed_round_is_free_only_with_a_deadline_and_proof() {
+    for (deadline, is_attested, waiting) in
+        [(Some(Time(1)), false, 1), (None, false, 0), (Some(Time(1)), true, 0)]
+    {
+        let mut play = linked(Strict, |_, config| config.gates_servers = is_attested);
+        publish_limited(&mut play, deadline, false);
+        for round in 1..=3 {
+            let (live, _) = join(&mut play, &Plan::round(round));
+            for server in play.machine.unjudged() {
+                play.feed(Input::ServerJudged { server, admitted: true });
+            }
+            assert_eq!(play.machine.backlog(), (0, 1));
+            let disclaimers = play.cast.disclaim(&live.header, &[0, 1, 2]);
+            disclaim(&mut play, disclaimers);
+        }
+        assert_eq!(play.machine.backlog(), (waiting, 0));
+    }
 }
 
 #[test]

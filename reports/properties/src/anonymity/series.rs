@@ -4,7 +4,7 @@
 //! from its first vector and the range alone, and neither the choice of that message nor the time of its outcome may
 //! depend on its lot or length.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::checks::{Mixed, Mixture};
 use zipnet_core::client::Input as ClientInput;
@@ -12,6 +12,7 @@ use zipnet_core::layout::coded::Entry;
 use zipnet_core::machine::{self, Done, Effect, Job, Outcome, Report, RequestId};
 use zipnet_core::step::{Input, Step};
 use zipnet_core::types::id::{Digest, Round};
+use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use crate::{Seen, hash};
@@ -25,6 +26,8 @@ pub(super) struct Writer {
     is_delayed: bool,
     /// Messages that it has accepted and never sealed.
     waiting: BTreeSet<RequestId>,
+    /// For each message without an outcome: from when it is overdue, and whether a suspension makes it so.
+    limits: BTreeMap<RequestId, (Time, bool)>,
     first: Option<First>,
     /// The header of its last envelope, if that is a repeat.
     repeat: Option<Digest>,
@@ -82,28 +85,39 @@ impl Writer {
     }
 
     fn step(&mut self, step: Step<'_>) -> Result<(), String> {
-        let (input, effects) = match step {
+        let (now, input, effects) = match step {
             Step::Client(config) => {
                 *self = Self { cadence: config.cadence, ..Self::default() };
                 return Ok(());
             }
-            Step::Took { input: Input::Client(input), effects, .. } => (input, effects),
+            Step::Took { now, input: Input::Client(input), effects, .. } => (now, input, effects),
             _ => return Ok(()),
         };
         match input {
             ClientInput::ParticipantFloor(floor) => self.participant_floor = *floor,
             ClientInput::Common(machine::Input::Done(Done::CoinTossed(coin))) => self.is_delayed = !coin,
             ClientInput::Publish { request, .. } if effects.is_empty() => _ = self.waiting.insert(*request),
+            ClientInput::Limit { request, deadline, at_suspension } => {
+                self.limits.insert(*request, (deadline.unwrap_or(Time::NEVER), *at_suspension));
+            }
+            ClientInput::Resumed => {
+                let ended = self.limits.values_mut().filter(|(_, at_suspension)| *at_suspension);
+                ended.for_each(|(overdue_at, _)| *overdue_at = now);
+            }
             _ => {}
         }
         for effect in effects.iter() {
             match effect {
-                Effect::Report(Report::Published { request, .. }) => _ = self.waiting.remove(request),
+                Effect::Report(Report::Published { request, .. }) => {
+                    self.waiting.remove(request);
+                    self.limits.remove(request);
+                }
                 Effect::Work(Job::SealCoded { header, cover: true, .. })
                     if header.repeat.is_none()
                         && header.round.0.is_multiple_of(self.cadence.max(1).into())
                         && header.min_participants >= self.participant_floor
                         && !self.is_delayed
+                        && self.limits.values().all(|(overdue_at, _)| now < *overdue_at)
                         && !self.waiting.is_empty() =>
                 {
                     return Err(format!(

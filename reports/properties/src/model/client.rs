@@ -127,12 +127,20 @@ struct Letter {
     attempts: u32,
     envelope: Option<Envelope>,
     is_in_series: bool,
-    /// Whether its deadline has passed. The envelope or series that holds it continues, but it gets no further envelope
+    deadline: Option<Time>,
+    expires_at_suspension: bool,
+    was_suspended: bool,
+    /// Whether its expiry was reported. The envelope or series that holds it continues, but it gets no further envelope
     /// and no second outcome.
     is_expired: bool,
 }
 
 impl Letter {
+    fn is_overdue(&self, now: Time) -> bool {
+        self.deadline.is_some_and(|deadline| deadline <= now)
+            || self.expires_at_suspension && self.was_suspended
+    }
+
     const fn is_waiting(&self) -> bool {
         self.envelope.is_none() && !self.is_in_series && !self.is_expired
     }
@@ -197,13 +205,16 @@ impl Client {
                 "acts when it is given a message",
             );
         }
+        if let Input::Limit { .. } | Input::Resumed = input {
+            return need(turn.effects.is_empty(), "acts when it learns of a deadline or a suspension");
+        }
         if let Input::Expire { request } = input {
             return self.judge_expiry(*request, turn);
         }
         let considered = shown.as_ref().ok().map(|(live, _)| live.header.digest());
         let was_listed = self.keys.listed;
         match (shown.and_then(|(live, place)| self.consider(live, place, turn)), seals) {
-            (Ok(envelope), Some(job)) => self.seal(envelope, job)?,
+            (Ok(envelope), Some(job)) => self.seal(envelope, job, turn.now)?,
             (Ok(_), None) => return Err(Broken::from("fails to seal under a header that it has to trust")),
             (Err(why), Some(_)) => return Err(why.after("seals, although")),
             (Err(_), None) => {}
@@ -260,9 +271,18 @@ impl Client {
                     attempts: 0,
                     envelope: None,
                     is_in_series: false,
+                    deadline: None,
+                    expires_at_suspension: false,
+                    was_suspended: false,
                     is_expired: false,
                 });
             }
+            Input::Limit { request, deadline, at_suspension } => {
+                if let Some(letter) = self.letters.last_mut().filter(|letter| letter.request == *request) {
+                    (letter.deadline, letter.expires_at_suspension) = (*deadline, *at_suspension);
+                }
+            }
+            Input::Resumed => self.letters.iter_mut().for_each(|letter| letter.was_suspended = true),
             Input::ParticipantFloor(floor) => told.participant_floor = *floor,
             Input::SendDelay(rounds) => told.send_delay = *rounds,
             Input::Relays(relays) => self.traffic.relays.clone_from(relays),
@@ -523,11 +543,11 @@ impl Client {
         }
     }
 
-    fn seal(&mut self, mut envelope: Envelope, job: &Job) -> Verdict {
+    fn seal(&mut self, mut envelope: Envelope, job: &Job, now: Time) -> Verdict {
         let (Job::Seal { header, .. } | Job::SealCoded { header, .. }) = job else { return Ok(()) };
         need(**header == envelope.header, "seals under a header other than the one it received")?;
         match header.repeat {
-            None => envelope.message = self.judge_first(header, job)?,
+            None => envelope.message = self.judge_first(header, job, now)?,
             Some(_) => self.judge_repeat(job)?,
         }
         if self.staying(header.log, &roster(header)) >= self.staying(header.log, &self.own.largest) {
@@ -540,7 +560,7 @@ impl Client {
     }
 
     /// Checks the seal job of a round that is not a repeat, and returns the request that it carries.
-    fn judge_first(&self, header: &Header, job: &Job) -> Result<Option<RequestId>, Broken> {
+    fn judge_first(&self, header: &Header, job: &Job, now: Time) -> Result<Option<RequestId>, Broken> {
         let (sealed, cover) = match (job, header.params.code()) {
             (Job::Seal { payload, cover, .. }, None) => (trimmed(payload.as_bytes()), cover),
             (Job::SealCoded { payload, cover, lot: None, .. }, Some(_)) => {
@@ -551,6 +571,7 @@ impl Client {
         let letter = self.letters.iter().find(|letter| letter.is_waiting());
         let conditions = [
             (letter.is_some(), "no message waits that cannot have been read yet"),
+            (letter.is_none_or(|letter| !letter.is_overdue(now)), "its oldest message is overdue"),
             (
                 header.round.0.is_multiple_of(self.config.cadence.max(1).into()),
                 "its cadence excludes this round",
@@ -597,7 +618,15 @@ impl Client {
         self.own.is_needed &= current.is_none();
         let repeat = current.and_then(|current| current.header.repeat);
         let unread: Vec<_> = self.awaited().filter(|it| is_meant(it)).map(|it| it.digest).collect();
+        let is_proof = !self.config.gates_servers || self.told.required.is_some();
         for letter in &mut self.letters {
+            let in_series = self.series.iter().flat_map(|series| &series.pending);
+            // The envelope of a repeat names no message.
+            let mut firsts =
+                in_series.chain(&letter.envelope).filter(|first| first.message == Some(letter.request));
+            if is_proof && letter.deadline.is_some() && firsts.any(is_meant) {
+                letter.attempts -= 1;
+            }
             if letter.envelope.take_if(|envelope| is_meant(envelope)).is_some()
                 && letter.attempts == ATTEMPTS_MAX
             {

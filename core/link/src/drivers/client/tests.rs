@@ -1,0 +1,96 @@
+//! The driver of a client without peers, on a machine that can be suspended.
+
+use std::future::poll_fn;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::join;
+use openraft_rt::{AsyncRuntime, Instant as _};
+use zipnet_core::checks::Strict;
+
+use super::*;
+use crate::config::Build;
+use crate::control::{Receipt, control};
+use crate::host::lock;
+use crate::sample::Offline;
+
+type Runtime = <Offline as Host>::Runtime;
+type Instant = <Runtime as AsyncRuntime>::Instant;
+
+const HOUR: Duration = Duration::from_secs(3600);
+
+#[derive(Clone)]
+struct Laptop {
+    started: Instant,
+    slept: Arc<Mutex<Duration>>,
+}
+
+impl Host for Laptop {
+    type Runtime = Runtime;
+    type Link = <Offline as Host>::Link;
+    type Files = <Offline as Host>::Files;
+    type Checks = Strict;
+
+    fn link(&self) -> &Self::Link {
+        Offline.link()
+    }
+
+    fn files(&self) -> Self::Files {
+        None
+    }
+
+    fn checks(&self) -> &Strict {
+        &Strict
+    }
+
+    fn now(&self) -> Time {
+        self.awake().after(*lock(&self.slept))
+    }
+
+    fn awake(&self) -> Time {
+        Time(0).after(self.started.elapsed())
+    }
+
+    fn wall_clock(&self) -> u64 {
+        0
+    }
+
+    fn entropy(&self) -> [u8; 32] {
+        Offline.entropy()
+    }
+
+    fn observe(&self, _: Event) {}
+}
+
+#[test]
+fn receipts_tell_a_suspension_from_a_deadline() {
+    let env = [("ZIPNET_INSTANCE".to_owned(), "acme".to_owned())].into();
+    let (config, _) = Config::from_env(Role::Client, &env, Build::CURRENT).unwrap();
+    let Part::Client(part) = &config.part else { unreachable!() };
+    let (host, (handle, mut controls)) =
+        (Laptop { started: Instant::now(), slept: Arc::default() }, control());
+    let submit = async |request, within, at_suspension| {
+        let expiry = Expiry { within: Some(within), at_suspension };
+        handle.submit_with(RequestId(request), vec![1], expiry).await.unwrap().unwrap()
+    };
+    let publisher = async {
+        assert_eq!(settled(submit(1, Duration::from_millis(5), true).await).await, (Outcome::Dropped, false));
+        let (marked, short) = (submit(2, HOUR, true).await, submit(3, HOUR, false).await);
+        let long = submit(4, 9 * HOUR, false).await;
+        *lock(&host.slept) = 8 * HOUR;
+        let later = submit(5, HOUR, true).await;
+        assert_eq!(settled(marked).now_or_never(), Some((Outcome::Dropped, true)));
+        assert_eq!(settled(short).now_or_never(), Some((Outcome::Dropped, false)));
+        assert_eq!((long.now_or_never(), later.now_or_never()), (None, None));
+        handle.stop();
+    };
+    let client = run(&host, &config, part, &mut controls, Box::new(|_| {}));
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+    assert_eq!(runtime.block_on(join(client, publisher)).0, Ok(Exit::clean()));
+}
+
+async fn settled(mut receipt: Receipt) -> (Outcome, bool) {
+    let settled = poll_fn(|context| receipt.poll_settled(context)).await.unwrap();
+    (settled.fate.outcome, settled.by_suspension)
+}
