@@ -13,8 +13,9 @@ use zipnet_core::machine::{Outcome, Report, RequestId};
 use zipnet_core::types::id::{Role, Round};
 use zipnet_facts::ExitCode;
 use zipnet_link::connection::frame::Refusal;
-use zipnet_link::{control, status};
-use zipnet_transport::client::{Embedded, expire_after};
+use zipnet_link::control::{self, Expiry};
+use zipnet_link::status;
+use zipnet_transport::client::Embedded;
 use zipnet_transport::presence::{just_joined, linger};
 
 use crate::config::Config;
@@ -32,6 +33,7 @@ pub struct Publisher {
     running: Running,
     instance: String,
     timeout: Duration,
+    drops_at_suspension: bool,
     counted_in: watch::Receiver<bool>,
     last: AtomicU64,
     /// The number of rounds for which it has sealed an envelope since its start or its last absence.
@@ -49,7 +51,7 @@ impl Publisher {
     /// # Errors
     /// See [`ConnectError`]. Nothing is left running after an error.
     pub async fn connect(config: Config) -> Result<Self, ConnectError> {
-        let timeout = config.connect_timeout;
+        let (timeout, drops_at_suspension) = (config.connect_timeout, config.drops_at_suspension);
         let (counting, counted_in) = watch::channel(false);
         let rounds = Arc::new(AtomicU64::new(0));
         let sealed = Arc::clone(&rounds);
@@ -76,7 +78,16 @@ impl Publisher {
         )
         .await?;
         drop(tokio::spawn(report_returns(gaps, running.handle.clone(), Arc::clone(&rounds), warn.clone())));
-        Ok(Self { running, instance, timeout, counted_in, last: AtomicU64::new(0), rounds, warn })
+        Ok(Self {
+            running,
+            instance,
+            timeout,
+            drops_at_suspension,
+            counted_in,
+            last: AtomicU64::new(0),
+            rounds,
+            warn,
+        })
     }
 
     /// Waits until a round includes this publisher, so that the next one can take its messages. An instance that lacks
@@ -124,12 +135,12 @@ impl Publisher {
     /// # Errors
     /// If the client does not accept the message. Nothing is sent in that case.
     pub async fn send(&self, payload: impl Into<Vec<u8>>) -> Result<Receipt, SendError> {
-        self.submit(payload.into()).await.map(|(_, receipt)| receipt)
+        self.submit(payload.into(), None).await
     }
 
     /// Like [`Publisher::send`], with a deadline. When it passes, the receipt resolves and the message goes into no further
     /// round: to [`Outcome::Dropped`] if it was still queued, and to [`Outcome::Unknown`] if it is in a round that has not
-    /// finished, where it may still land.
+    /// finished, where it may still land. The time also passes while the machine is suspended.
     ///
     /// # Errors
     /// As [`Publisher::send`].
@@ -138,9 +149,7 @@ impl Publisher {
         payload: impl Into<Vec<u8>>,
         within: Duration,
     ) -> Result<Receipt, SendError> {
-        let (request, receipt) = self.submit(payload.into()).await?;
-        expire_after(&self.running.handle, request, within);
-        Ok(receipt)
+        self.submit(payload.into(), Some(within)).await
     }
 
     /// Whether rounds can take this publisher's messages, and why not. `None` if it has ended.
@@ -148,10 +157,12 @@ impl Publisher {
         self.running.status().await
     }
 
-    async fn submit(&self, payload: Vec<u8>) -> Result<(RequestId, Receipt), SendError> {
+    async fn submit(&self, payload: Vec<u8>, within: Option<Duration>) -> Result<Receipt, SendError> {
         let request = RequestId(self.last.fetch_add(1, Ordering::Relaxed).wrapping_add(1));
-        match self.running.handle.submit(request, payload).await {
-            Some(Ok(receipt)) => Ok((request, Receipt(receipt))),
+        let client = self.running.handle.clone();
+        let expiry = Expiry { within, at_suspension: self.drops_at_suspension };
+        match client.submit_with(request, payload, expiry).await {
+            Some(Ok(outcome)) => Ok(Receipt { outcome, withdrawer: Withdrawer { client, request } }),
             Some(Err(PublishError::TooLong { bytes, payload_bytes })) => {
                 Err(SendError::TooLong { bytes, payload_bytes })
             }
@@ -206,32 +217,76 @@ impl Drop for Publisher {
     }
 }
 
-/// Resolves to the outcome of a message. Dropping it does not cancel the message.
+/// Resolves to the outcome of a message. Dropping it does not cancel the message, but its [`Withdrawer`] can.
 #[derive(Debug)]
-pub struct Receipt(control::Receipt);
+pub struct Receipt {
+    outcome: control::Receipt,
+    withdrawer: Withdrawer,
+}
 
 impl Future for Receipt {
     type Output = Publication;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Publication> {
-        self.poll_delivery(context).map(|Delivery { outcome, round, .. }| Publication { outcome, round })
+        self.poll_settled(context)
+            .map(|Settled { delivery, .. }| Publication { outcome: delivery.outcome, round: delivery.round })
     }
 }
 
 impl Receipt {
     /// Like awaiting the receipt, and also gives the size of the message's anonymity set.
-    pub async fn delivery(mut self) -> Delivery {
-        core::future::poll_fn(|context| self.poll_delivery(context)).await
+    pub async fn delivery(self) -> Delivery {
+        self.settled().await.delivery
     }
 
-    fn poll_delivery(&mut self, context: &mut Context<'_>) -> Poll<Delivery> {
-        self.0.poll_with_participants(context).map(|known| match known {
-            Some((fate, participants)) => {
-                Delivery { outcome: fate.outcome, round: fate.sealed_for(), participants }
-            }
-            None => Delivery { outcome: Outcome::Unknown, round: None, participants: None },
+    /// Like [`Receipt::delivery`], and also tells whether a suspension dropped the message.
+    pub async fn settled(mut self) -> Settled {
+        core::future::poll_fn(|context| self.poll_settled(context)).await
+    }
+
+    /// A handle that can withdraw the message while this receipt is being awaited.
+    #[must_use]
+    pub fn withdrawer(&self) -> Withdrawer {
+        self.withdrawer.clone()
+    }
+
+    fn poll_settled(&mut self, context: &mut Context<'_>) -> Poll<Settled> {
+        self.outcome.poll_settled(context).map(|known| Settled {
+            delivery: match known {
+                Some(control::Settled { fate, participants, .. }) => {
+                    Delivery { outcome: fate.outcome, round: fate.sealed_for(), participants }
+                }
+                None => Delivery { outcome: Outcome::Unknown, round: None, participants: None },
+            },
+            by_suspension: known.is_some_and(|settled| settled.by_suspension),
         })
     }
+}
+
+/// Withdraws one message; see [`Receipt::withdrawer`].
+#[derive(Clone, Debug)]
+pub struct Withdrawer {
+    client: control::Handle,
+    request: RequestId,
+}
+
+impl Withdrawer {
+    /// Acts as if the message's [deadline](Publisher::send_within) had passed, and changes no traffic. Only
+    /// [`Outcome::Dropped`] in the receipt shows that it was in time. It does nothing once the message has an outcome.
+    pub fn withdraw(&self) {
+        self.client.expire(self.request);
+    }
+}
+
+/// A [`Delivery`], and whether a suspension caused it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Settled {
+    /// What became of the message.
+    pub delivery: Delivery,
+    /// Whether [`Config::drop_at_suspension`] dropped the message. Sending it again at once would point to its author,
+    /// who has just returned.
+    pub by_suspension: bool,
 }
 
 /// A [`Publication`] with the size of its anonymity set.
@@ -253,8 +308,8 @@ pub struct Publication {
     /// The outcome. In a coded instance, [`Outcome::Collided`] means that no round of its series delivered it.
     pub outcome: Outcome,
     /// The round that it landed in, or else the last one that it was sealed for, not counting repeats. `None` if the
-    /// publisher ended before that was known: the outcome is [`Outcome::Unknown`] then. Also `None` if its deadline passed
-    /// in the queue.
+    /// publisher ended before that was known: the outcome is [`Outcome::Unknown`] then. Also `None` if it expired or was
+    /// withdrawn in the queue.
     pub round: Option<Round>,
 }
 

@@ -316,6 +316,9 @@ async fn a_program_learns_of_risks_deadlines_anonymity_sets_and_stalls() {
     assert!(!alone.is_ready() && alone.notes().iter().any(|note| note.name() == "just-joined"), "{alone}");
     let expired = first.send_within("too late", Duration::from_millis(300)).await.unwrap().delivery().await;
     assert_eq!((expired.outcome, expired.round, expired.participants), (Outcome::Dropped, None, None));
+    let receipt = first.send("regretted").await.unwrap();
+    receipt.withdrawer().withdraw();
+    assert_eq!(receipt.delivery().await, expired);
 
     let second = Publisher::connect(network.config("second")).await.unwrap();
     let mut reader = Reader::connect(config("reader")).await.unwrap();

@@ -6,7 +6,7 @@ use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};
 use pyo3::prelude::*;
 use tokio::sync::RwLock;
-use zipnet::{Delivery, SendError};
+use zipnet::{Delivery, SendError, Withdrawer};
 
 use crate::config::{Config, seconds};
 use crate::errors;
@@ -42,14 +42,15 @@ impl Publisher {
     fn send<'py>(&self, py: Python<'py>, payload: &[u8], within: Option<f64>) -> PyResult<Bound<'py, PyAny>> {
         let within = within.map(|value| seconds("within", value)).transpose()?;
         let (publisher, payload) = (Arc::clone(&self.0), payload.to_vec());
-        // A cancellation halfway could leave the message queued without its deadline.
+        // Cancelling the call does not withdraw the message.
         shielded(py, async move {
             let receipt = match (&*publisher.read().await, within) {
                 (None, _) => Err(SendError::Closed),
                 (Some(publisher), None) => publisher.send(payload).await,
                 (Some(publisher), Some(within)) => publisher.send_within(payload, within).await,
             };
-            Ok(Receipt(receipt.map_err(errors::send)?.delivery().boxed().shared()))
+            let receipt = receipt.map_err(errors::send)?;
+            Ok(Receipt { withdrawer: receipt.withdrawer(), delivery: receipt.delivery().boxed().shared() })
         })
     }
 
@@ -87,11 +88,18 @@ impl Publisher {
 }
 
 #[pyclass(frozen, module = "zipnet._native")]
-pub(crate) struct Receipt(Shared<BoxFuture<'static, Delivery>>);
+pub(crate) struct Receipt {
+    withdrawer: Withdrawer,
+    delivery: Shared<BoxFuture<'static, Delivery>>,
+}
 
 #[pymethods]
 impl Receipt {
     fn delivery<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
-        awaitable(py, self.0.clone().map(|delivery| Ok(ToPython(delivery))))
+        awaitable(py, self.delivery.clone().map(|delivery| Ok(ToPython(delivery))))
+    }
+
+    fn withdraw(&self) {
+        self.withdrawer.withdraw();
     }
 }

@@ -110,6 +110,13 @@ async def test_a_receipt_survives_a_timeout(config):
     assert await receipt == delivery
 
 
+async def test_a_queued_message_is_withdrawn(config):
+    async with zipnet.Publisher(config) as publisher:
+        receipts = [await publisher.send(f"message {number}") for number in range(8)]
+        receipts[-1].withdraw()
+        assert (await receipts[-1]).outcome is zipnet.Outcome.DROPPED
+
+
 async def test_closing_early_resolves_receipts_and_warns(config):
     notices = []
     async with zipnet.Publisher(config, on_warning=notices.append) as publisher:

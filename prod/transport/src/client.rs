@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use zipnet_core::checks::Strict;
 use zipnet_core::crypto::key::Identity;
@@ -20,6 +20,7 @@ use zipnet_link::{drivers::client, drivers::reader, state_files::remembered};
 
 use crate::addresses::default_folder;
 use crate::attestation::{Criteria, Trust};
+use crate::clock::{self, Clock};
 use crate::folder::{FolderError, StateFolder};
 use crate::network::{FAREWELL, QuicLink};
 use crate::runtime::Runtime;
@@ -125,7 +126,7 @@ impl Embedded {
         output: Output,
     ) -> (Handle, tokio::task::JoinHandle<Exit>) {
         let Self { config, link, folder, criteria, consumer, .. } = self;
-        let host = ClientHost { link, folder, started: Instant::now(), observe };
+        let host = ClientHost { link, folder, clock: Clock::start(), observe };
         let (handle, mut controls) = zipnet_link::control::control();
         consumer.into_iter().for_each(|consumer| controls.read_with(consumer));
         let observe = Arc::clone(&host.observe);
@@ -176,10 +177,11 @@ fn open_folder(path: &Path, config: &Config) -> Result<StateFolder, FolderError>
 }
 
 /// Sets the deadline of a message that a client has taken; see [`Handle::expire`]. Call it within a runtime.
+#[deprecated = "use `Handle::submit_with`: this timer can be late after a suspension"]
 pub fn expire_after(handle: &Handle, request: RequestId, within: Duration) {
     let handle = handle.clone();
     drop(tokio::spawn(async move {
-        tokio::time::sleep(within).await;
+        clock::sleep(within).await;
         handle.expire(request);
     }));
 }
@@ -188,7 +190,7 @@ pub fn expire_after(handle: &Handle, request: RequestId, within: Duration) {
 struct ClientHost {
     link: QuicLink,
     folder: Option<StateFolder>,
-    started: Instant,
+    clock: Clock,
     observe: Arc<dyn Fn(Event) + Send + Sync>,
 }
 
@@ -211,7 +213,11 @@ impl Host for ClientHost {
     }
 
     fn now(&self) -> Time {
-        system::time_since(self.started)
+        self.clock.now()
+    }
+
+    fn awake(&self) -> Time {
+        self.clock.awake()
     }
 
     fn wall_clock(&self) -> u64 {

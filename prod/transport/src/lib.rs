@@ -2,7 +2,7 @@
 //! needs. `zipnet-world` adds the storage of servers and aggregators.
 //!
 //! - [`network`]: authenticated connections over QUIC.
-//! - [`runtime`], [`system`]: tasks, clocks and randomness; [`activity`]: the hook for counting work.
+//! - [`runtime`], [`clock`], [`system`]: tasks, clocks and randomness; [`activity`]: the hook for counting work.
 //! - [`folder`]: the state folder's lock and small files; [`addresses`]: the port and the peers that it remembers.
 //! - [`file_lock`]: keeps two processes from writing the same files.
 //! - [`environment`], [`settings`], [`derivation`], [`attestation`]: settings, secrets and the attestation policy.
@@ -16,6 +16,7 @@ pub mod addresses;
 pub mod archive;
 pub mod attestation;
 pub mod client;
+pub mod clock;
 pub mod derivation;
 pub mod environment;
 pub mod file_lock;

@@ -6,7 +6,7 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use zipnet_core::types::time::Time;
 
-/// The monotonic time of a node that began at `start`.
+/// The time since `start`, excluding suspensions. A node needs a [`Clock`](crate::clock::Clock), which counts them.
 #[must_use]
 pub fn time_since(start: Instant) -> Time {
     Time(u64::try_from(start.elapsed().as_nanos()).unwrap_or(u64::MAX))

@@ -4,7 +4,6 @@ use core::fmt;
 use core::future::Future;
 use core::pin::Pin;
 use std::sync::Arc;
-use std::time::Instant;
 
 use zipnet_core::checks::Strict;
 use zipnet_core::types::time::Time;
@@ -12,7 +11,9 @@ use zipnet_node::config::Config;
 use zipnet_node::event::{Event, Observer};
 use zipnet_node::node::{self, Controls, Exit};
 use zipnet_node::world::{Disk, World};
+#[expect(deprecated, reason = "a released path must keep working")]
 pub use zipnet_transport::client::expire_after;
+use zipnet_transport::clock::Clock;
 use zipnet_transport::system;
 pub use zipnet_transport::system::random;
 
@@ -28,16 +29,16 @@ pub type Sink = Arc<dyn Fn(Event) + Send + Sync>;
 pub struct RealWorld<D = Folder> {
     link: QuicLink,
     disk: D,
-    started: Instant,
+    clock: Clock,
     sink: Sink,
     build_name: Arc<str>,
 }
 
 impl<D: Disk> RealWorld<D> {
-    /// Creates the environment. Its monotonic clock starts at zero.
+    /// Creates the environment. Its monotonic clocks start at zero.
     #[must_use]
     pub fn new(link: QuicLink, disk: D, sink: Sink) -> Self {
-        Self { link, disk, started: Instant::now(), sink, build_name: env!("CARGO_PKG_VERSION").into() }
+        Self { link, disk, clock: Clock::start(), sink, build_name: env!("CARGO_PKG_VERSION").into() }
     }
 
     /// Sets [`World::build_name`], which is the version alone by default.
@@ -52,7 +53,7 @@ impl<D: Clone> Clone for RealWorld<D> {
         Self {
             link: self.link.clone(),
             disk: self.disk.clone(),
-            started: self.started,
+            clock: self.clock,
             sink: Arc::clone(&self.sink),
             build_name: Arc::clone(&self.build_name),
         }
@@ -92,7 +93,11 @@ impl<D: Disk> World for RealWorld<D> {
     }
 
     fn now(&self) -> Time {
-        system::time_since(self.started)
+        self.clock.now()
+    }
+
+    fn awake(&self) -> Time {
+        self.clock.awake()
     }
 
     fn wall_clock(&self) -> u64 {

@@ -1,7 +1,7 @@
 //! The admin routes through which `zipnet publish` gives messages to a running client, and learns their outcomes.
 //!
 //! `POST /publish[?within_ms=N]` queues its body and answers with a request number. `GET /publish/<request>` waits up
-//! to ten seconds for the outcome.
+//! to ten seconds for the outcome. `POST /publish/<request>/withdraw` first makes the message expire.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,8 +18,8 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use zipnet_core::client::PublishError;
 use zipnet_core::machine::{Outcome, RequestId};
-use zipnet_node::node::Handle;
-use zipnet_world::world::expire_after;
+use zipnet_node::node::{Expiry, Handle};
+use zipnet_transport::clock;
 
 use super::wrong;
 use crate::observation::json;
@@ -68,6 +68,7 @@ pub(super) fn routes(handle: Handle) -> Router {
     Router::new()
         .route("/publish", post(publish))
         .route("/publish/{request}", get(outcome))
+        .route("/publish/{request}/withdraw", post(withdraw))
         .with_state(Arc::new(requests))
 }
 
@@ -83,7 +84,8 @@ async fn publish(
         return wrong("invalid query: expected within_ms= and a number of milliseconds");
     };
     let request = requests.last.fetch_add(1, Ordering::Relaxed) + 1;
-    let mut receipt = match requests.handle.submit(RequestId(request), payload.to_vec()).await {
+    let expiry = Expiry { within: within.map(Duration::from_millis), ..Expiry::default() };
+    let mut receipt = match requests.handle.submit_with(RequestId(request), payload.to_vec(), expiry).await {
         Some(Ok(receipt)) => receipt,
         Some(Err(reason)) => return wrong(&reason.to_string()),
         None if requests.handle.view().await.is_some() => return wrong("only a client can publish"),
@@ -92,9 +94,6 @@ async fn publish(
             return (StatusCode::SERVICE_UNAVAILABLE, error).into_response();
         }
     };
-    if let Some(millis) = within {
-        expire_after(&requests.handle, RequestId(request), Duration::from_millis(millis));
-    }
     let (sender, receiver) = watch::channel(Published::named(PENDING));
     requests.outcomes().insert(request, receiver);
     drop(tokio::spawn(async move {
@@ -107,10 +106,18 @@ async fn publish(
                 None => Published::named(Outcome::Unknown.name()),
             },
         );
-        tokio::time::sleep(KEPT).await;
+        clock::sleep(KEPT).await;
         requests.outcomes().remove(&request);
     }));
     (StatusCode::ACCEPTED, json(&serde_json::json!({ "request": request }))).into_response()
+}
+
+async fn withdraw(requests: State<Arc<Requests>>, Path(request): Path<u64>) -> Response {
+    // Other numbers may belong to messages that did not come through this socket.
+    if requests.outcomes().contains_key(&request) {
+        requests.handle.expire(RequestId(request));
+    }
+    outcome(requests, Path(request)).await
 }
 
 async fn outcome(State(requests): State<Arc<Requests>>, Path(request): Path<u64>) -> Response {

@@ -9,9 +9,8 @@ use tokio::sync::oneshot;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{Outcome, RequestId};
 use zipnet_facts::Fact;
-use zipnet_node::node::{Fate, Handle, Receipt};
+use zipnet_node::node::{Expiry, Fate, Handle, Receipt};
 use zipnet_transport::presence::linger;
-use zipnet_world::world::expire_after;
 
 use crate::journal::Journal;
 use crate::{lines, terminal};
@@ -77,11 +76,8 @@ pub(super) async fn publish_lines(
                     lines::lost_zeros(&params, &line).into_iter().for_each(terminal::to_stderr);
                     // A full queue drains by one message per round.
                     let request = RequestId(LINES_FROM + number);
-                    match submit(&handle, request, line).await {
+                    match submit(&handle, request, line, within).await {
                         Some(Ok(receipt)) => {
-                            if let Some(within) = within {
-                                expire_after(&handle, request, within);
-                            }
                             waiting.insert(number);
                             known.push(async move { (number, receipt.await) });
                         }
@@ -115,10 +111,11 @@ async fn submit(
     handle: &Handle,
     request: RequestId,
     line: Vec<u8>,
+    within: Option<Duration>,
 ) -> Option<Result<Receipt, zipnet_core::client::PublishError>> {
     use zipnet_core::client::PublishError;
     loop {
-        match handle.submit(request, line.clone()).await? {
+        match handle.submit_with(request, line.clone(), Expiry { within, ..Expiry::default() }).await? {
             Err(PublishError::QueueFull { .. }) => tokio::time::sleep(Duration::from_millis(200)).await,
             answer => return Some(answer),
         }

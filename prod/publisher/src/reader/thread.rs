@@ -51,6 +51,7 @@ pub(super) fn spawn<F: Future<Output = ()>>(
 }
 
 impl Io for RealIo {
+    /// Suspensions do not count, because they would use up the wait for an archive without a single retry.
     fn now(&self) -> Time {
         time_since(self.started)
     }

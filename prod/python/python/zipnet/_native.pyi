@@ -54,6 +54,7 @@ class Publisher:
 @final
 class Receipt:
     def delivery(self) -> Future[Delivery]: ...
+    def withdraw(self) -> None: ...
 
 @final
 class Reader:

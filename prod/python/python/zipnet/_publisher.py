@@ -17,6 +17,13 @@ class Receipt:
     def __await__(self) -> Generator[object, None, Delivery]:
         return self._native.delivery().__await__()
 
+    def withdraw(self) -> None:
+        """Keep the message out of further rounds, as if its deadline had passed.
+
+        Await the receipt afterwards: only `Outcome.DROPPED` shows that this was in time.
+        """
+        self._native.withdraw()
+
 
 class Publisher(Connection[_native.Publisher]):
     """A client that takes part in every round, with a message or with cover traffic.
@@ -46,8 +53,9 @@ class Publisher(Connection[_native.Publisher]):
     ) -> Receipt:
         """Queue a message, or raise a `SendError`. Text is encoded as UTF-8.
 
-        After `within` seconds the message enters no further round, and its receipt resolves.
-        Cancelling this call or the wait for the receipt does not withdraw the message.
+        After `within` seconds the message enters no further round, and its receipt resolves. That
+        time also passes while the machine sleeps. Cancelling this call or the wait for the receipt
+        does not withdraw the message, but `Receipt.withdraw` does.
         """
         payload = message.encode() if isinstance(message, str) else bytes(memoryview(message))
         return Receipt(await self._connected().send(payload, within))
