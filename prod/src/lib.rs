@@ -14,4 +14,4 @@ pub mod tool;
 #[doc(hidden)]
 pub use tdx as attestation;
 pub use zipnet_process::{about, admin, flags, journal, observation, process, refusals, settings, usage};
-use zipnet_process::{audit_log, lines, terminal};
+use zipnet_process::{audit_log, core_dumps, lines, terminal};

@@ -8,6 +8,7 @@
 //! - [`terminal`]: standard output and standard error.
 //! - [`journal`] and [`audit_log`]: the log on standard error, and its signed copy on disk.
 //! - [`observation`]: metrics, readiness and status over HTTP.
+//! - [`core_dumps`]: keeps the memory off the disk after a crash.
 //! - [`usage`]: the process's resource metrics.
 //! - [`admin`]: the socket through which `zipnet` controls a running node.
 //! - [`lines`]: standard input as messages.
@@ -20,6 +21,7 @@ pub mod about;
 pub mod admin;
 mod allow_list;
 pub mod audit_log;
+pub mod core_dumps;
 pub mod flags;
 pub mod journal;
 pub mod lines;

@@ -36,7 +36,7 @@ use crate::journal::Journal;
 use crate::observation::{self, Observed, pages};
 use crate::refusals::Refusals;
 use crate::settings::Settings;
-use crate::{admin, allow_list, flags, terminal};
+use crate::{admin, allow_list, core_dumps, flags, terminal};
 
 mod check;
 mod stdin;
@@ -235,7 +235,8 @@ fn fail(refusal: &NoStart) -> ExitCode {
 
 /// Runs the node.
 fn run(task: Task, trust: &Trust, runtime: Runtime, signals: &Signals) -> u8 {
-    let Task { config, warnings, environment, stdin, server_list } = task;
+    let Task { config, mut warnings, environment, stdin, server_list } = task;
+    warnings.extend(core_dumps::turn_off_or_warn(&environment));
     let journal = match Journal::start(config.format, &config.log_filter) {
         Ok(journal) => journal,
         Err(sentence) => return refuse(&[sentence]).number(),

@@ -14,7 +14,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Arg, ArgMatches, Command};
-use nix::sys::resource::{Resource, setrlimit};
 use zipnet::{Config, Digest};
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
@@ -32,7 +31,7 @@ use super::descriptor::show::{announcement, unusable};
 use super::shell::word;
 use super::{descriptor, signals};
 use crate::error::{CliError, Context as _, Outcome, bail};
-use crate::{flags, terminal};
+use crate::{core_dumps, flags, terminal};
 
 /// The client's settings that have a flag. The environment is ignored, so that a service behaves like the command.
 const SETTINGS: [&str; 5] = [SEND_DELAY, KEY_LIFETIME, RELAYS, MANIFEST, COLLATERAL];
@@ -139,8 +138,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         return Ok(0);
     }
 
-    // The memory shows which messages were this member's.
-    setrlimit(Resource::RLIMIT_CORE, 0, 0).context("failed to turn off core dumps")?;
+    core_dumps::turn_off().context("failed to turn off core dumps")?;
     let page = Page::bind(matches.get_one("port").copied().unwrap_or(0)).await?;
     folder.write_page(&page.address())?;
     show_page(&page.address());

@@ -18,7 +18,7 @@ use crate::admin::{PENDING, Published};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tool::node::arguments::with_format;
 use crate::tool::node::{self, order_with, page};
-use crate::{flags, lines, terminal};
+use crate::{core_dumps, flags, lines, terminal};
 
 /// The default deadline of a message without a send delay.
 const WITHIN: Duration = Duration::from_secs(120);
@@ -56,6 +56,9 @@ pub(crate) fn command() -> Command {
 /// # Errors
 /// If no client answers, or the input cannot be read.
 pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
+    if let Some(warning) = core_dumps::turn_off_or_warn(environment) {
+        terminal::to_stderr(&format!("warning: {warning}"));
+    }
     let folder = node::find_role(matches, environment, Some(Role::Client)).await?;
     let status: Status = page(&folder, "/status").await?;
     if status.role != Role::Client.name() {

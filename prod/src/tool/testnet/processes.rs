@@ -15,6 +15,7 @@ use tokio::sync::mpsc;
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::{Account, Fact};
 
+use crate::core_dumps::DUMPABLE;
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::secret::{fresh_secret, identity};
 use crate::{admin, flags, terminal};
@@ -85,6 +86,8 @@ pub(super) struct Network {
     pub(super) aggregator: Vec<(&'static str, String)>,
     /// Extra variables for every client.
     pub(super) clients: Vec<(&'static str, String)>,
+    /// Whether this process may read the nodes' counters in `/proc` without being root.
+    pub(super) is_dumpable: bool,
     log: &'static str,
     secrets: BTreeMap<String, String>,
     bootstrap: Option<String>,
@@ -126,6 +129,7 @@ impl Network {
             servers: Vec::new(),
             aggregator: Vec::new(),
             clients: Vec::new(),
+            is_dumpable: false,
             log,
             secrets: BTreeMap::new(),
             bootstrap: None,
@@ -163,10 +167,10 @@ impl Network {
         let mut variables: BTreeMap<&str, String> = BTreeMap::from([
             ("ZIPNET_INSTANCE", self.instance.to_owned()),
             ("ZIPNET_SECRET", secret),
-            ("ZIPNET_STATE_DIR", folder.display().to_string()),
             ("ZIPNET_LISTEN", "127.0.0.1:0".to_owned()),
             ("ZIPNET_FORMAT", "json".to_owned()),
             ("RUST_LOG", self.log.to_owned()),
+            (DUMPABLE, self.is_dumpable.to_string()),
         ]);
         match role {
             "server" => {
@@ -185,6 +189,8 @@ impl Network {
         }
         let path = self.binaries.join(format!("zipnet-{role}"));
         let mut child = Command::new(&path)
+            // Unlike a variable, this tells the nodes apart in a list of processes.
+            .arg(format!("--state-dir={}", folder.display()))
             .env_clear()
             .envs(variables)
             .stdin(Stdio::null())

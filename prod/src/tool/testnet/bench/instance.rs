@@ -50,6 +50,7 @@ impl Instance {
         fold_deadline: Duration,
     ) -> Result<Self, CliError> {
         let mut network = Network::new(matches, name, "info,zipnet_node::committee=debug")?;
+        network.is_dumpable = true;
         let millis = |time: Duration| format!("{}ms", time.as_millis());
         let round_deadline = ROUND_DEADLINE.max(2 * fold_deadline.max(shape.period));
         network.servers = vec![
