@@ -15,6 +15,20 @@ use ureq::{Agent, Body, Proxy, ProxyProtocol};
 mod proxy;
 mod redirect;
 
+/// The environment variables that choose a [`Client`]'s proxy and the certificates that it trusts.
+pub const VARIABLES: [&str; 10] = [
+    "all_proxy",
+    "ALL_PROXY",
+    "http_proxy",
+    "HTTP_PROXY",
+    "https_proxy",
+    "HTTPS_PROXY",
+    "no_proxy",
+    "NO_PROXY",
+    "SSL_CERT_FILE",
+    "SSL_CERT_DIR",
+];
+
 /// How long a server may take to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a proxy may take to reach the server. An anonymizing network first has to build a path.

@@ -1,13 +1,15 @@
 //! Installs `zipnet join` as a systemd user service.
 
 use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use tokio::process::Command;
 use zipnet::PeerId;
+use zipnet_transport::http;
 
 use crate::error::{CliError, Context as _, bail};
-use crate::files;
 
 /// Writes, enables and starts a unit that runs this program with these arguments. Returns the unit's name.
 pub(super) async fn install(
@@ -18,12 +20,12 @@ pub(super) async fn install(
     let set = |name: &str| environment.get(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let base = set("XDG_CONFIG_HOME").or_else(|| Some(set("HOME")?.join(".config")));
     let folder = base.ok_or("failed to install the service: HOME is not set")?.join("systemd/user");
+    let folder = std::path::absolute(&folder).path_context("failed to use", &folder)?;
     let name = format!("zipnet-join-{}", member.short());
     let path = folder.join(format!("{name}.service"));
-    let text = unit(&std::env::current_exe().context("failed to find this command")?, arguments)?;
-    std::fs::create_dir_all(&folder)
-        .and_then(|()| files::replace(&path, text.as_bytes()))
-        .path_context("failed to write", &path)?;
+    let variables = http_variables()?;
+    let text = unit(&std::env::current_exe().context("failed to find this command")?, arguments, &variables)?;
+    write_privately(&folder, &path, &text).path_context("failed to write", &path)?;
     if let Err(error) = systemctl(&["daemon-reload"]).await {
         // The first error is the one to report.
         drop(std::fs::remove_file(&path));
@@ -31,11 +33,49 @@ pub(super) async fn install(
             "without a systemd user session, leave out --install-service and keep the command running";
         return Err(error.context("failed to install the service").advice(advice));
     }
-    systemctl(&["enable", "--now", &name]).await.path_context("failed to start", &path)?;
+    // systemd does not search this folder if only the shell sets XDG_CONFIG_HOME.
+    systemctl(&["enable", "--now", &path.to_string_lossy()]).await.path_context("failed to start", &path)?;
+    if !variables.is_empty() {
+        let names = Vec::from_iter(variables.into_keys()).join(", ");
+        super::say(&format!(
+            "The service fetches archives with these variables of your shell: {names}. Links to nodes never use a proxy."
+        ));
+    }
     Ok(name)
 }
 
-fn unit(program: &Path, arguments: &[PathBuf]) -> Result<String, CliError> {
+/// The variables with which this command would fetch archives. A service does not inherit them.
+fn http_variables() -> Result<BTreeMap<&'static str, OsString>, CliError> {
+    let mut variables = BTreeMap::new();
+    for name in http::VARIABLES {
+        let Some(value) = std::env::var_os(name).filter(|value| !value.is_empty()) else { continue };
+        // A service has another working directory.
+        let value = if name.starts_with("SSL_CERT_") {
+            std::env::join_paths(std::env::split_paths(&value).flat_map(std::path::absolute)).context(name)?
+        } else {
+            value
+        };
+        variables.insert(name, value);
+    }
+    Ok(variables)
+}
+
+/// Replaces a file with one that only its owner can read, because a proxy's URL may have a password.
+fn write_privately(folder: &Path, path: &Path, text: &str) -> std::io::Result<()> {
+    std::fs::create_dir_all(folder)?;
+    let mut file = tempfile::NamedTempFile::new_in(folder)?;
+    file.write_all(text.as_bytes())?;
+    file.as_file().sync_all()?;
+    file.persist(path)?;
+    zipnet_transport::folder::sync(folder)
+}
+
+fn unit(
+    program: &Path,
+    arguments: &[PathBuf],
+    variables: &BTreeMap<&str, OsString>,
+) -> Result<String, CliError> {
+    let environment = environment_lines(variables)?;
     let words = [program].into_iter().chain(arguments.iter().map(PathBuf::as_path)).map(quoted);
     let command = words.collect::<Result<Vec<_>, _>>()?.join(" ");
     Ok(format!(
@@ -46,6 +86,7 @@ fn unit(program: &Path, arguments: &[PathBuf]) -> Result<String, CliError> {
          [Service]\n\
          # The colon turns off the expansion of variables.\n\
          ExecStart=:{command}\n\
+         {environment}\
          # The output has the page's token, and other users may be able to read the journal.\n\
          StandardOutput=null\n\
          StandardError=journal\n\
@@ -63,7 +104,26 @@ fn unit(program: &Path, arguments: &[PathBuf]) -> Result<String, CliError> {
     ))
 }
 
-/// One word of a unit's command line.
+fn environment_lines(variables: &BTreeMap<&str, OsString>) -> Result<String, CliError> {
+    let is_proxy = |name: &str| name.to_ascii_lowercase().ends_with("_proxy");
+    let has_proxy = variables.keys().any(|name| is_proxy(name) && !name.eq_ignore_ascii_case("no_proxy"));
+    let line = |name| match variables.get(name) {
+        Some(value) => {
+            let mut assignment = OsString::from(format!("{name}="));
+            assignment.push(value);
+            // The error must not show a password.
+            let word = quoted(Path::new(&assignment))
+                .map_err(|_| format!("{name} is not plain text: correct or unset it"))?;
+            Ok(format!("Environment={word}\n"))
+        }
+        // A variable of systemd's own environment could take precedence over the shell's proxy.
+        None if has_proxy && is_proxy(name) => Ok(format!("UnsetEnvironment={name}\n")),
+        None => Ok(String::new()),
+    };
+    http::VARIABLES.into_iter().map(line).collect()
+}
+
+/// One word of a unit's command line or environment.
 fn quoted(word: &Path) -> Result<String, CliError> {
     let Some(text) = word.to_str().filter(|text| !text.contains(char::is_control)) else {
         bail!("a service cannot have the argument {word:?}, which is not plain text");
@@ -82,6 +142,17 @@ async fn systemctl(order: &[&str]) -> Result<(), CliError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_unit_has_only_the_shells_proxy() {
+        let with = |name, value: &str| unit(Path::new("/zipnet"), &[], &[(name, value.into())].into());
+        let text = with("all_proxy", "socks5h://me:%40@proxy:1").unwrap();
+        assert!(text.contains("\nEnvironment=\"all_proxy=socks5h://me:%%40@proxy:1\"\n"), "{text}");
+        assert!(text.contains("\nUnsetEnvironment=no_proxy\n"), "{text}");
+        assert!(!with("no_proxy", "localhost").unwrap().contains("UnsetEnvironment"));
+        let error = with("all_proxy", "password\nExecStartPre=b").unwrap_err().to_string();
+        assert!(error.starts_with("all_proxy") && !error.contains("password"), "{error}");
+    }
 
     #[test]
     fn a_path_stays_one_literal_argument() {
