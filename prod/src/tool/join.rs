@@ -25,6 +25,7 @@ use zipnet_transport::addresses::instance_folder;
 pub(super) use self::board::Membership;
 use self::folder::MemberFolder;
 use self::page::Page;
+use super::control::publish::warn_of_remote_use;
 use super::deployment::report::fill;
 use super::deployment::settings::SHARED;
 use super::descriptor::show::{announcement, unusable};
@@ -35,6 +36,9 @@ use crate::{core_dumps, flags, terminal};
 
 /// The client's settings that have a flag. The environment is ignored, so that a service behaves like the command.
 const SETTINGS: [&str; 5] = [SEND_DELAY, KEY_LIFETIME, RELAYS, MANIFEST, COLLATERAL];
+
+/// The name of the default folder, among the state folders of its instance.
+pub(super) const FOLDER: &str = "member";
 
 pub(super) fn command() -> Command {
     let path = || clap::value_parser!(PathBuf);
@@ -85,7 +89,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         Some(path) => path.clone(),
         None => instance_folder(environment, descriptor.operators.instance().name())
             .map_err(|_| "HOME is not set: choose a folder for the secret with --state-dir")?
-            .join("member"),
+            .join(FOLDER),
     };
     let path = std::path::absolute(&path).path_context("failed to use", &path)?;
     check(&descriptor, source, &path, matches.get_one("fingerprint"))?;
@@ -121,6 +125,8 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     say("Keep this program running, also when you are not writing. Who takes part in a round is public, so \
          leaving soon after you write can identify you.");
 
+    warn_of_remote_use(environment);
+
     if installs {
         let arguments = service_arguments(matches, &folder)?;
         drop(folder);
@@ -144,6 +150,13 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     show_page(&page.address());
 
     session::run(page, config, membership, within, asked).await.map(|()| 0)
+}
+
+/// Whether this is a member's folder, or that of the member's client in it.
+pub(super) fn owns(path: &Path) -> bool {
+    let is_members =
+        |path: &Path| path.join(folder::REQUEST).exists() && path.join(descriptor::FILE).exists();
+    is_members(path) || (path.ends_with("client") && path.parent().is_some_and(is_members))
 }
 
 /// Refuses a descriptor that is unusable, or is not the one that the member expects or has joined with.

@@ -11,6 +11,8 @@ use serde_json::Value;
 use zipnet_core::types::id::Role;
 use zipnet_world::addresses::instance_folder;
 
+use super::deployment::report::fill;
+use super::join;
 use crate::admin;
 use crate::error::{CliError, Context as _, bail};
 
@@ -111,6 +113,7 @@ pub(super) async fn find_role(
 ) -> Result<PathBuf, NotFound> {
     let Selection { folder, instance } = Selection::read(matches, environment);
     if let Some(folder) = folder {
+        refuse_member(&folder).await?;
         if let Some(instance) = matches.get_one::<String>("instance") {
             belongs(&folder, instance).await?;
         }
@@ -130,10 +133,26 @@ pub(super) async fn find_role(
             running.push(folder);
         }
     }
+    if running.is_empty() {
+        refuse_member(&parent.join(join::FOLDER)).await?;
+    }
     let what = role.map_or("node", Role::name);
     let folder = only(running, &format!("{what} of {instance} runs with its state in {}", parent.display()))?;
     belongs(&folder, &instance).await?;
     Ok(folder)
+}
+
+/// Fails for a folder of `zipnet join`, which has no admin socket even while it runs.
+async fn refuse_member(folder: &Path) -> Result<(), NotFound> {
+    if !join::owns(folder) || admin::is_answered(folder).await {
+        return Ok(());
+    }
+    let advice = "Use its page instead, whose address zipnet join prints when you run it again. This command needs a \
+                  node such as zipnet-client: select its folder with --state-dir.";
+    let (folder, advice) = (folder.display(), fill(advice, "", ""));
+    Err(NotFound::Silent(
+        format!("this folder belongs to zipnet join, which takes no commands:\n  {folder}\n{advice}").into(),
+    ))
 }
 
 /// The state folder that the flags select, whether or not its node runs.

@@ -11,11 +11,14 @@ use clap::{Arg, ArgMatches, Command};
 use zipnet_core::layout::params::{Layout, RoundParams};
 use zipnet_core::machine::Outcome as Fate;
 use zipnet_core::types::id::Role;
+use zipnet_link::host::SUSPENSION_MIN;
 use zipnet_node::status::Status;
+use zipnet_transport::clock::Clock;
 use zipnet_transport::presence::just_joined;
 
 use crate::admin::{PENDING, Published};
 use crate::error::{CliError, Context as _, Outcome, bail};
+use crate::tool::deployment::report::fill;
 use crate::tool::node::arguments::with_format;
 use crate::tool::node::{self, order_with, page};
 use crate::{core_dumps, flags, lines, terminal};
@@ -31,7 +34,9 @@ pub(crate) fn command() -> Command {
         )
         .after_help(
             "Keep the client running at all times: the participants of a round are public, so a client \
-             that joins for one message is identified as its author.\n\nExit codes: 0 every message \
+             that joins for one message is identified as its author. Run this command at the client's own \
+             machine: remote use, as over SSH, reveals the author to an observer of that connection.\
+             \n\nExit codes: 0 every message \
              landed, 1 a message did not land or no client answers, 2 invalid arguments, 78 invalid value.",
         )
         .arg(Arg::new("message").value_name("MESSAGE").value_parser(clap::value_parser!(OsString)).help(
@@ -59,6 +64,7 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     if let Some(warning) = core_dumps::turn_off_or_warn(environment) {
         terminal::to_stderr(&format!("warning: {warning}"));
     }
+    warn_of_remote_use(environment);
     let folder = node::find_role(matches, environment, Some(Role::Client)).await?;
     let status: Status = page(&folder, "/status").await?;
     if status.role != Role::Client.name() {
@@ -81,12 +87,34 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         number += 1;
         let line = line.with_context(|| format!("failed to read line {number} of standard input"))?;
         let message = line.ok_or_else(|| format!("stopped at line {number}: {too_long}"))?;
+        let clock = Clock::start();
         all_landed &= publish(&folder, &params, message, matches).await?;
+        // A waiting line would get a fresh deadline, and appear just as its author returns.
+        if clock.now().since(clock.awake()) > within(matches, &status).max(SUSPENSION_MIN)
+            && !input.is_empty()
+        {
+            bail!("stopped at line {}: the machine slept for longer than a message may wait", number + 1);
+        }
     }
     if number == 0 {
         bail!("nothing to publish: standard input is empty");
     }
     Ok(u8::from(!all_landed))
+}
+
+/// Warns if the command runs in an SSH session. It cannot detect other kinds of remote use.
+pub(in crate::tool) fn warn_of_remote_use(environment: &BTreeMap<String, String>) {
+    if ["SSH_CONNECTION", "SSH_CLIENT", "SSH_TTY"].into_iter().any(|name| environment.contains_key(name)) {
+        let warning = "warning: this is an SSH session. If you write over a remote connection, an observer of it can \
+                       identify you as the author";
+        terminal::to_stderr(&fill(warning, "", ""));
+    }
+}
+
+/// How long a message may wait at this client.
+fn within(matches: &ArgMatches, client: &Status) -> Duration {
+    let rounds = client.send_delay.unwrap_or(0).saturating_add(1);
+    matches.get_one("within").copied().unwrap_or(WITHIN.saturating_mul(rounds))
 }
 
 /// The message in the argument or the file. Reading a file stops after `most + 1` bytes.
@@ -118,8 +146,7 @@ async fn publish(
         just_joined(status).map(|warning| terminal::to_stderr(&format!("warning: {warning}"))).is_some()
     };
     let mut has_warned = warn(&status);
-    let rounds = status.send_delay.unwrap_or(0).saturating_add(1);
-    let within = matches.get_one("within").copied().unwrap_or(WITHIN.saturating_mul(rounds));
+    let within = within(matches, &status);
     let queued = order_with(folder, &format!("/publish?within_ms={}", within.as_millis()), message).await?;
     let path = format!("/publish/{}", queued.failed_to()?["request"]);
     let mut published = Published::named(PENDING);

@@ -13,7 +13,7 @@ use crate::tool::descriptor;
 use crate::tool::secret::{fresh_secret, identity};
 
 const SECRET: &str = "secret";
-const REQUEST: &str = "member.request";
+pub(super) const REQUEST: &str = "member.request";
 /// The address of the page, with its token. It is valid only while the folder is locked.
 const PAGE: &str = "page-address";
 
