@@ -1,5 +1,7 @@
 //! Publishing and reading as `docs/publishing.md` describes them.
 
+mod privacy;
+
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
