@@ -170,8 +170,8 @@ fn check(
     let (actual, source) = (descriptor.fingerprint(), source.display());
     if expected.is_none() && folder::fingerprint(folder)?.is_some_and(|earlier| earlier != actual) {
         bail!(
-            "{source} has another fingerprint than the descriptor that you joined with. If the operators have \
-             announced a new fingerprint, pass that one with --fingerprint"
+            "{source} has another fingerprint than the descriptor that you joined with. If an operator whom you \
+             trust has announced a new fingerprint, pass that one with --fingerprint"
         );
     }
     unusable(descriptor).map_or(Ok(()), |reason| Err(reason.into()))
@@ -218,7 +218,7 @@ fn introduce(descriptor: &Descriptor, is_compared: bool, request: &Path) {
     terminal::to_stdout(&format!("instance: {name}\n{}\n\n", announcement(descriptor)));
     if !is_compared {
         say(
-            "Compare the fingerprint with the one that the operators have announced over another channel. If they \
+            "Compare the fingerprint with one from an operator whom you trust, received over another channel. If they \
              differ, or the announced sequences are higher, stop here.",
         );
     }

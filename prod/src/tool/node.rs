@@ -11,7 +11,6 @@ use serde_json::Value;
 use zipnet_core::types::id::Role;
 use zipnet_world::addresses::instance_folder;
 
-use super::deployment::report::fill;
 use super::join;
 use crate::admin;
 use crate::error::{CliError, Context as _, bail};
@@ -149,7 +148,7 @@ async fn refuse_member(folder: &Path) -> Result<(), NotFound> {
     }
     let advice = "Use its page instead, whose address zipnet join prints when you run it again. This command needs a \
                   node such as zipnet-client: select its folder with --state-dir.";
-    let (folder, advice) = (folder.display(), fill(advice, "", ""));
+    let folder = folder.display();
     Err(NotFound::Silent(
         format!("this folder belongs to zipnet join, which takes no commands:\n  {folder}\n{advice}").into(),
     ))

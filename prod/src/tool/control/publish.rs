@@ -18,7 +18,6 @@ use zipnet_transport::presence::just_joined;
 
 use crate::admin::{PENDING, Published};
 use crate::error::{CliError, Context as _, Outcome, bail};
-use crate::tool::deployment::report::fill;
 use crate::tool::node::arguments::with_format;
 use crate::tool::node::{self, order_with, page};
 use crate::{core_dumps, flags, lines, terminal};
@@ -107,7 +106,7 @@ pub(in crate::tool) fn warn_of_remote_use(environment: &BTreeMap<String, String>
     if ["SSH_CONNECTION", "SSH_CLIENT", "SSH_TTY"].into_iter().any(|name| environment.contains_key(name)) {
         let warning = "warning: this is an SSH session. If you write over a remote connection, an observer of it can \
                        identify you as the author";
-        terminal::to_stderr(&fill(warning, "", ""));
+        terminal::to_stderr(warning);
     }
 }
 
