@@ -174,7 +174,7 @@ async fn publish(
     match outcome {
         Some(Fate::Landed) => {}
         Some(Fate::Dropped) => terminal::to_stderr(
-            "note: no node could have read the message, so it is safe to publish it again; zipnet status shows what the client is waiting for",
+            "note: no node could have read the message, so it is safe to publish it again, though not right after this machine has slept; zipnet status shows what the client is waiting for",
         ),
         Some(Fate::Collided) if params.layout() == Layout::Coded => terminal::to_stderr(
             "note: the message was lost: its round was garbled, or overfull and not repeated to the end. It may \
