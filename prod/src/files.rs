@@ -21,7 +21,7 @@ pub(crate) fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
         return OpenOptions::new().write(true).open(path)?.write_all(content);
     }
     // A symbolic link is kept, and its target is replaced.
-    let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+    let path = zipnet_input::link_target(path)?;
     match put_beside(&path, content, there.as_ref()) {
         // A writable file may be in a read-only folder, or be a mount point.
         Err(reason) if needs_in_place_write(&reason) => fs::write(&path, content),

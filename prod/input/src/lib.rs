@@ -5,7 +5,7 @@
 
 use std::fs::File;
 use std::io::{self, Read as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// One mebibyte.
 pub const MIB: u64 = 1 << 20;
@@ -13,6 +13,23 @@ pub const MIB: u64 = 1 << 20;
 /// The limit of every file whose format does not have its own. It exceeds the largest descriptor and the largest list of
 /// clients.
 pub const FILE_BYTES_MAX: u64 = 32 * MIB;
+
+/// The absolute path of the file that writing to `path` changes or creates. Unlike [`Path::canonicalize`], it also follows
+/// symbolic links whose target does not exist yet.
+///
+/// # Errors
+/// If the path is empty, or the working directory is gone.
+pub fn link_target(path: &Path) -> io::Result<PathBuf> {
+    let mut path = std::path::absolute(path)?;
+    // A cycle of links is an error, and not an absent file.
+    while matches!(path.try_exists(), Ok(false))
+        && let Ok(target) = path.read_link()
+    {
+        path.pop();
+        path.push(target);
+    }
+    Ok(path.canonicalize().unwrap_or(path))
+}
 
 /// A whole file of at most `limit` bytes.
 ///

@@ -10,7 +10,7 @@ use std::path::Path;
 use flate2::bufread::MultiGzDecoder;
 use serde_json::error::Category;
 use zipnet_input::decode;
-pub use zipnet_input::{MIB, text};
+pub use zipnet_input::{MIB, link_target, text};
 
 /// The longest line that [`lines`] accepts.
 const LINE_BYTES_MAX: u64 = 64 * MIB;

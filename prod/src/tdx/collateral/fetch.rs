@@ -234,7 +234,7 @@ fn check_successor(old: &Collateral, new: &Collateral) -> Result<(), CliError> {
 
 /// Replaces a file, or the target of a symbolic link, atomically and durably.
 fn replace(path: &Path, text: &str) -> io::Result<()> {
-    let path = fs::canonicalize(path).or_else(|_| std::path::absolute(path))?;
+    let path = zipnet_input::link_target(path)?;
     let folder = path.parent().ok_or(io::ErrorKind::IsADirectory)?;
     // The umask of a root shell would hide new folders from the nodes.
     let missing = Vec::from_iter(folder.ancestors().take_while(|folder| !folder.exists()));

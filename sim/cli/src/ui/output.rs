@@ -8,6 +8,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use zipnet_reports::Exit;
+use zipnet_reports::input::link_target;
 
 use crate::stopwatch::{self, Stopwatch};
 use crate::ui::streams::{fail, shown, to_stderr};
@@ -39,7 +40,7 @@ pub(crate) fn refuse_overwrite(input: &Path, out: &Path) -> Result<(), Exit> {
 /// Fails if an output is one of the inputs, or the same file as another output. Their folders must exist.
 pub(crate) fn refuse_overlap(outputs: &[&PathBuf], inputs: &[&Path]) -> Result<(), Exit> {
     let planned = |path: &Path| {
-        let path = std::path::absolute(path).ok()?;
+        let path = link_target(path).ok()?;
         Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?))
     };
     let mut taken: BTreeSet<_> = inputs.iter().filter_map(|input| input.canonicalize().ok()).collect();
@@ -73,7 +74,7 @@ pub(crate) fn create_parent(file: &Path) -> io::Result<()> {
 
 /// Replaces a file in one step, so that a failed write leaves the old one. A link and the permissions are kept.
 pub(crate) fn replace(path: &Path, text: &str) -> io::Result<()> {
-    let path = path.canonicalize().or_else(|_| std::path::absolute(path))?;
+    let path = link_target(path)?;
     let old = fs::metadata(&path).ok();
     let Some(folder) = path.parent().filter(|_| old.as_ref().is_none_or(fs::Metadata::is_file)) else {
         return fs::write(&path, text);
@@ -100,7 +101,7 @@ pub(crate) fn exclusively<T>(path: &Path, update: impl FnOnce() -> T) -> T {
 }
 
 fn lock_folder_of(path: &Path) -> io::Result<File> {
-    let path = path.canonicalize().or_else(|_| std::path::absolute(path))?;
+    let path = link_target(path)?;
     let (folder, watch) = (File::open(path.parent().unwrap_or(&path))?, Stopwatch::start());
     loop {
         match folder.try_lock() {

@@ -22,6 +22,8 @@ const DRAIN: Duration = Duration::from_secs(5);
 #[derive(Default)]
 pub(super) struct Bookmark {
     path: Option<PathBuf>,
+    /// The file with the positions in earlier logs.
+    earlier: PathBuf,
     _lock: Option<FileLock>,
     pub(super) positions: Positions,
     /// How many bytes were printed.
@@ -33,17 +35,21 @@ pub(super) struct Bookmark {
 impl Bookmark {
     pub(super) fn open(path: &Path) -> Result<Self, CliError> {
         let failed = "failed to read the position in";
-        let lock = lock(path)?;
+        let target = zipnet_input::link_target(path).path_context(failed, path)?;
+        let lock = lock(path, &target)?;
+        // All names of a position share this file, unless a link has its own or the target's folder is read-only.
+        let [own, shared] = [path, &target].map(|path| path.with_added_extension("logs"));
+        let earlier = if own.exists() || lock.is_none() { own } else { shared };
         let read = |path: &Path| match zipnet_input::bytes(path, zipnet_input::FILE_BYTES_MAX)
             .map(|bytes| files::decode(&bytes))
         {
             Err(reason) if reason.kind() == io::ErrorKind::NotFound => Ok(String::new()),
             text => text.path_context(failed, path),
         };
-        let (current, earlier) = (read(path)?, earlier_path(path));
+        let current = read(path)?;
         Positions::parse(&current, "").path_context(failed, path)?;
         let positions = Positions::parse(&current, &read(&earlier)?).path_context(failed, &earlier)?;
-        Ok(Self { path: Some(path.to_owned()), _lock: lock, positions, ..Self::default() })
+        Ok(Self { path: Some(path.to_owned()), earlier, _lock: lock, positions, ..Self::default() })
     }
 
     /// Prints text, after which reading has reached this position. The text of a skipped round is empty.
@@ -105,9 +111,8 @@ impl Bookmark {
         while let Some((_, position)) = self.pending.pop_front_if(|(printed, _)| *printed <= consumed) {
             let Some(saved) = self.positions.advance(position) else { continue };
             // The position may be the only writable file of its folder.
-            if let Some(earlier) =
-                saved.earlier.filter(|text| !text.is_empty() || earlier_path(path).exists())
-                && let Err(reason) = write(&earlier_path(path), &earlier)
+            if let Some(earlier) = saved.earlier.filter(|text| !text.is_empty() || self.earlier.exists())
+                && let Err(reason) = write(&self.earlier, &earlier)
             {
                 terminal::to_stderr(&format!("warning: {reason}"));
             }
@@ -118,11 +123,11 @@ impl Bookmark {
 }
 
 /// Each save replaces the position file, so the lock is a file beside it. A read-only folder has no room for one.
-fn lock(path: &Path) -> Result<Option<FileLock>, CliError> {
+fn lock(path: &Path, target: &Path) -> Result<Option<FileLock>, CliError> {
     if fs::metadata(path).is_ok_and(|there| !there.is_file()) {
         return Ok(None);
     }
-    let name = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned()).with_added_extension("lock");
+    let name = target.with_added_extension("lock");
     // Another user may own the file, and locking it needs no right to write.
     let file = OpenOptions::new().append(true).create(true).open(&name);
     let file = file.or_else(|reason| File::open(&name).map_err(|_| TryLockError::Error(reason)));
@@ -143,13 +148,49 @@ fn lock(path: &Path) -> Result<Option<FileLock>, CliError> {
     }
 }
 
-fn earlier_path(path: &Path) -> PathBuf {
-    path.with_added_extension("logs")
-}
-
 /// How many bytes wait in standard output, if that is a pipe.
 fn unread() -> u64 {
     let is_pipe =
         fstat(io::stdout()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::Fifo);
     if is_pipe { rustix::io::ioctl_fionread(io::stdout()).unwrap_or(0) } else { 0 }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+
+    #[test]
+    fn all_names_of_a_position_share_its_lock() {
+        let scratch = tempfile::tempdir().unwrap();
+        let at = |name| scratch.path().join(name);
+        fs::create_dir_all(at("real/inner")).unwrap();
+        let links = [
+            ("link", "real/at"),
+            ("chain", "link"),
+            ("folder", "real/inner"),
+            ("folder/up", "../at"),
+            ("cycle", "cycle"),
+        ];
+        for (link, target) in links {
+            symlink(target, at(link)).unwrap();
+        }
+        let names = ["real/at", "link", "chain", "folder/up", "folder/../at"];
+        let all_are_refused = || {
+            names.iter().all(|name| {
+                Bookmark::open(&at(name)).is_err_and(|error| error.to_string().contains("another reader"))
+            })
+        };
+        for name in names {
+            let first = Bookmark::open(&at(name)).unwrap();
+            assert!(all_are_refused(), "{name}");
+            files::replace(&at(name), b"").unwrap();
+            files::replace(&first.earlier, b"").unwrap();
+            assert!(all_are_refused(), "{name}, once it is saved");
+            fs::remove_file(at("real/at")).unwrap();
+            fs::remove_file(at("real/at.logs")).unwrap();
+        }
+        assert!(Bookmark::open(&at("cycle")).is_err());
+    }
 }
