@@ -187,6 +187,8 @@ pub enum Check {
     TermsBounded,
     /// An archive keeps live records on disk while it fetches earlier ones.
     LiveQueued,
+    /// An archive still confirms its provisional records after a restart.
+    ProvisionalResumed,
 }
 
 /// A vector that a keyring has made, with its inputs. The simulator uses it to check what a run reveals.

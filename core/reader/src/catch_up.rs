@@ -109,13 +109,22 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
     /// A catch-up at the positions of the settings.
     pub fn new(settings: &Settings, feed: Arc<Feed>, io: I, checks: C) -> Self {
         let cursor = |at: Position| (at.log, Cursor::new(Start::After(at.round, at.digest)));
+        let mut cursors = BTreeMap::from_iter(settings.positions.iter().map(cursor));
+        if let Some(unconfirmed) = &settings.positions.unconfirmed
+            && let Some(cursor) = cursors.get_mut(&unconfirmed.after.log)
+        {
+            cursor.provisional.extend(&unconfirmed.records);
+            if !checks.enforce(Check::ProvisionalResumed) {
+                settings.positions.iter().for_each(|position| feed.reach(position));
+            }
+        }
         Self {
             archives: Archives::new(io, settings),
             checks,
             feed,
             params: settings.params,
             log: settings.positions.current().map(|at| at.log),
-            cursors: settings.positions.iter().map(cursor).collect(),
+            cursors,
             held: VecDeque::new(),
             lacked_pin: None,
             has_been_live: false,

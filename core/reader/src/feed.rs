@@ -75,7 +75,7 @@ impl Feed {
             state: Mutex::new(State {
                 trust,
                 resumed: settings.positions.current(),
-                reached: settings.positions.iter().collect(),
+                reached: settings.positions.for_node(),
                 ..State::default()
             }),
             waker: AtomicWaker::new(),

@@ -10,12 +10,16 @@ use zipnet_core::types::instance::Instance;
 use zipnet_link::config::descriptor::parse_history;
 use zipnet_link::config::{parameter_settings, parse_peer, read_parameters};
 
+mod extents;
 mod files;
 
+pub(crate) use self::extents::Extents;
 pub use self::files::FileSize;
 
 /// The list of logs.
 pub const INDEX: &str = "index";
+/// The rounds that the archive has stored, by which a verification notices a loss.
+pub const EXTENTS: &str = "extents";
 /// The folder of the operators' histories.
 pub const HISTORIES: &str = "history";
 /// The folder of an archive's [`Queue`](crate::Queue).

@@ -3,6 +3,7 @@
 use core::fmt;
 use core::str::FromStr;
 
+use zipnet_core::archive::Link;
 use zipnet_core::types::id::{Digest, LogId, Round};
 use zipnet_link::config::parse_peer;
 
@@ -66,7 +67,20 @@ const LOGS_MAX: usize = 32;
 /// A reader's position in each log that it has read, with the current log last. The earlier ones keep it from reading a log
 /// twice after a restart.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Positions(Vec<Position>);
+pub struct Positions {
+    logs: Vec<Position>,
+    /// Only an archive knows these, from its files.
+    pub(crate) unconfirmed: Option<Unconfirmed>,
+}
+
+/// Provisional records before the current position, whose last signatures the servers may still have.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Unconfirmed {
+    /// The record before the first one. The node resumes there.
+    pub(crate) after: Position,
+    /// Oldest first.
+    pub(crate) records: Vec<Link>,
+}
 
 impl Positions {
     /// Reads the texts of [`Saved`]. Either may be empty.
@@ -91,12 +105,20 @@ impl Positions {
     /// Where the reader continues.
     #[must_use]
     pub fn current(&self) -> Option<Position> {
-        self.0.last().copied()
+        self.logs.last().copied()
     }
 
     /// All of them, oldest log first.
     pub fn iter(&self) -> impl Iterator<Item = Position> {
-        self.0.iter().copied()
+        self.logs.iter().copied()
+    }
+
+    /// Where the node resumes in each log.
+    pub(crate) fn for_node(&self) -> Vec<Position> {
+        let earlier = self.unconfirmed.as_ref().map(|unconfirmed| unconfirmed.after);
+        self.iter()
+            .map(|position| earlier.filter(|earlier| earlier.log == position.log).unwrap_or(position))
+            .collect()
     }
 
     /// Moves on to a confirmed record, and returns what to save. A round that is confirmed late moves nothing back.
@@ -105,12 +127,13 @@ impl Positions {
         if from.is_some_and(|from| !to.follows(&from)) {
             return None;
         }
-        self.0.retain(|position| position.log != to.log);
-        self.0.drain(..self.0.len().saturating_sub(LOGS_MAX - 1));
+        self.logs.retain(|position| position.log != to.log);
+        self.logs.drain(..self.logs.len().saturating_sub(LOGS_MAX - 1));
         let earlier = from
             .is_none_or(|from| from.log != to.log)
             .then(|| self.iter().map(|it| format!("{it}\n")).collect());
-        self.0.push(to);
+        self.logs.push(to);
+        self.unconfirmed = None;
         Some(Saved { earlier, current: format!("{to}\n") })
     }
 }

@@ -38,7 +38,10 @@ impl Queue {
         }
         let catalog = Catalog::open(store, &archive.instance, archive.params)?;
         let (queued, stored) = (last_rounds(&catalog)?, last_rounds(archive)?);
-        let writer = if is_absent { Writer::unindexed(catalog) } else { Writer::new(catalog)? };
+        let writer = Writer::for_queue(catalog);
+        if !is_absent {
+            writer.write_index()?;
+        }
         Ok(Self { writer, is_absent, queued, stored })
     }
 

@@ -5,9 +5,9 @@
 
 use std::io;
 
-use zipnet_core::types::id::{LogId, Round};
+use zipnet_core::types::id::{Digest, LogId, Round};
 
-use crate::layout::{INDEX, PARTIAL, QUEUE, SEALED, file_name};
+use crate::layout::{EXTENTS, INDEX, PARTIAL, QUEUE, SEALED, file_name, order_name};
 use crate::writer::Stored;
 use crate::{Catalog, Delivered};
 
@@ -31,6 +31,9 @@ pub struct Verdict {
     pub complaint: Option<String>,
     /// What is unusual, but is also left by a running or interrupted writer.
     pub notes: Vec<String>,
+    /// The oldest record, if intact files begin after the start of its log: the archive was started late, or older files
+    /// have expired.
+    pub late_start: Option<(LogId, Round)>,
 }
 
 /// What was read of one log.
@@ -62,7 +65,8 @@ impl Verification {
     /// # Errors
     /// If the store fails.
     pub fn new(catalog: &Catalog) -> io::Result<Self> {
-        let ends = catalog.last_records()?.iter().map(|last| (last.log, last.round)).collect();
+        let held = catalog.held()?;
+        let ends = held.0.iter().map(|(log, (_, last))| (*log, *last)).collect();
         let mut verification = Self { ends, verdict: Verdict::default() };
         let (flaws, index) = (&mut verification.verdict.flaws, catalog.index());
         if catalog.stored_index().is_none_or(|stored| stored.logs != index.logs) {
@@ -78,13 +82,63 @@ impl Verification {
             );
             verification.verdict.notes.push(note);
         }
-        for (log, _) in index.logs {
+        let logs = Vec::from_iter(index.logs.iter().map(|(log, _)| *log));
+        for &log in &logs {
             let numbers = catalog.numbers(log);
             for number in &numbers {
                 verification.check_file(catalog, log, *number, numbers.last() == Some(number))?;
             }
+            verification.check_order(log, &catalog.stated_order(log)?.unwrap_or_default(), &logs);
+        }
+        let flaws = &mut verification.verdict.flaws;
+        match &catalog.extents {
+            Some(stored) => flaws.extend(stored.losses(&held)),
+            None => flaws.push(format!("`{EXTENTS}` is damaged; --reindex rebuilds it")),
+        }
+        if let Some(oldest) = logs.iter().find(|log| !catalog.numbers(**log).is_empty()) {
+            verification.check_start(catalog, *oldest)?;
         }
         Ok(verification)
+    }
+
+    /// Compares the `listed` logs with the order that the folder of `log` has `stated`.
+    fn check_order(&mut self, log: LogId, stated: &[LogId], listed: &[LogId]) {
+        let (name, Verdict { flaws, notes, .. }) = (order_name(log), &mut self.verdict);
+        let place = |log: &LogId| listed.iter().position(|other| other == log);
+        if !stated.iter().filter_map(place).is_sorted() {
+            flaws.push(format!(
+                "{name}: `{INDEX}` has the logs in another order; delete the wrong file, and run --reindex"
+            ));
+        }
+        for (at, absent) in stated.iter().enumerate().filter(|(_, log)| place(log).is_none()) {
+            let text = format!("{name}: it names log {}, which the archive lacks", absent.short());
+            // The folder may have been copied from an archive that was started earlier.
+            if stated[..at].iter().any(|log| listed.contains(log)) {
+                flaws.push(text)
+            } else {
+                notes.push(text)
+            }
+        }
+    }
+
+    /// A reader starts wherever the oldest log does, and so reports no gap there.
+    fn check_start(&mut self, catalog: &Catalog, log: LogId) -> io::Result<()> {
+        let first = catalog.first_record(log)?.filter(|first| first.previous != Digest::default());
+        let Some(round) = first.map(|first| first.round) else { return Ok(()) };
+        let (size, Verdict { flaws, notes, late_start, .. }) = (catalog.file_size(), &mut self.verdict);
+        let (number, noted) =
+            (size.file_of(round), catalog.extents.as_ref().and_then(|extents| extents.0.get(&log)));
+        // Only a complete file is sealed, so the record before this one must have been in an earlier file.
+        let is_short = round > size.first_round(number) && catalog.read(log, number)?.1;
+        let name = file_name(log, number, SEALED);
+        if is_short && number == 0 {
+            flaws.push(format!("{name}: its records before {round} are missing"));
+        } else if is_short && noted.is_none_or(|(first, _)| *first > round) {
+            notes.push(format!("{name}: its rounds before {round} were either abandoned or lost"));
+        } else if flaws.is_empty() {
+            *late_start = Some((log, round));
+        }
+        Ok(())
     }
 
     fn check_file(&mut self, catalog: &Catalog, log: LogId, number: u64, is_last: bool) -> io::Result<()> {

@@ -15,8 +15,8 @@ use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::{Digest, LogId};
 
 use crate::layout::{
-    FileSize, INDEX, PARTIAL, SEALED, damaged_name, file_name, order_name, order_text, parameters_name,
-    parameters_text,
+    EXTENTS, Extents, FileSize, INDEX, PARTIAL, SEALED, damaged_name, file_name, order_name, order_text,
+    parameters_name, parameters_text,
 };
 
 mod catalog;
@@ -63,6 +63,7 @@ pub struct Retention {
 pub struct Writer {
     catalog: Catalog,
     open: Option<Open>,
+    is_queue: bool,
 }
 
 /// The file that received the last record.
@@ -82,14 +83,14 @@ impl Writer {
     /// # Errors
     /// If the store fails.
     pub fn new(catalog: Catalog) -> io::Result<Self> {
-        let writer = Self::unindexed(catalog);
+        let writer = Self { catalog, open: None, is_queue: false };
         writer.write_index()?;
         Ok(writer)
     }
 
-    /// Like [`Self::new`], but writes nothing before the first record.
-    pub(crate) const fn unindexed(catalog: Catalog) -> Self {
-        Self { catalog, open: None }
+    /// Like [`Self::new`], but writes nothing before the first record, and notes no extents.
+    pub(crate) const fn for_queue(catalog: Catalog) -> Self {
+        Self { catalog, open: None, is_queue: true }
     }
 
     /// What the archive holds.
@@ -135,11 +136,32 @@ impl Writer {
         }
         self.open = Some(open);
         let files = &mut self.catalog.log_mut(log).files;
-        if files.get(&number) < Some(&confirmed) {
+        let is_first = files.get(&number) < Some(&confirmed);
+        if is_first {
             files.insert(number, confirmed);
             self.write_index()?;
         }
-        left.map_or(Ok(()), |left| self.seal(&left))
+        left.iter().try_for_each(|left| self.seal(left))?;
+        if is_first || left.is_some() { self.widen_extents(left.as_ref()) } else { Ok(()) }
+    }
+
+    /// Notes the last record, so that a verification notices its loss. A running writer does so once per file.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub fn close(mut self) -> io::Result<()> {
+        self.widen_extents(None)
+    }
+
+    /// Takes the files as they are for all that the archive should hold, and describes what it had stored beyond them.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub fn accept_losses(&mut self) -> io::Result<Vec<String>> {
+        let held = self.catalog.held()?;
+        let losses = self.catalog.extents.iter().flat_map(|stored| stored.losses(&held)).collect();
+        self.change_extents(|extents| *extents = held)?;
+        Ok(losses)
     }
 
     /// Makes the added records durable.
@@ -158,6 +180,14 @@ impl Writer {
         while let Some((log, number)) = self.expired(retention) {
             // A kill must not leave a listed file that does not exist.
             self.catalog.log_mut(log).files.remove(&number);
+            let next = self.catalog.first_record(log)?;
+            self.change_extents(|Extents(extents)| {
+                if let Some(((_, last), next)) = extents.remove(&log).zip(next)
+                    && next.round <= last
+                {
+                    extents.insert(log, (next.round, last));
+                }
+            })?;
             self.write_index()?;
             for extension in [SEALED, PARTIAL] {
                 self.catalog.store.remove(&file_name(log, number, extension))?;
@@ -279,7 +309,25 @@ impl Writer {
         Ok(())
     }
 
-    fn write_index(&self) -> io::Result<()> {
+    fn widen_extents(&mut self, left: Option<&Open>) -> io::Result<()> {
+        let mut wider = self.catalog.extents.clone().unwrap_or_default();
+        self.open.iter().chain(left).for_each(|open| wider.include(&open.file));
+        self.change_extents(|extents| *extents = wider)
+    }
+
+    fn change_extents(&mut self, change: impl FnOnce(&mut Extents)) -> io::Result<()> {
+        let mut extents = self.catalog.extents.clone().unwrap_or_default();
+        change(&mut extents);
+        if !self.is_queue && self.catalog.extents.as_ref() != Some(&extents) {
+            // They must not name a record that a power failure can still take.
+            self.sync()?;
+            self.catalog.store.replace(EXTENTS, extents.to_string().as_bytes())?;
+            self.catalog.extents = Some(extents);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn write_index(&self) -> io::Result<()> {
         self.catalog.store.replace(INDEX, self.catalog.index().to_string().as_bytes())
     }
 }

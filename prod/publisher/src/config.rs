@@ -20,7 +20,7 @@ use zipnet_link::config::{
 };
 use zipnet_link::connection::transport::Address;
 use zipnet_link::status::CONNECT_TIMEOUT;
-use zipnet_reader::{ARCHIVE_WAIT, Position, Settings};
+use zipnet_reader::{ARCHIVE_WAIT, Position, Positions, Settings};
 use zipnet_transport::archive::Source;
 use zipnet_transport::attestation::Trust;
 use zipnet_transport::http::redacted;
@@ -45,6 +45,8 @@ pub struct Config {
     archive_wait: Duration,
     /// The folder of the queue, if this is the reader of an archive.
     pub(crate) queue: Option<PathBuf>,
+    /// Where an archive resumes.
+    archived: Option<Positions>,
     /// The warnings about the variables, from before any setter was called.
     warnings: Vec<NodeWarning>,
     /// About the lines of the configuration file that are ignored.
@@ -127,6 +129,7 @@ impl Config {
             archives: Vec::new(),
             archive_wait: ARCHIVE_WAIT,
             queue: None,
+            archived: None,
             warnings,
             file_warnings: Vec::new(),
             warn: Warn::default(),
@@ -376,6 +379,14 @@ impl Config {
         self
     }
 
+    /// Resumes where the files of `zipnet archive` say. It is not part of the stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn archive_positions(mut self, positions: Positions) -> Self {
+        self.archived = Some(positions);
+        self
+    }
+
     /// The settings of a reader's catch-up, and its archives in the order in which they are tried.
     pub(crate) fn catch_up(&self) -> (Settings, Vec<Source>) {
         let own = Vec::from_iter(self.archives.iter().map(|location| &location.0));
@@ -388,7 +399,9 @@ impl Config {
             instance: self.node.instance.name().to_owned(),
             params: self.node.build.params,
             pins: if let Part::Client(part) = &self.node.part { part.pins.clone() } else { [].into() },
-            positions: self.earlier.iter().filter(is_earlier).copied().chain(self.after).collect(),
+            positions: self.archived.clone().unwrap_or_else(|| {
+                self.earlier.iter().filter(is_earlier).copied().chain(self.after).collect()
+            }),
             archives: sources.iter().map(Source::to_string).collect(),
             archive_wait: self.archive_wait,
         };

@@ -13,7 +13,7 @@
 //! | `unconfirmed` | a forged provisional record does not lead across a gap, or far ahead |
 //! | `gap` | no record is passed that an archive served, or that the nodes offered to a healthy reader |
 //! | `confirmation` | a record does not stay provisional if its source had all signatures |
-//! | `archive` | an archive soon stores its confirmed records, keeps them, seals only complete files, and notices damage |
+//! | `archive` | an archive soon stores its confirmed records, ends up with all that the nodes offered it, keeps them, seals only complete files, and notices damage |
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,18 +26,23 @@ use zipnet_core::wire::message::Record;
 use zipnet_facts::Fact;
 
 use self::durability::Durability;
+use self::holdings::Holdings;
 use self::nodes::Nodes;
 use self::owed::Owed;
 use self::requests::Requests;
 use super::{Property, Seen, Subject};
 
 mod durability;
+mod holdings;
 mod nodes;
 mod owed;
 mod requests;
 
 /// How many rounds the manual lets provisional records be ahead.
 const AHEAD_MAX: u64 = 64;
+
+/// For each record in an archive's files, whether it has all signatures, and its digest.
+pub type Held = BTreeMap<(LogId, Round), (bool, Digest)>;
 
 /// An event in a reader's application.
 #[derive(Debug)]
@@ -99,6 +104,8 @@ pub enum Read<'a> {
     Pauses,
     /// It gives the application this warning.
     Warns(&'a str),
+    /// An archive's files, with those that have expired, when it starts and when the run ends.
+    Holds(&'a Held),
 }
 
 /// The rule, and what the reader did.
@@ -147,6 +154,7 @@ struct Reader {
     owed: Option<Owed>,
     /// Only a simulated archive has one.
     durability: Option<Durability>,
+    holdings: Holdings,
     requests: Requests,
 }
 
@@ -225,6 +233,9 @@ impl Reading {
         let pins = if needs_pins { self.pins(reader) } else { Vec::new() };
         reader.durability.iter_mut().try_for_each(|archive| archive.follow(read, &pins))?;
         let Some(owed) = &mut reader.owed else { return Ok(()) };
+        if reader.durability.is_some() {
+            reader.holdings.follow(read, owed, &self.genuine)?;
+        }
         let is_archived =
             matches!(read, Read::Record { record, .. } if !owed.was_reported((record.log, record.round)));
         reader.requests.follow(now, read, is_archived)?;
@@ -305,6 +316,15 @@ impl Reading {
             Read::Edited(digest) => {
                 reader.saved = None;
                 reader.delivered.extend(digest);
+                Ok(())
+            }
+            Read::Holds(held) => {
+                // It may still confirm what an earlier process has stored before its position.
+                for ((log, round), (_, digest)) in held.iter().filter(|(_, (confirmed, _))| !confirmed) {
+                    if let Some(log) = reader.logs.get_mut(log).filter(|log| *round < log.last.0) {
+                        log.provisional.push((*round, *digest));
+                    }
+                }
                 Ok(())
             }
             Read::Mishandles(what) => Err(("archive", what.to_owned())),
@@ -444,7 +464,7 @@ impl Property for Reading {
             (Seen::DiskLost, _) => {
                 self.faulty.insert(subject.peer);
                 let reader = self.readers.entry(subject.node).or_default();
-                (reader.saved, reader.sequences, reader.durability) = Default::default();
+                (reader.saved, reader.sequences, reader.durability, reader.holdings) = Default::default();
             }
             (Seen::Read(read), _) => self.check(subject, |all, reader| all.judge(reader, now, read))?,
             (Seen::Hindered { .. }, _) => {
@@ -605,6 +625,34 @@ mod tests {
                 deliver(&mut judge, &it.0)
             });
             assert_eq!(read.is_ok(), holds, "{read:?}");
+        }
+    }
+
+    #[test]
+    fn an_archive_owes_its_records_across_a_restart() {
+        let (mut judge, chain) = linked();
+        let (log, pins) = (chain[0].0.log, BTreeSet::from([peer("server-1")]));
+        let show = |judge: &mut Judge<Reading>, read: Read<'_>| judge.see("client-1", Seen::Read(&read));
+        let provisional = Read::Record { record: &chain[1].0, confirmed: false, signers: &[] };
+        let positions = &[(log, Round(2), chain[1].0.digest())];
+        let restart = Read::Begins { positions, pins: &pins, wait: Duration::ZERO };
+        for read in [Read::Archives, Read::Saved(log, Round(1)), provisional, restart] {
+            show(&mut judge, read).expect("it resumes after a provisional record");
+        }
+        judge.fact("client-1", Fact::Linked { peer: peer("server-1"), role: Role::Server }).expect("a link");
+        judge.pass(Duration::from_secs(8));
+        for sample in &chain[2..] {
+            judge.fact("client-1", sample.seen()).expect("a record");
+            deliver(&mut judge, &sample.0).expect("it follows");
+            show(&mut judge, Read::Saved(log, sample.0.round)).expect("it is saved");
+        }
+        let mut held =
+            Held::from_iter(chain.iter().map(|sample| ((log, sample.0.round), (true, sample.0.digest()))));
+        show(&mut judge, Read::Holds(&held)).expect("it has them all");
+        for wrong in [None, Some((false, chain[1].0.digest())), Some((true, Digest([4; 32])))] {
+            held.remove(&(log, Round(2)));
+            held.extend(wrong.map(|wrong| ((log, Round(2)), wrong)));
+            show(&mut judge, Read::Holds(&held)).expect_err("it lacks the confirmed r2");
         }
     }
 

@@ -1186,6 +1186,8 @@ words! {
         TermsBounded = "terms-bounded",
         /// An archive keeps live records on disk while it fetches earlier ones.
         LiveQueued = "live-queued",
+        /// An archive still confirms its provisional records after a restart.
+        ProvisionalResumed = "provisional-resumed",
         /// Every loop of a node ends.
         LoopsEnd = "loops-end",
         /// A task that has nothing to do waits, instead of waking itself.

@@ -124,6 +124,7 @@ const RULES: &[(Check, &str)] = &[
     (Check::BatchesAllowed, "zipnet-canary:batches-allowed"),
     (Check::TermsBounded, "zipnet-canary:terms-bounded"),
     (Check::LiveQueued, "zipnet-canary:live-queued"),
+    (Check::ProvisionalResumed, "zipnet-canary:provisional-resumed"),
 ];
 
 /// The engine reads the host's wall clock.

@@ -242,7 +242,8 @@ impl Store for Folder {
             removed = files.remove(name);
             Some(())
         })?;
-        if removed.is_some_and(|stored| !stored.is_damaged) {
+        if let Some(stored) = removed.filter(|stored| !stored.is_damaged) {
+            self.archive.note_deleted(name, &stored.bytes);
             self.count(Metric::ArchiveFilesDeleted);
         }
         Ok(())

@@ -113,6 +113,15 @@ impl Machines {
         }
     }
 
+    /// Shows the properties what each archive has stored.
+    pub(super) fn show_archives(&self) {
+        for (node, machine) in self.machines.iter().enumerate() {
+            if let Some(archive) = &machine.archive {
+                self.collector.look(node, now(), Seen::Read(&Read::Holds(&archive.held())));
+            }
+        }
+    }
+
     pub(super) fn archive(&self, node: NodeId) -> Result<&Archive, Refusal> {
         let refusal = || Refusal(format!("{} is not one of the `archives`", self.cast.name(node)));
         self.get(node).archive.as_ref().ok_or_else(refusal)
@@ -183,8 +192,9 @@ impl Application {
         let loaded = Vec::from_iter(positions.iter().map(|position| position.parts()));
         self.show(&Read::Begins { positions: &loaded, pins: &part.pins, wait: ARCHIVE_WAIT });
         let (is_archive, names) = (writer.is_some(), self.archives.iter().map(|(name, _)| name.clone()));
-        if is_archive {
+        if let Some(archive) = &self.own {
             self.show(&Read::Archives);
+            self.show(&Read::Holds(&archive.held()));
         }
         let settings = Settings {
             instance: instance.to_owned(),
@@ -305,7 +315,7 @@ impl Process {
         application.show(&Read::Record { record, confirmed: *confirmed, signers: &signers });
         if let Some((writer, archive)) = self.writer.as_mut().zip(application.own.as_ref()) {
             let entry = Entry::new(record, note);
-            archive.expect(&entry);
+            archive.expect(&entry, *params);
             writer.add(entry.clone(), params)?;
             SimRuntime::sleep(SAVE).await;
             let retention = application.sizes.retention;

@@ -100,7 +100,8 @@ impl Site for Machines {
     }
 
     fn conclude(&mut self) -> Result<(), Stop> {
-        Ok(())
+        self.show_archives();
+        self.collector.take().map(drop).map_err(Stop::Breach)
     }
 
     fn is_awaited(&mut self) -> bool {

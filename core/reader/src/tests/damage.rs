@@ -150,3 +150,85 @@ fn files_that_contradict_each_other_fail_the_verification() {
         assert!(verdict.failure().is_some_and(|it| it.contains(expected)), "{expected}: {verdict:?}");
     }
 }
+
+/// The archive without the `lost` records, with the index that a restart writes.
+fn without(whole: &Files, lost: &[Delivered]) -> Files {
+    let mut files = whole.clone();
+    for entry in lost.iter().map(|lost| Entry::new(&lost.record, &lost.note)) {
+        let bytes = entry.as_bytes();
+        for file in files.values_mut() {
+            if let Some(at) = file.windows(bytes.len()).position(|window| window == bytes) {
+                file.drain(at..at + bytes.len());
+            }
+        }
+    }
+    files.retain(|_, file| file != HEADER.as_bytes());
+    let restarted = Memory::from(files);
+    restarted.write([]).close().unwrap();
+    restarted.files()
+}
+
+#[test]
+fn no_run_of_records_can_be_cut_unnoticed() {
+    let (all, memory) = ([pinned(1, [1, 2, 1026, 2048, 2049]), pinned(2, 1..=2)].concat(), Memory::default());
+    memory.write(&all).close().unwrap();
+    for start in 0..all.len() {
+        for end in start..=all.len() {
+            let verdict = verify(&without(&memory.files(), &all[start..end]));
+            assert_eq!(
+                (verdict.failure().is_some(), verdict.late_start),
+                (start < end, None),
+                "{start}..{end}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_late_start_is_told_from_a_loss() {
+    let log = pinned(1, [1, 2, 1026, 2048, 2049, 3073]);
+    let start = |files: &Files| {
+        let verdict = verify(files);
+        assert_eq!(verdict.failure(), None);
+        verdict.late_start.map(|(_, round)| round.0)
+    };
+    assert_eq!(start(&archive(&log[1..])), Some(2));
+
+    let pruned = Memory::default();
+    pruned.write(&log).prune(Retention { age: None, rounds: Some(2048) }).unwrap();
+    assert_eq!(start(&pruned.files()), Some(1026));
+    let extents = format!("zipnet archive 1\n{} 1026 3073\n", log[0].record.log);
+    assert_eq!(pruned.files()["extents"], extents.as_bytes());
+
+    let deleted = Memory::from(without(&archive(&log), &log[..2]));
+    assert_eq!(deleted.write([]).accept_losses().unwrap(), ["log 0101010101 has lost r1 to r1025"]);
+    assert_eq!(start(&deleted.files()), Some(1026));
+
+    // Earlier releases note no extents.
+    let mut old = archive(&log);
+    old.remove(layout::EXTENTS);
+    assert!(verify(&without(&old, &log[..1])).flaws[0].ends_with("its records before r2 are missing"));
+    let unclear = verify(&without(&old, &log[..2]));
+    assert_eq!((unclear.failure(), unclear.late_start, unclear.notes.len()), (None, None, 1));
+}
+
+#[test]
+fn the_index_must_agree_with_the_order_files() {
+    let whole = archive(&[1, 2, 3].map(|log| pinned(log, [1]).remove(0)));
+    let cases: [(&[u8], _); 6] = [
+        (&[1, 2, 3], true),
+        (&[2, 3], true),
+        (&[2, 1, 3], false),
+        (&[1, 3, 2], false),
+        (&[1, 3], false),
+        (&[1, 2], false),
+    ];
+    for (order, holds) in cases {
+        let (mut files, logs) =
+            (whole.clone(), Vec::from_iter(order.iter().map(|log| LogId([*log; 32]).to_string())));
+        files.retain(|name, _| logs.iter().any(|log| name.starts_with(log)));
+        let index = format!("{HEADER}instance {INSTANCE}\n{} 0 0\n", logs.join(" 0 0\n"));
+        files.insert(layout::INDEX.to_owned(), index.into());
+        assert_eq!(verify(&files).failure().is_none(), holds, "{order:?}");
+    }
+}

@@ -5,15 +5,17 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::io;
 
-use zipnet_core::archive::{Entry, File, HEADER, Index};
+use zipnet_core::archive::{Entry, File, HEADER, Index, Link};
+use zipnet_core::committee::RECORDS_KEPT;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::LogId;
 
 use super::Store;
 use crate::layout::{
-    FileSize, HISTORIES, INDEX, PARTIAL, SEALED, file_name, is_foreign_log, order_name, parameters_name,
-    parse_history_at, parse_log, parse_order, parse_parameters,
+    EXTENTS, Extents, FileSize, HISTORIES, INDEX, PARTIAL, SEALED, file_name, is_foreign_log, order_name,
+    parameters_name, parse_history_at, parse_log, parse_order, parse_parameters,
 };
+use crate::position::Unconfirmed;
 use crate::{Position, Positions};
 
 /// The contents of an archive by its files. The stored index only gives the order of the logs.
@@ -28,6 +30,8 @@ pub struct Catalog {
     unlisted: Vec<LogId>,
     /// The file `index`, as it was found.
     stored_index: Option<Index>,
+    /// The file `extents`, or `None` if it is damaged.
+    pub(crate) extents: Option<Extents>,
 }
 
 /// A record file as it is stored.
@@ -53,6 +57,8 @@ impl Catalog {
     /// # Errors
     /// If it cannot be read, has a malformed index, or belongs to another instance.
     pub fn open(store: Box<dyn Store>, instance: &str, params: RoundParams) -> io::Result<Self> {
+        let extents =
+            store.read(EXTENTS)?.map_or_else(|| Some(Extents::default()), |bytes| Extents::parse(&bytes));
         let (mut listed, mut stored_index) = (Vec::new(), None);
         if let Some(bytes) = store.read(INDEX)? {
             let unusable = |flaw| {
@@ -73,6 +79,7 @@ impl Catalog {
             logs: Vec::new(),
             unlisted: Vec::new(),
             stored_index,
+            extents,
         };
         if let Some(log) = unlisted.iter().find(|log| catalog.is_foreign(**log)) {
             return Err(io::Error::other(format!(
@@ -96,7 +103,7 @@ impl Catalog {
         let mut waiting = [unlisted, listed].concat();
         let mut claims = Vec::new();
         for log in unlisted {
-            claims.extend(self.store.read(&order_name(*log))?.and_then(|bytes| parse_order(&bytes)));
+            claims.extend(self.stated_order(*log)?);
         }
         let must_precede = |one: &LogId, other: &LogId| {
             let precedes =
@@ -115,6 +122,11 @@ impl Catalog {
             order.push(waiting.remove(next));
         }
         Ok([order, waiting].concat())
+    }
+
+    /// The order of the logs according to this one's folder.
+    pub(crate) fn stated_order(&self, log: LogId) -> io::Result<Option<Vec<LogId>>> {
+        Ok(self.store.read(&order_name(log))?.and_then(|bytes| parse_order(&bytes)))
     }
 
     fn scan(&mut self, log: LogId) -> io::Result<()> {
@@ -182,7 +194,56 @@ impl Catalog {
     /// # Errors
     /// If the store fails.
     pub fn positions(&self) -> io::Result<Positions> {
-        Ok(self.last_records()?.iter().map(|last| Position::new(last.log, last.round, last.digest)).collect())
+        let position = |entry: &Entry| Position::new(entry.log, entry.round, entry.digest);
+        let last_records = self.last_records()?;
+        let mut positions = Positions::from_iter(last_records.iter().map(position));
+        let Some(last) = last_records.last() else { return Ok(positions) };
+        let chain = self.recent_chain(last)?;
+        if let Some(oldest) = chain.iter().take(RECORDS_KEPT).rposition(|entry| !entry.confirmed) {
+            let Link { round, digest } = Link::before(chain[oldest].round, chain[oldest].previous);
+            let provisional = chain[..=oldest].iter().rev().filter(|entry| !entry.confirmed);
+            positions.unconfirmed = Some(Unconfirmed {
+                after: chain.get(oldest + 1).map_or(Position::new(last.log, round, digest), position),
+                records: provisional.map(|entry| Link { round: entry.round, digest: entry.digest }).collect(),
+            });
+        }
+        Ok(positions)
+    }
+
+    /// A record and its stored ancestors, newest first: one more than a server keeps, unless there is a gap.
+    fn recent_chain(&self, last: &Entry) -> io::Result<Vec<Entry>> {
+        let (mut chain, mut wanted, newest) = (Vec::new(), last.digest, self.file_size().file_of(last.round));
+        let numbers = self.numbers(last.log).into_iter().rev().filter(|number| *number <= newest);
+        for number in numbers.take(RECORDS_KEPT + 1) {
+            for entry in self.read(last.log, number)?.0.entries().iter().rev() {
+                if entry.digest == wanted {
+                    wanted = entry.previous;
+                    chain.push(entry.clone());
+                }
+                if chain.len() > RECORDS_KEPT {
+                    return Ok(chain);
+                }
+            }
+        }
+        Ok(chain)
+    }
+
+    /// The extents of the files as they are.
+    pub(crate) fn held(&self) -> io::Result<Extents> {
+        let mut held = Extents::default();
+        for last in self.last_records()? {
+            held.0.extend(self.first_record(last.log)?.map(|first| (last.log, (first.round, last.round))));
+        }
+        Ok(held)
+    }
+
+    pub(crate) fn first_record(&self, log: LogId) -> io::Result<Option<Entry>> {
+        for number in self.numbers(log) {
+            if let Some(first) = self.read(log, number)?.0.entries().first() {
+                return Ok(Some(first.clone()));
+            }
+        }
+        Ok(None)
     }
 
     /// A log, which is added as the newest one if it is unknown.

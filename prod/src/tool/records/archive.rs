@@ -88,8 +88,11 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     }
     let failed = || write_failure(folder);
     let mut asked = pin!(signals::termination()?);
-    let writer = open(folder, &config).with_context(failed)?;
+    let mut writer = open(folder, &config).with_context(failed)?;
     if reindexes {
+        for loss in writer.accept_losses().with_context(failed)? {
+            terminal::to_stderr(&format!("warning: {loss}"));
+        }
         return inspect::list(folder);
     }
     let positions = writer.catalog().positions().with_context(failed)?;
@@ -97,7 +100,7 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         positions.current().map(|it| it.parts()).filter(|_| !matches.contains_id("from"))
     {
         terminal::to_stderr(&format!("note: resuming after {round} of log {}", log.short()));
-        config = reader::resume(config, &positions);
+        config = config.archive_positions(positions.clone());
     }
     let has_start = positions.current().is_some() || matches.contains_id("from");
     let queued = folder.join(QUEUE);
@@ -122,12 +125,14 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     }
     let retention =
         Retention { age: matches.get_one("keep").copied(), rounds: matches.get_one("keep-rounds").copied() };
+    let mut files = Files { folder, writer, queue, retention };
     let outcome = tokio::select! {
-        outcome = follow(&mut reader, Files { folder, writer, queue, retention }, &counters, matches.get_flag("stop-at-gap")) => outcome,
+        outcome = follow(&mut reader, &mut files, &counters, matches.get_flag("stop-at-gap")) => outcome,
         () = asked => Ok(()),
     };
     let is_behind = reader.node().is_some_and(|(_, feed)| feed.is_behind());
     outcome.and(reader.close().await.map_err(CliError::from))?;
+    files.writer.close().with_context(failed)?;
     if is_behind { Err(reader::BEHIND.into()) } else { Ok(0) }
 }
 
@@ -165,7 +170,7 @@ impl Files<'_> {
 /// Stores records until the reader ends.
 async fn follow(
     reader: &mut Reader,
-    mut files: Files<'_>,
+    files: &mut Files<'_>,
     counters: &Counters,
     stops_at_gap: bool,
 ) -> Result<(), CliError> {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use zipnet_link::config::parse_peer;
 use zipnet_reader::Store;
-use zipnet_reader::layout::{HISTORIES, INDEX};
+use zipnet_reader::layout::{EXTENTS, HISTORIES, INDEX};
 
 use crate::file_lock::FileLock;
 use crate::folder::sync;
@@ -37,8 +37,9 @@ impl Folder {
         fs::create_dir_all(path)?;
         // The folder is served publicly. A mount point has `lost+found`.
         let names = Self::unlocked(path).list("")?;
-        let is_foreign =
-            |name: &String| name != "lost+found" && name != HISTORIES && parse_peer(name).is_none();
+        let is_foreign = |name: &String| {
+            !["lost+found", HISTORIES, EXTENTS].contains(&name.as_str()) && parse_peer(name).is_none()
+        };
         if !names.iter().any(|name| name == LOCK || name == INDEX) && names.iter().any(is_foreign) {
             return Err(io::Error::other("it has other files, which would be published with the archive"));
         }

@@ -104,14 +104,14 @@ impl Nodes {
         }
     }
 
-    /// The rounds whose confirmed records a reader with these links could have fetched, if it had wanted them since then.
-    pub(super) fn offered(&self, now: Time, log: LogId, links: &Links, wanted: Time) -> Vec<Round> {
+    /// The rounds whose confirmed records a reader with these links could have fetched by now.
+    pub(super) fn offered(&self, now: Time, log: LogId, links: &Links) -> Vec<Round> {
         let calm = if self.byzantine || !self.faulty.is_empty() {
             Time::NEVER
         } else {
             self.disturbed.after(RECOVERY)
         };
-        let is_settled = |since: Time| since.max(calm).max(wanted).after(FETCH) <= now;
+        let is_settled = |since: Time| since.max(calm).after(FETCH) <= now;
         let is_linked = |peer: &PeerId| links.get(peer).is_some_and(|since| is_settled(*since));
         let Some(Log { records, aggregator }) = self.logs.get(&log) else { return Vec::new() };
         // The nodes may have left a log without a recent record, and a reader may rightly refuse an earlier roster.

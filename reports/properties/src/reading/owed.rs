@@ -10,7 +10,7 @@ use zipnet_facts::Fact;
 use super::nodes::{Links, Nodes};
 use super::{Verdict, need};
 
-type Place = (LogId, Round);
+pub(super) type Place = (LogId, Round);
 
 /// What one process could get from the nodes and from archives.
 #[derive(Debug, Default)]
@@ -18,10 +18,10 @@ pub(super) struct Owed {
     links: Links,
     /// The records that its node has passed on, each with its position in that order.
     reported: BTreeMap<Place, usize>,
-    /// Those that the node has passed on only as provisional, and when.
-    provisional: BTreeMap<Place, Time>,
     /// The confirmed records that the nodes offered it, each with the number of records that its node had passed on by then.
     offered: BTreeMap<Place, usize>,
+    /// The same for all that the nodes kept for it, whether or not it wanted them.
+    available: BTreeMap<Place, usize>,
     /// Its node has passed on a record of another log, after which the reader may leave the current one.
     is_leaving: bool,
     /// The application was too slow, so the reader may have dropped what the nodes gave it.
@@ -43,27 +43,24 @@ impl Owed {
             Fact::Linked { peer, .. } => _ = self.links.insert(peer, now),
             Fact::Unlinked { peer, .. } => _ = self.links.remove(&peer),
             Fact::RecordsMissing { log, from, oldest } => {
-                let offered = nodes.offered(now, log, &self.links, Time::default());
+                let offered = nodes.offered(now, log, &self.links);
                 for round in offered.into_iter().filter(|round| (from..oldest).contains(round)) {
                     self.offer((log, round));
                 }
             }
             Fact::RecordSeen { log, round, confirmed, .. } => {
                 self.is_leaving |= current.is_some_and(|current| current != log);
-                self.provisional.retain(|(of, _), _| *of == log);
-                for (place, since) in core::mem::take(&mut self.provisional) {
-                    if nodes.offered(now, log, &self.links, since).contains(&place.1) {
-                        self.offer(place);
-                    } else {
-                        self.provisional.insert(place, since);
+                for round in nodes.offered(now, log, &self.links) {
+                    if self.was_reported((log, round)) {
+                        self.offer((log, round));
+                    }
+                    if !self.is_leaving && !self.has_overflowed {
+                        self.available.entry((log, round)).or_insert(self.reported.len() + 1);
                     }
                 }
                 let count = self.reported.len();
                 self.reported.entry((log, round)).or_insert(count);
-                if !confirmed {
-                    self.provisional.insert((log, round), now);
-                } else if !nodes.byzantine {
-                    self.provisional.remove(&(log, round));
+                if confirmed && !nodes.byzantine {
                     self.offer((log, round));
                 }
             }
@@ -86,6 +83,14 @@ impl Owed {
     pub(super) fn overflow(&mut self) {
         self.has_overflowed = true;
         self.offered.clear();
+        self.available.clear();
+    }
+
+    /// Takes the earlier records that were available before its node passed on this one.
+    pub(super) fn take_available(&mut self, place: Place) -> impl Iterator<Item = Place> {
+        let position = self.reported.get(&place).copied();
+        let earlier = (place.0, Round(0))..place;
+        self.available.extract_if(earlier, move |_, due| Some(*due) <= position).map(|(place, _)| place)
     }
 
     /// A reader without pins has nothing to verify a single archived record with.

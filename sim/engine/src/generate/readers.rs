@@ -83,7 +83,7 @@ impl Committee {
              {{ wait = {{ for = \"9s\" }} }}"
         );
         let reader = self.random.pick(&self.readers).copied().filter(|node| self.away != Some(*node));
-        if let Some(node) = reader.filter(|_| records > 1) {
+        if let Some(node) = reader.filter(|_| records > 1 || !self.is_pinned) {
             acts = format!("{acts}, {}, {{ {} }}", self.power_failure(node), self.starts(node, ""));
         }
         self.pausing("late", &format!("A server's signatures are up to {seconds} s late."), &acts);

@@ -4,14 +4,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::archive::Entry;
+use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::{LogId, Round};
 use zipnet_core::types::time::Time;
+use zipnet_properties::reading::Held;
 use zipnet_reader::Retention;
 use zipnet_reader::layout::{PARTIAL, SEALED, file_name};
 use zipnet_sim_world::runtime::now;
 use zipnet_sim_world::util::lock;
 
-use super::{Archive, Files, State, entry_ranges};
+use super::{Archive, Files, State, entry_ranges, place};
 
 /// The confirmed records that an archive was given, and has not deleted.
 #[derive(Debug, Default)]
@@ -21,6 +23,9 @@ pub(super) struct Inventory {
     logs: Vec<(LogId, Round)>,
     /// The sealed files, as they were at the last comparison.
     sealed: BTreeMap<String, Vec<u8>>,
+    params: BTreeMap<LogId, RoundParams>,
+    /// What was in the files that it has deleted.
+    deleted: Held,
 }
 
 #[derive(Debug)]
@@ -42,6 +47,7 @@ impl Inventory {
     /// A file is about to be damaged in the first of these entries.
     pub(super) fn damage(&mut self, name: &str, entries: &[&[u8]]) {
         self.sealed.remove(name);
+        self.deleted.clear();
         self.records.retain(|_, given| entries.first() != Some(&given.entry.as_bytes()));
         for given in self.records.values_mut() {
             given.is_behind_damage |= entries.contains(&given.entry.as_bytes());
@@ -81,10 +87,40 @@ impl Inventory {
     }
 }
 
+impl State {
+    /// Adds the records of a file. A confirmed one counts, even if another copy is provisional.
+    fn read_into(&self, held: &mut Held, name: &str, bytes: &[u8]) {
+        let Some((log, number)) = place(name) else { return };
+        let Some(params) = self.inventory.params.get(&log) else { return };
+        for entry in self.sizes.file.parse(bytes.to_vec(), log, number, params).entries() {
+            let known = held.entry((log, entry.round)).or_default();
+            if !known.0 {
+                *known = (entry.confirmed, entry.digest);
+            }
+        }
+    }
+}
+
 impl Archive {
+    /// The records in its files, and in the deleted ones. [`Self::audit`] checks that those had expired.
+    pub(crate) fn held(&self) -> Held {
+        let state = lock(&self.0);
+        let mut held = state.inventory.deleted.clone();
+        state.files.iter().for_each(|(name, stored)| state.read_into(&mut held, name, &stored.bytes));
+        held
+    }
+
+    pub(super) fn note_deleted(&self, name: &str, bytes: &[u8]) {
+        let mut state = lock(&self.0);
+        let mut deleted = core::mem::take(&mut state.inventory.deleted);
+        state.read_into(&mut deleted, name, bytes);
+        state.inventory.deleted = deleted;
+    }
+
     /// The writer is about to be given a record.
-    pub(crate) fn expect(&self, entry: &Entry) {
-        let Inventory { records, logs, .. } = &mut lock(&self.0).inventory;
+    pub(crate) fn expect(&self, entry: &Entry, params: RoundParams) {
+        let Inventory { records, logs, params: known, .. } = &mut lock(&self.0).inventory;
+        known.insert(entry.log, params);
         if !entry.confirmed {
             return;
         }

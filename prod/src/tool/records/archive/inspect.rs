@@ -73,6 +73,12 @@ pub(super) async fn verify(folder: &Path, config: Config) -> Outcome {
     let verdict = core::mem::take(&mut *lock(&verification)).conclude();
     verdict.notes.iter().for_each(|note| terminal::to_stderr(&format!("warning: {note}")));
     verdict.flaws.iter().for_each(|flaw| terminal::to_stderr(&format!("error: {flaw}")));
+    if let Some((log, round)) = verdict.late_start {
+        terminal::to_stderr(&format!(
+            "note: the archive begins at {round} of log {}: it was started late, or older files were deleted",
+            log.short()
+        ));
+    }
     for Summary { log, rounds: (first, last), confirmed, provisional, .. } in &verdict.logs {
         terminal::to_stdout(&format!(
             "log {}  {first} to {last}  {confirmed} confirmed, {provisional} provisional\n",
