@@ -7,7 +7,7 @@
 //!   They share `founding`, `select`, `settings` and `new_node`.
 //! - The decisions, without I/O: `description` with its `node`s, `plan`, `derive` and `adopt`. They see a node's files as a
 //!   `configuration` with an `env_file`.
-//! - The files: `folder`, `node_folder`, `statements`, `member_names` and `writes`.
+//! - The files: `folder`, `node_folder`, `own_key`, `statements`, `member_names` and `writes`.
 //! - The output: `steps`, `report` and `rehearsal`.
 
 mod add;
@@ -28,6 +28,7 @@ mod member_names;
 mod new_node;
 mod node;
 mod node_folder;
+mod own_key;
 mod plan;
 mod rehearsal;
 mod remove;
@@ -52,7 +53,7 @@ use self::folder::{APPLIED, Deployment};
 use self::node::Kind;
 use self::plan::{Step, review};
 use self::writes::Files;
-use super::descriptor::show::{announcement, floors};
+use super::descriptor::show::announcement;
 use super::descriptor::{self, changes};
 use crate::error::{CliError, Outcome, bail};
 use crate::{flags, terminal};
@@ -107,6 +108,10 @@ pub(super) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) 
 /// Makes a change in memory, and saves it unless it is refused or a dry run.
 fn change(name: &str, matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
     let (mut deployment, last_step) = edit(name, matches, environment)?;
+    let own = deployment.verify_own_key()?;
+    if deployment.is_first {
+        deployment.note_unverified_keys(&own);
+    }
     let mut steps = deployment.plan()?;
     steps.extend(last_step);
     if name == "apply" && matches.contains_id("file") {
@@ -122,7 +127,8 @@ fn change(name: &str, matches: &ArgMatches, environment: &BTreeMap<String, Strin
         }
     }
     let installs = matches.get_flag("install") || matches.get_flag("start");
-    let is_start = deployment.is_first && steps.is_empty();
+    // The author of a description can cause steps, by leaving out a server that a statement names.
+    let is_start = deployment.is_first && (name == "apply" || steps.is_empty());
     let summary = if is_start { summarize(&mut deployment, installs)? } else { String::new() };
     changes::accept(&deployment.risks, matches)?;
 
@@ -182,14 +188,18 @@ fn summarize(deployment: &mut Deployment, installs: bool) -> Result<String, CliE
         );
     }
     deployment.describe_start(installs);
+    let is_member = deployment.is_member();
     let Deployment { next, report, risks, folders, .. } = deployment;
     let has_server = folders.iter().any(|it| it.kind == Kind::Server);
     report.changed(file::NAME, "new".to_owned());
     risks.extend(review::first(next, has_server));
-    if has_server {
-        report.note(file::NAME, "compare the ids under `members` with those that the members have told you");
+    if !is_member {
+        report.note(
+            file::NAME,
+            "compare the keys, ids and addresses above with those that their owners have told you",
+        );
     }
-    review::below_defaults(next).iter().for_each(|note| report.note(file::NAME, note));
+    review::unlike_defaults(next).iter().for_each(|note| report.note(file::NAME, note));
     founding::warn_of_stalls(next);
     let shown = |it: &settings::Shared| {
         let value = next.settings.get(it.variable).map(String::as_str);
@@ -198,9 +208,9 @@ fn summarize(deployment: &mut Deployment, installs: bool) -> Result<String, CliE
     let settings = Vec::from_iter(settings::SHARED.iter().filter_map(shown)).join(", ");
     let (instance, counts, promise) = (next.instance(), founding::counts(next), founding::promise(next));
     Ok(format!(
-        "instance: {instance}\n{counts}\nfloors: {}\nsettings: {settings}\n{}\n\n{promise}\n\n",
-        floors(&next.descriptor),
-        announcement(&next.descriptor)
+        "instance: {instance}\n{counts}\nsettings: {settings}\n{}\n\n{}\n\n{promise}\n\n",
+        announcement(&next.descriptor),
+        founding::particulars(next, is_member)
     ))
 }
 

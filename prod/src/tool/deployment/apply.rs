@@ -12,6 +12,7 @@ use zipnet_transport::http::redacted;
 use super::description::{Description, file};
 use super::folder::Deployment;
 use super::node::{Kind, Node};
+use super::plan::agreement::Change;
 use super::report::names;
 use super::writes::{Files, Mode};
 use super::{is_described, subcommand};
@@ -64,10 +65,20 @@ pub(super) fn run(mut files: Files, matches: &ArgMatches) -> Result<Deployment, 
     if matches.get_one::<Digest>("fingerprint").is_some_and(|expected| *expected != actual) {
         bail!("the description has a different fingerprint, so do not use it:\n  {actual}");
     }
-    if deployment.is_first && !matches.contains_id("fingerprint") {
-        deployment
-            .report
-            .note(file::NAME, "anyone can write a description: compare the fingerprint with an operator's");
+    if matches.contains_id("fingerprint") {
+        deployment.unconfirmed.retain(|change| *change != Change::Fingerprint);
+    } else if deployment.is_first {
+        let note =
+            "anyone can write a description: compare the fingerprint with that of an operator whom you trust";
+        deployment.report.note(file::NAME, note);
+    }
+    let admitted = deployment.next.beyond(&deployment.applied, Kind::Client);
+    if !admitted.is_empty() && !deployment.is_member() {
+        let ids = Vec::from_iter(admitted.iter().map(ToString::to_string)).join(" ");
+        deployment.report.note(
+            file::NAME,
+            &format!("compare the new members' ids with those that they have told you: {ids}"),
+        );
     }
     deployment.overrides.everything = matches.get_flag("overwrite");
     Ok(deployment)

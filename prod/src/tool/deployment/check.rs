@@ -19,13 +19,16 @@ pub(super) fn command() -> Command {
          complete or undo an interrupted change",
     )
     .after_help(
-        "Run it as root to include the nodes that are installed on this machine.\n\n\
+        "It also verifies that the key of a signed server request is an operator. Run it as root to include \
+         the nodes that are installed on this machine.\n\n\
          Exit codes: 0 nothing differs and no step is left, 1 otherwise.",
     )
 }
 
 pub(super) fn run(files: Files) -> Outcome {
     let mut deployment = Deployment::open(files)?;
+    let own = deployment.verify_own_key()?;
+    deployment.note_unverified_keys(&own);
     deployment.plan()?;
     let (outdated, mut steps) = (install::outdated(&deployment), order::remaining(&deployment.next));
     deployment.keep_own_steps(&mut steps);

@@ -14,6 +14,7 @@ use super::derive::Overrides;
 use super::description::{Description, file};
 use super::node::Kind;
 use super::node_folder::{NodeFolder, REMOVED, REQUEST, REVISION, SETTINGS};
+use super::plan::agreement::{self, Change};
 use super::plan::review;
 use super::report::{Report, progress};
 use super::writes::Files;
@@ -41,15 +42,29 @@ pub(super) struct Deployment {
     pub(super) overrides: Overrides,
     /// The reasons to refuse the change unless it is forced.
     pub(super) risks: Vec<String>,
+    /// The received changes that become risks unless the command confirms them.
+    pub(super) unconfirmed: Vec<Change>,
     pub(super) report: Report,
 }
 
 impl Deployment {
     /// A folder that gets its first description.
     pub(super) fn new(files: Files, description: Description, folders: Vec<NodeFolder>) -> Self {
-        let (statements, signed, overrides, risks, report) = Default::default();
+        let (statements, signed, overrides, risks, unconfirmed, report) = Default::default();
         let (applied, next) = (description.clone(), description);
-        Self { files, applied, next, is_first: true, folders, statements, signed, overrides, risks, report }
+        Self {
+            files,
+            applied,
+            next,
+            is_first: true,
+            folders,
+            statements,
+            signed,
+            overrides,
+            risks,
+            unconfirmed,
+            report,
+        }
     }
 
     /// Reads a folder. The next description has the edits since the last command.
@@ -89,6 +104,10 @@ impl Deployment {
             Some(written) => this.accept(written).context(file::NAME)?,
             None => this.report.changed(file::NAME, "new, from the files that are here".to_owned()),
         }
+        // A central folder gives an edit to all clients alike.
+        if !this.is_independent() && !this.has_other_folders() {
+            this.unconfirmed.retain(|change| !change.concerns_clients());
+        }
         descriptor.map_or(Ok(()), |it| this.adopt_descriptor(it)).path_context("failed to use", &path)?;
         statements::plan_stored(&mut this.next, &this.statements, &this.files)?;
         for name in this.files.names(Path::new(""))? {
@@ -116,6 +135,11 @@ impl Deployment {
         received.follow_statements()?;
         let own = self.folders.iter().filter(|it| it.is_active()).filter_map(|it| it.peer).collect();
         self.risks.extend(review::risks(known, &received, &own));
+        for change in agreement::changes(known, &received) {
+            if (change.concerns_clients() || !self.is_member()) && !self.unconfirmed.contains(&change) {
+                self.unconfirmed.push(change);
+            }
+        }
         received.continue_removals(known);
         self.next = received;
         Ok(())
@@ -127,6 +151,10 @@ impl Deployment {
         if known.contains(&descriptor.fingerprint()) {
             self.next.merge_statements(&descriptor.operators, &descriptor.operators)
         } else if known[0] == known[1] {
+            // A member does not edit this file, but may have been sent one.
+            if self.is_member() {
+                self.unconfirmed.push(Change::Fingerprint);
+            }
             self.next.set_descriptor(descriptor)
         } else {
             bail!(
@@ -148,6 +176,15 @@ impl Deployment {
     pub(super) fn name(&self, peer: PeerId) -> String {
         let described = self.next.node(peer).or_else(|| self.applied.node(peer)).map(|node| &node.name);
         described.or_else(|| self.folder(peer).map(|it| &it.name)).map_or_else(|| peer.short(), Clone::clone)
+    }
+
+    /// Whether the folder belongs to a member who runs no other node.
+    pub(super) fn is_member(&self) -> bool {
+        self.is_independent() && self.folders.first().is_some_and(|folder| folder.kind == Kind::Client)
+    }
+
+    pub(super) fn has_other_folders(&self) -> bool {
+        self.next.nodes.iter().any(|node| self.folder(node.peer).is_none())
     }
 
     /// Whether the folder belongs to one operator or member, who shares only the description.

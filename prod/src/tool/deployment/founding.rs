@@ -13,6 +13,7 @@ use super::report::fill;
 use super::settings::{self, SHARED};
 use crate::error::{CliError, bail};
 use crate::flags;
+use crate::tool::descriptor::show;
 use crate::tool::{descriptor, parameters};
 
 /// The default of `ZIPNET_FIRST_VOTERS`, and the smallest committee that survives the loss of a server.
@@ -118,6 +119,33 @@ pub(super) fn counts(description: &Description) -> String {
     };
     let kinds = Kind::ALL.into_iter().filter(|kind| count(*kind) > 0);
     Vec::from_iter(kinds.map(|kind| format!("{}s: {}", kind.name(), count(kind)))).join(", ")
+}
+
+/// What the first operator has chosen besides the shared settings, in full, for comparison. A member's node has no list
+/// of the other members.
+pub(super) fn particulars(description: &Description, is_member: bool) -> String {
+    let mut rows = show::parameter_rows(&description.descriptor);
+    let node_rows = |label: &str, node: &Node| {
+        [show::row(label, &node.peer)]
+            .into_iter()
+            .chain(node.address.as_ref().map(|address| show::row("    at", address)))
+    };
+    for operator in description.planned.sequences().keys() {
+        rows.push(show::row("operator", operator));
+        let servers = &description.planned.servers_of(operator)
+            | &description.descriptor.operators.servers_of(operator);
+        for node in servers.into_iter().filter_map(|server| description.node(server)) {
+            rows.extend(node_rows("  server", node));
+        }
+    }
+    for (place, node) in description.of_kind(Kind::Aggregator).enumerate() {
+        rows.extend(node_rows(if place == 0 { "aggregator" } else { "standby" }, node));
+    }
+    rows.extend(description.of_kind(Kind::Relay).flat_map(|node| node_rows("relay", node)));
+    if !is_member {
+        rows.extend(description.members.iter().map(|member| show::row("member", member)));
+    }
+    rows.join("\n")
 }
 
 /// What users get, and when rounds stop.

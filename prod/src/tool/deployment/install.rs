@@ -133,6 +133,7 @@ fn source(deployment: &Deployment, folder: &NodeFolder) -> Result<Source, CliErr
 
 fn install(source: &Source, options: &Options<'_>) -> Result<(), CliError> {
     let &Options { name, is_forced, is_dry, starts } = options;
+    source.verify_own_key()?;
     let mut machine = if is_dry { Machine::read() } else { Machine::lock()? };
     let service = machine.service(source, name)?;
     let mut decision = machine.prepare(source, &service, false)?;

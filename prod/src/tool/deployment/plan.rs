@@ -3,8 +3,12 @@
 //! - `protections` compares two configurations of one node, and is the only definition of a weakening
 //! - `order` puts the steps in an order that keeps rounds running
 //! - `review` has the further checks for a description that another operator may have edited
+//! - `agreement` finds the changes that a receiver must confirm although they weaken no setting
+//! - `ownership` checks that an operator's own key names its servers
 
+pub(super) mod agreement;
 pub(super) mod order;
+pub(super) mod ownership;
 pub(super) mod protections;
 pub(super) mod review;
 
@@ -103,6 +107,12 @@ impl Plan {
             if let Some((old, new)) = after.move_since(before, node.peer) {
                 self.changes.push(format!("address of {}: {old} -> {new}", node.name));
             }
+        }
+        let [old, new] =
+            [before, after].map(|copy| Vec::from_iter(copy.of_kind(Kind::Aggregator).map(|node| node.peer)));
+        if old != new && new.len() > 1 {
+            let order = Vec::from_iter(new.iter().map(|peer| after.name(*peer)));
+            self.changes.push(format!("order of the aggregators: {}", order.join(", ")));
         }
         self.risks.extend(unsigned_servers(before, after));
         for statement in after.planned.statements().filter(|it| it.resigns()) {

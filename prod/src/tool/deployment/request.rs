@@ -142,21 +142,29 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
         Some((_, statement)) => statement_text(statement),
         None => request_text(instance, &node),
     };
+    let operator = String::from_iter(
+        signed.iter().map(|(_, statement)| format!("operator key: {}\n", statement.operator)),
+    );
     files.write(folder.path(REQUEST), text.clone(), Mode::Public);
     files.commit(|| record_signed(&signed.into_iter().collect()))?;
     copy.map_or(Ok(()), |path| files::replace(path, text.as_bytes()).path_context("failed to write", path))?;
 
     let offline = if key.is_some() { " Keep the key and its .last file offline." } else { "" };
     let sentence = format!(
-        "The secret of this {} is in {}, and stays here.{offline} Give {} to an operator. Once you have the deployment.toml \
-         that lists it, run:",
+        "The secret of this {} is in {}, and stays here.{offline} Give {} to an operator, and tell all operators \
+         what is printed above. Once you have the deployment.toml that lists it, and the fingerprint from an operator \
+         whom you trust, run:",
         kind.name(),
         word(&root.join(&folder.name)),
         word(copy.unwrap_or(&root.join(folder.path(REQUEST))))
     );
     let command =
         format!("zipnet deployment apply {} deployment.toml \\\n    --fingerprint DIGITS", word(root));
-    terminal::to_stdout(&format!("peer id: {}\n{}\n  {command}\n", node.peer, fill(&sentence, "", "")));
+    terminal::to_stdout(&format!(
+        "peer id: {}\n{operator}{}\n  {command}\n",
+        node.peer,
+        fill(&sentence, "", "")
+    ));
     Ok(0)
 }
 

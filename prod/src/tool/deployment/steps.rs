@@ -11,6 +11,7 @@ use super::description::file::NAME as DESCRIPTION;
 use super::folder::Deployment;
 use super::node::Kind;
 use super::node_folder::{NodeFolder, REQUEST};
+use super::plan::agreement::{self, Change};
 use super::plan::{Effect, Step};
 use super::report::names;
 use crate::tool::descriptor::FILE as DESCRIPTOR;
@@ -39,7 +40,7 @@ impl Deployment {
 
     /// A member gets only the steps that concern its own client.
     pub(super) fn keep_own_steps(&self, steps: &mut Vec<Step>) {
-        if self.is_independent() && self.folders.first().is_some_and(|it| it.kind == Kind::Client) {
+        if self.is_member() {
             steps.retain_mut(|step| match step {
                 Step::Start(_, peers) | Step::Stop(_, peers) => {
                     peers.retain(|peer| self.folder(*peer).is_some());
@@ -61,7 +62,8 @@ impl Deployment {
                     secret.display()
                 )));
                 let text = format!(
-                    "Give {DESCRIPTION} to all operators and members, and the fingerprint over another channel. They run:"
+                    "Give {DESCRIPTION} to all operators and members, and the fingerprint to the operators over \
+                     another channel. Each member takes it from an operator whom the member trusts. They all run:"
                 );
                 all.push((
                     text,
@@ -75,6 +77,12 @@ impl Deployment {
                     folder.name
                 )));
             }
+        }
+        if self.folders.iter().any(|folder| folder.kind == Kind::Server) {
+            all.extend(plain(
+                "Once you have compared the values above, tell the members who trust you the fingerprint and the settings, \
+                 over another channel.",
+            ));
         }
         all.iter().for_each(|(text, commands)| self.report.step(text, &[commands]));
     }
@@ -100,7 +108,16 @@ impl Deployment {
                     }
                 };
                 let then = if is_stopped { String::new() } else { self.after_update(*kind, *effect) };
-                plain(format!("Update {}{how} {then}", self.running(*kind)).trim_end())
+                let needs_consent = *kind == Kind::Client
+                    && self.is_independent()
+                    && !self.is_member()
+                    && agreement::changes(&self.applied, &self.next).iter().any(Change::concerns_clients);
+                let consent = if needs_consent {
+                    " Members first confirm the settings and the fingerprint with an operator whom they trust."
+                } else {
+                    ""
+                };
+                plain(format!("Update {}{how}{consent} {then}", self.running(*kind)).trim_end())
             }
             Step::Start(kind, peers) => match peers[..] {
                 [peer] if let Some(folder) = self.folder(peer) => self.start(folder),
@@ -116,7 +133,8 @@ impl Deployment {
                         "For a"
                     };
                     let text = format!(
-                        "Start {}. {others} node from a request, its owner{secret} gets {DESCRIPTION}, and runs:",
+                        "Start {}. {others} node from a request, its owner{secret} gets {DESCRIPTION}, takes the \
+                         fingerprint from a trusted operator, and runs:",
                         self.names(peers)
                     );
                     vec![(
@@ -175,7 +193,9 @@ impl Deployment {
                 vec![(text, format!("zipnet deployment remove . {}", word(Path::new(&name))))]
             }
             Step::Announce => {
-                let text = format!("Give users the new {DESCRIPTOR}, and these values over another channel:");
+                let text = format!(
+                    "Give users the new {DESCRIPTOR}. Each takes these values from a trusted operator, over another channel:"
+                );
                 vec![(text, announcement(&self.next.descriptor).replace(": ", ":\n  "))]
             }
         }
@@ -203,23 +223,27 @@ impl Deployment {
         if peers.is_empty() { format!("the {}s", kind.name()) } else { self.names(&peers) }
     }
 
-    fn has_other_folders(&self) -> bool {
-        self.next.nodes.iter().any(|node| self.folder(node.peer).is_none())
-    }
-
     fn share(&self) -> Vec<Words> {
         if !self.has_other_folders() {
             return Vec::new();
         }
+        let changes = agreement::changes(&self.applied, &self.next);
+        let has_new_descriptor = changes.contains(&Change::Fingerprint);
+        let consent = if changes.iter().any(|change| *change != Change::Fingerprint) {
+            " Tell them what you have changed, because they must confirm it with --force."
+        } else {
+            ""
+        };
         let text = format!(
-            "Give {DESCRIPTION} to the other operators. Each runs this when the steps reach its nodes:"
+            "Give {DESCRIPTION} to the other operators.{consent} Each runs this when the steps reach its nodes:"
         );
         let mut commands = format!("zipnet deployment apply FOLDER {DESCRIPTION}");
+        if has_new_descriptor {
+            commands = format!("{commands} --fingerprint \\\n  {}", self.next.descriptor.fingerprint());
+        }
         if self.is_independent() {
-            commands += " --install";
+            commands += if has_new_descriptor { " \\\n  --install" } else { " --install" };
         } else {
-            let has_new_descriptor =
-                self.next.descriptor.fingerprint() != self.applied.descriptor.fingerprint();
             let copy = if has_new_descriptor { &format!(", after copying {DESCRIPTOR}") } else { "" };
             let earlier = self.report.equivalent.as_deref().or(has_new_descriptor.then_some("set FOLDER"));
             commands.extend(

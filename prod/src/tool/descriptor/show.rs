@@ -88,12 +88,27 @@ pub(in crate::tool) fn unusable(descriptor: &Descriptor) -> Option<String> {
     })
 }
 
-fn row(label: &str, value: &dyn std::fmt::Display) -> String {
+pub(in crate::tool) fn row(label: &str, value: &dyn std::fmt::Display) -> String {
     format!("{label:<14}{value}")
 }
 
 fn descriptor_rows(descriptor: &Descriptor) -> Vec<String> {
-    let Descriptor { operators, universe, params, archives, .. } = descriptor;
+    let mut rows = vec![
+        row("instance", &descriptor.operators.instance().name()),
+        row("fingerprint", &descriptor.fingerprint()),
+        row("sequences", &sequences(descriptor)),
+    ];
+    rows.extend(parameter_rows(descriptor));
+    for statement in descriptor.operators.statements() {
+        rows.push(String::new());
+        rows.extend(statement_rows(statement));
+    }
+    rows
+}
+
+/// What the fingerprint covers besides the instance and the operators.
+pub(in crate::tool) fn parameter_rows(descriptor: &Descriptor) -> Vec<String> {
+    let Descriptor { universe, params, archives, .. } = descriptor;
     let rounds = match params.code() {
         None => {
             let (count, size, tag) = (params.num_slots(), params.slot_bytes(), params.tag_len());
@@ -108,9 +123,6 @@ fn descriptor_rows(descriptor: &Descriptor) -> Vec<String> {
         }
     };
     let mut rows = vec![
-        row("instance", &operators.instance().name()),
-        row("fingerprint", &descriptor.fingerprint()),
-        row("sequences", &sequences(descriptor)),
         row("universe", universe),
         row("rounds", &rounds),
         row("floors", &floors(descriptor)),
@@ -118,10 +130,6 @@ fn descriptor_rows(descriptor: &Descriptor) -> Vec<String> {
     ];
     rows.extend(descriptor.attestation.map(|required| row("release key", &PeerId(required.release_key))));
     rows.extend(archives.iter().map(|archive| row("archive", &zipnet_transport::http::redacted(archive))));
-    for statement in operators.statements() {
-        rows.push(String::new());
-        rows.extend(statement_rows(statement));
-    }
     rows
 }
 

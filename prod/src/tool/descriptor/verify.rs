@@ -50,7 +50,7 @@ pub(in crate::tool) fn fingerprint_flag() -> clap::Arg {
     };
     flags::option("fingerprint", "DIGITS")
         .value_parser(fingerprint)
-        .help("The expected fingerprint, obtained from an operator over another channel")
+        .help("The expected fingerprint, from an operator whom you trust, over another channel")
 }
 
 /// Refuses the descriptor at this path if it lacks the fingerprint that [`fingerprint_flag`] gave.

@@ -79,6 +79,9 @@ fn another_operators_edit_is_refused_if_it_weakens_the_instance() {
     for (old, new, cause) in [
         ("\"20%\"", "\"50%\"", "max_absent: 20% -> 50%"),
         ("send_delay", "#", "send_delay: 3 -> unset"),
+        ("send_delay = \"3", "send_delay = \"9", "send_delay: 3 -> 9"),
+        ("min_participants = 3", "min_participants = 4", "changes the fingerprint"),
+        ("nodes = [", &server(&ids[0]).replace("server", "standby"), "replaces the aggregator"),
         ("send_delay", "audit_log", "is not a shared setting"),
         ("min_participants = 3", "min_participants = 2", "participant floor: 3 -> 2"),
         ("min_operators = 3", "min_operators = 1", "operator floor: 3 -> 1"),
@@ -108,6 +111,68 @@ fn another_operators_edit_is_refused_if_it_weakens_the_instance() {
     world.must(1, "add o1 server --request new.request --key k1");
     world.edit("o1/deployment.toml", |text| text.replace("nodes = [", &server(&ids[0])));
     world.fails(1, "apply new o1/deployment.toml", "gives a vote to server-9");
+}
+
+#[test]
+fn a_replaced_operator_key_is_refused() {
+    let world = founded();
+    let printed = world.must(3, &format!("request o3 server n.example:1 --instance {NAME} --key k3"));
+    assert!(printed.contains(world.json("k3.last")["operator"].as_str().unwrap()));
+    world.request("first", "server f.example:1 --key first.key");
+    world.ok("descriptor keygen --to ./second.key");
+    let server = format!("--instance {NAME} --servers {}@n.example:1", world.id("o3/server"));
+    world.run(&format!("descriptor sign --key ./second.key {server} --to ./second")).assert_code(0);
+    let printed =
+        world.must(0, "create first first.request second o2.request g.request m0.request m1.request");
+    assert!(world.ids("o2/server g/aggregator m0/client m1/client").iter().all(|id| printed.contains(id)));
+    for folder in ["o1", "o3"] {
+        world.fails(3, &format!("apply {folder} first/deployment.toml --force"), "is not an operator");
+    }
+
+    // Without the signature, the folder accepts the description as earlier releases did.
+    world.request("o3", "server n.example:1");
+    assert!(world.must(3, "apply o3 first/deployment.toml").contains("make sure that your key is"));
+    world.edit("o3/server/request", |_| world.read("k3.last"));
+    for command in ["check o3", "apply o3", "install o3/server --force"] {
+        world.fails(3, command, "is not an operator");
+    }
+    fs::rename(world.file("o3/server"), world.file("alone")).unwrap();
+    world.fails(3, "install alone", "is not an operator");
+}
+
+#[test]
+fn a_second_key_for_a_server_is_a_risk() {
+    let world = founded();
+    let servers = [0, 1].map(|n| format!("{}@s{n}.example:1", world.id(&format!("o{n}/server")))).join(",");
+    world.run(&format!("descriptor sign --key ./k0 --servers {servers} --to ./claim")).assert_code(0);
+    world.fails(1, "apply o1 claim", "is also named by the key");
+    world.must(1, "apply o1 claim --force");
+    world.must(1, "remove o1 server-2 --key k1 --force");
+}
+
+#[test]
+fn a_member_confirms_what_could_single_it_out() {
+    let (world, apply) = (founded(), "apply m0 o0/deployment.toml");
+    world.must(0, apply);
+    let printed = world.must(0, "set o0 --min-participants 4");
+    let confirmed =
+        format!("{apply} --fingerprint {:.64}", printed.split_once("--fingerprint \\ ").unwrap().1);
+    world.fails(0, apply, "changes the fingerprint");
+    world.edit("m0/descriptor.json", |_| world.read("o0/descriptor.json"));
+    world.fails(0, "apply m0", "changes the fingerprint");
+    world.must(0, &confirmed);
+    assert!(world.must(0, "set o0 --key-lifetime 2m").contains("confirm it with --force"));
+    world.fails(0, &confirmed, "key_lifetime: 15m -> 2m");
+}
+
+#[test]
+fn an_omitted_server_does_not_skip_the_first_review() {
+    let world = founded();
+    world.edit("o0/deployment.toml", |text| {
+        text.replace("{ name = \"server-3", "#").replace("send_delay = \"3", "send_delay = \"1000")
+    });
+    assert!(world.must(0, "apply m0 o0/deployment.toml").contains("send_delay is 1000 instead of"));
+    assert!(world.must(0, "apply g o0/deployment.toml").contains(&world.id("m1/client")));
 }
 
 #[test]
@@ -182,7 +247,7 @@ fn concurrent_changes_converge_and_lose_no_edit() {
         world.must(0, change);
     }
     fs::copy(world.file("o0/deployment.toml"), world.file("sent")).unwrap();
-    world.must(0, "apply o0 o1/deployment.toml");
+    world.must(0, "apply o0 o1/deployment.toml --force");
     world.must(1, "apply o1 sent");
     let merged = world.read("o0/deployment.toml");
     assert_eq!(merged, world.read("o1/deployment.toml"));
@@ -214,7 +279,7 @@ fn a_member_rehearses_all_steps_and_an_invalid_node_none() {
     for command in ["apply m0 o0/deployment.toml", "remove o0 m1", "set o0 --num-slots 32"] {
         world.must(0, command);
     }
-    let printed = world.must(0, "apply m0 o0/deployment.toml --scenario change.toml");
+    let printed = world.must(0, "apply m0 o0/deployment.toml --force --scenario change.toml");
     let scenario = world.read("change.toml");
     assert!(!printed.contains("server-1") && scenario.contains("update-server"), "{printed}");
     assert!(!scenario.contains("stop-client"), "the removed client is not started again");

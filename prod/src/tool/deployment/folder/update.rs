@@ -66,6 +66,7 @@ impl Deployment {
         let mut examples = Vec::from_iter(risks.0.into_values());
         examples.retain(|risk| !plan.risks.iter().any(|known| risk.ends_with(known)));
         self.risks.extend(plan.risks.into_iter().chain(examples));
+        self.risks.extend(self.unconfirmed.iter().map(ToString::to_string));
         Ok(plan.steps)
     }
 

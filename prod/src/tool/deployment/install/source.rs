@@ -8,6 +8,7 @@ use zipnet_facts::variable::{
     ALLOWED_CLIENTS, ALLOWED_SERVERS, COLLATERAL, COMMITTEE_SECRET_FILE, DESCRIPTOR, MANIFEST, SECRET_FILE,
     STATE_DIR,
 };
+use zipnet_node::descriptor::Descriptor;
 
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::configuration::{Configuration, List, Parser, lists_of};
@@ -18,6 +19,7 @@ use crate::tool::deployment::node::Kind;
 use crate::tool::deployment::node_folder::{
     self, CHANGES, REMOVED, REQUEST, REVISION, SETTINGS, inside, named_text,
 };
+use crate::tool::deployment::own_key;
 use crate::tool::deployment::report::short_ids;
 use crate::tool::deployment::writes::{Files, is_half_written};
 
@@ -89,6 +91,23 @@ impl Source {
 
     pub(super) fn folder(&self) -> &Path {
         self.files.root()
+    }
+
+    /// Checks its descriptor against its own request, and those of the deployment folder that it is in.
+    pub(super) fn verify_own_key(&self) -> Result<(), CliError> {
+        let (parent, mut folders) =
+            (Path::new(".."), Vec::from_iter((self.kind == Kind::Server).then(PathBuf::new)));
+        if self.files.exists(parent.join(APPLIED)) {
+            folders.extend(own_key::server_folders(&self.files, parent)?);
+        }
+        let own = own_key::read(&self.files, &folders)?;
+        let Some(path) = self.node.settings.get(DESCRIPTOR).filter(|_| !own.signed.is_empty()) else {
+            return Ok(());
+        };
+        // The configuration lacks a descriptor that has an absolute path.
+        let (shown, text) = named_text(&self.files, Path::new(path))?;
+        let operators = Descriptor::parse(&text).context(shown)?.operators;
+        own_key::verify(&own, &operators, &operators)
     }
 
     /// How it contradicts the description beside it, if it is in a deployment folder.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use zipnet_core::types::id::PeerId;
 
+use super::agreement::is_stricter_for_clients;
 use super::protections::weakens;
 use crate::tool::deployment::description::Description;
 use crate::tool::deployment::node::Kind;
@@ -49,11 +50,6 @@ pub(crate) fn risks(accepted: &Description, received: &Description, own: &BTreeS
     if !back.is_empty() {
         risks.push(format!("the description admits {} again, which was removed", short_ids(&back)));
     }
-    if accepted.of_kind(Kind::Aggregator).next().is_some_and(|it| gone.contains(&it.peer))
-        && !received.beyond(accepted, Kind::Aggregator).is_empty()
-    {
-        risks.push("the description replaces the aggregator".to_owned());
-    }
     for node in accepted.nodes.iter().filter(|node| own.contains(&node.peer)) {
         match received.node(node.peer) {
             None if node.kind != Kind::Server => {
@@ -86,22 +82,21 @@ pub(crate) fn risks(accepted: &Description, received: &Description, own: &BTreeS
     risks
 }
 
-/// How a folder's first description is weaker than the defaults. There is nothing else to compare it with.
-pub(crate) fn below_defaults(description: &Description) -> Vec<String> {
-    let weaker = SHARED.iter().filter_map(|shared| {
-        let value = description.settings.get(shared.variable).map(String::as_str);
-        let is_weaker =
-            weakens(shared.kinds[0], shared.variable, Some(shared.default), value, description.listed());
-        is_weaker.then(|| {
-            format!(
-                "{} is {}, which is weaker than the default of {}",
-                shared.key(),
-                value.unwrap_or("unset"),
-                shared.default
-            )
-        })
+/// Where a folder's first description is weaker than the defaults, or could make a client stand out. There is nothing else to
+/// compare it with.
+pub(crate) fn unlike_defaults(description: &Description) -> Vec<String> {
+    let unusual = SHARED.iter().filter_map(|shared| {
+        let (value, default) = (description.settings.get(shared.variable).map(String::as_str), shared.default);
+        let setting = format!("{} is {}", shared.key(), value.unwrap_or("unset"));
+        if weakens(shared.kinds[0], shared.variable, Some(default), value, description.listed()) {
+            Some(format!("{setting}, which is weaker than the default of {default}"))
+        } else {
+            is_stricter_for_clients(shared, Some(default), value).then(|| {
+                format!("{setting} instead of the default of {default}: make sure that all members have this value")
+            })
+        }
     });
-    weaker.collect()
+    unusual.collect()
 }
 
 /// The reasons not to accept a folder's first description.
