@@ -11,8 +11,8 @@
 //! - `testnet`: a whole instance on this machine
 //! - `audit`, `compat` and `keys` stand alone
 //!
-//! The commands share `node`, which finds and queries a running node, and `parameters`, `secret`, `shell` and
-//! `signals`. `help` lists them by task, and `examples` shows how to use the common ones.
+//! The commands share `node`, which finds and queries a running node, and `invisible`, `parameters`, `secret`,
+//! `shell` and `signals`. `help` lists them by task, and `examples` shows how to use the common ones.
 
 use std::collections::BTreeMap;
 use std::process;
@@ -33,6 +33,7 @@ mod descriptor;
 mod examples;
 mod help;
 mod inspect;
+mod invisible;
 mod join;
 mod keys;
 mod node;

@@ -14,7 +14,7 @@ import unittest
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from playwright.sync_api import expect, sync_playwright
+from playwright.sync_api import Page, expect, sync_playwright
 
 OUT = Path(os.environ["OUT"]).resolve() / "join"
 BIN = Path(os.environ["BIN"]).resolve()
@@ -24,6 +24,7 @@ HOST = f"127.77.{os.getpid() >> 8 & 255}.{os.getpid() % 254 + 1}"
 PATIENCE_S = 240
 MARKUP = "<img src=x onerror=alert(1)> <a href=//example.invalid>a</a> https://example.invalid/ &amp; \u202eb"
 DESCRIPTOR = OUT / "group/descriptor.json"
+SUSPENSION = Path(__file__).parent / "../tool/publishing/suspension.c"
 
 
 def until(what, look):
@@ -94,8 +95,15 @@ class Join(unittest.TestCase):
             variables |= {"ZIPNET_LISTEN": f"{HOST}:{port}", "ZIPNET_METRICS": f"{HOST}:{port}"}
         return Program(self, name, command, OUT / "group" / name, **variables)
 
-    def member(self, name, *more):
-        return Program(self, name, [BIN / "zipnet", "join", DESCRIPTOR, *more])
+    def member(self, name: str, *more: str, **variables: str) -> Program:
+        return Program(self, name, [BIN / "zipnet", "join", DESCRIPTOR, *more], **variables)
+
+    def site(self, port: int) -> int:
+        site = http.server.ThreadingHTTPServer(("127.0.0.1", port), Site)
+        threading.Thread(target=site.serve_forever, daemon=True).start()
+        self.addCleanup(site.server_close)
+        self.addCleanup(site.shutdown)
+        return site.server_port
 
     def open(self, address):
         """A window that fails the test on a script error, a dialog, or a request to another origin."""
@@ -120,9 +128,10 @@ class Join(unittest.TestCase):
 
     def write(self, page, text):
         page.get_by_role("textbox", name="Write a message").fill(text)
-        page.get_by_role("button", name="Send").click()
-        if "sent this text before" in page.locator("#refusal").inner_text():
+        with page.expect_response("**/api/own") as answer:
             page.get_by_role("button", name="Send").click()
+        if answer.value.status == http.HTTPStatus.CONFLICT:
+            page.locator("#consent").click()
         expect(page.get_by_role("textbox", name="Write a message")).to_have_value("")
 
     def publish(self, page, text):
@@ -131,7 +140,7 @@ class Join(unittest.TestCase):
             count = page.locator("#own li").count()
             self.write(page, text)
             expect(page.locator("#own li")).to_have_count(count + 1)
-            state = page.locator("#own li").first.locator(".quiet")
+            state = page.locator("#own li").first.locator(".state")
             expect(state).not_to_contain_text("Waiting")
             if state.inner_text().startswith("Published in round"):
                 return
@@ -151,6 +160,7 @@ class Join(unittest.TestCase):
         expect(hers.locator("#knowledge")).to_contain_text("at least 2 participants. The last confirmed round had 2,")
         expect(hers.locator("#just-joined")).to_be_visible()
         self.look(hers, "waiting")
+        self.check_waiting_messages()
 
         # One sends the file, and the other copies the request from the page.
         shutil.copy(alice.printed(r"^  (\S+\.request)$"), OUT / "alice.request")
@@ -165,7 +175,7 @@ class Join(unittest.TestCase):
         self.publish(hers, "Shall we meet on Thursday?")
         expect(his.locator("#entries .text").first).to_have_text("Shall we meet on Thursday?")
         self.publish(his, MARKUP)
-        expect(hers.locator("#entries .text").first).to_have_text(MARKUP.replace("\u202e", "\ufffd"))
+        expect(hers.locator("#entries .text").first).to_have_text(MARKUP.replace("\u202e", ""))
         for page in (hers, his):
             expect(page.locator("a, img")).to_have_count(0)
         expect(hers.locator("#entries time").first).to_contain_text(time.strftime("%Y"))
@@ -203,7 +213,7 @@ class Join(unittest.TestCase):
         expect(his.locator("#own li").first).to_contain_text("Outcome unknown")
         his.get_by_role("textbox").fill("interrupted")
         his.get_by_role("button", name="Send").click()
-        expect(his.locator("#refusal")).to_contain_text("You have sent this text before")
+        expect(his.locator("#refusal")).to_contain_text("no connection to the program. Nothing was sent.")
 
         self.node("server-3")
         expect(hers.get_by_role("status")).to_have_text("Taking part in rounds")
@@ -241,9 +251,11 @@ class Join(unittest.TestCase):
             with connection.getresponse() as response:
                 self.assertEqual(response.headers["Cache-Control"], "no-store")
                 self.assertIn("default-src 'none'", response.headers["Content-Security-Policy"])
+                self.assertEqual("zipnet-proof" in response.headers, headers == token)
                 return response.status, response.read().decode()
 
-        for method, path in (("GET", "/api/state/0"), ("POST", "/api/own"), ("DELETE", "/api/own")):
+        routes = ("GET /api/state/0", "POST /api/own", "DELETE /api/own", "DELETE /api/own/1")
+        for method, path in map(str.split, routes):
             for headers, status in (
                 ({}, 401),
                 ({"Authorization": "Bearer " + "0" * 32}, 401),
@@ -252,16 +264,13 @@ class Join(unittest.TestCase):
                 ({**token, "Origin": "null"}, 403),
             ):
                 self.assertEqual(ask(method, path, headers)[0], status, (method, headers))
+        self.assertEqual(ask("GET", "/", {})[0], 200)
         with self.assertRaises(ConnectionRefusedError):
             socket.create_connection((HOST, parts.port))
 
         # Another site tries in a real browser, although it knows the token.
-        site = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Site)
-        threading.Thread(target=site.serve_forever, daemon=True).start()
-        self.addCleanup(site.server_close)
-        self.addCleanup(site.shutdown)
         page = self.browser.new_page()
-        page.goto(f"http://127.0.0.1:{site.server_port}/")
+        page.goto(f"http://127.0.0.1:{self.site(0)}/")
         script = """async ([address, headers]) => {
             const frame = Object.assign(document.createElement("iframe"), { src: address });
             await new Promise((loaded) => { frame.onload = loaded; document.body.append(frame); });
@@ -288,27 +297,85 @@ class Join(unittest.TestCase):
         self.publish(page, "hello from the page")
         expect(page.locator("#entries .text").first).to_have_text("hello from the page")
         local.printed("(hello from the page)")
-        self.check_repeat(page)
+        expect(page.locator("#public")).to_contain_text("Anybody can read and keep every message")
+        self.publish(page, "The\u200b plant\u2060\U000e0041 closes. می\u200cروم")
+        expect(page.locator("#removed")).to_contain_text("removed 3 hidden characters")
+        local.printed("(The plant closes. می\u200cروم)$")
+        self.look(page, "removed")
         page.get_by_role("button", name="Clear finished ones").click()
         expect(page.locator("#own-section")).to_be_hidden()
         self.assertEqual(local.stop(), 0)
 
-    def check_repeat(self, page):
-        """A collision cannot be arranged, so the page is told of one."""
+    def check_waiting_messages(self) -> None:
+        """Erin is never admitted, so her messages stay in the queue."""
+        library, hours = OUT / "suspension.so", OUT / "hours"
+        subprocess.run(["cc", "-shared", "-fPIC", SUSPENSION, "-ldl", "-o", library], check=True)
+        erin = self.member("erin", "--within", "2h", LD_PRELOAD=str(library), SUSPENDED=str(hours))
+        page, tab = self.open(erin.address()), self.open(erin.address())
+        expect(page.get_by_role("status")).to_contain_text("Waiting to")
+        self.check_repeats(page, tab)
 
-        def collide(route):
-            state = route.fetch().json()
-            route.fulfill(json=state | {"own": [it | {"outcome": "collided", "state": "Lost"} for it in state["own"]]})
+        states, box = page.locator("#own .state"), page.get_by_role("textbox")
+        page.get_by_role("button", name="Withdraw").first.dblclick(delay=150)
+        expect(states).to_contain_text(["Withdrawn", "Waiting"])
+        expect(box).to_have_value("")
 
-        text, box = "a soft\u00adhyphen", page.get_by_role("textbox", name="Write a message")
-        self.publish(page, text)
-        page.route("**/api/state/*", collide)
-        expect(page.locator("#own li").first).to_contain_text("Lost")
-        box.fill(text)
-        page.get_by_role("button", name="Send").click()
-        expect(page.locator("#refusal")).to_contain_text("You have sent this text before")
-        expect(box).to_have_value(text)
-        page.unroute_all(behavior="wait")
+        hours.write_bytes(bytes(1))
+        expect(states).to_contain_text(["Withdrawn", "your computer slept"])
+        page.get_by_role("button", name="Edit").last.click()
+        expect(box).to_have_value("the figures are wrong")
+        page.locator("#send").click()
+        expect(page.locator("#refusal")).to_contain_text("Do not send it again at once")
+        self.look(page, "returned")
+        self.assertEqual(erin.stop(), 0)
+
+    def check_repeats(self, page: Page, tab: Page) -> None:
+        """No gesture both raises the warning and consents, and consent permits one copy."""
+        box, send, own = page.get_by_role("textbox"), page.locator("#send"), page.locator("#own li")
+        box.fill("the figures are wrong")
+        send.dblclick(delay=150)
+        expect(own).to_have_count(1)
+        send.click()
+        expect(box).to_be_editable()
+        expect(page.locator("#refusal")).to_be_empty()
+
+        for window in (tab, page):
+            window.get_by_role("textbox").fill("The  figures\u200b are wrong")
+            window.locator("#send").click(click_count=3, delay=150)
+            expect(window.locator("#refusal")).to_contain_text("You have sent this text before")
+        for _ in range(3):
+            page.keyboard.down("Enter")
+            expect(box).to_be_editable()
+        page.keyboard.up("Enter")
+        expect(page.locator("#consent")).to_be_visible()
+        expect(page.locator("#consent:hover, #consent:focus")).to_have_count(0)
+        self.look(page, "repeat")
+        expect(own).to_have_count(1)
+
+        box.press("Space")
+        expect(page.locator("#consent")).to_be_hidden()
+        send.click()
+        page.locator("#consent").dblclick(delay=150)
+        expect(own).to_have_count(2)
+        with tab.expect_response("**/api/own") as answer:
+            tab.locator("#consent").click()
+        self.assertEqual(answer.value.status, http.HTTPStatus.CONFLICT)
+
+    def test_another_program_on_the_port_gets_no_draft(self) -> None:
+        """The page's timers are paused, as in a hidden tab, so it never sees the port closed."""
+        frank = self.member("frank")
+        page = self.open(frank.address())
+        page.get_by_role("textbox").fill("a secret")
+        page.evaluate("new Promise((paused) => { window.setTimeout = () => paused(); })")
+        methods = []
+        page.on("request", lambda request: methods.append(request.method))
+        frank.stop()
+        self.site(urlsplit(page.url).port)
+        for _ in range(2):
+            page.locator("#send").click()
+            expect(page.locator("#refusal")).to_contain_text("Nothing was sent")
+        expect(page.locator("#alerts")).to_contain_text("Another program answers")
+        self.assertEqual(methods, ["GET"])
 
     def test_a_member_keeps_its_identity_and_refuses_another_descriptor(self):
         folder = OUT / "carol/.local/state/zipnet/readers.club/member"
@@ -366,7 +433,7 @@ class Join(unittest.TestCase):
 
 SYSTEMCTL = """#!/bin/sh
 [ "$1 $2 $3" = "--user enable --now" ] || exit 0
-eval "set -- $(sed -n 's/^ExecStart=://; T; s/%%/%/g; p' "$HOME/.config/systemd/user/$4.service")"
+eval "set -- $(sed -n 's/^ExecStart=://; T; s/%%/%/g; p' "$4")"
 "$@" >/dev/null 2>&1 &
 echo $! >"$HOME/pid"
 """

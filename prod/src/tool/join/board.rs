@@ -1,5 +1,6 @@
 //! What a member's page shows. It does no I/O, gets the time from its caller, and has a bounded size.
 
+mod outbox;
 #[cfg(test)]
 mod tests;
 mod wording;
@@ -9,18 +10,19 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde::Serialize;
 use serde_json::{Value, json};
-use zipnet::{Broadcast, Decoding, Doubt, LogId, Outcome, PeerId, Round, Verdict};
-use zipnet_facts::untrusted;
+use zipnet::{Broadcast, Decoding, Doubt, LogId, PeerId, Round, Verdict};
 use zipnet_node::descriptor::Descriptor;
 
+use self::outbox::Outbox;
+pub(super) use self::outbox::{Interruption, Refusal};
 pub(super) use self::wording::Phase;
 use crate::tool::deployment::request::member_request;
 use crate::tool::descriptor::show::sequences;
+use crate::tool::invisible::displayed;
 
 /// The list drops its oldest entries beyond either of these.
 const ENTRIES_MAX: usize = 1_000;
 const TEXT_BYTES_MAX: usize = 4 << 20;
-const OWN_MAX: usize = 100;
 const WARNINGS_MAX: usize = 8;
 const UNCONFIRMED_MAX: usize = 4_096;
 
@@ -80,9 +82,7 @@ pub(super) struct Board {
     /// The first contradiction between signed records. It stays, however many entries follow.
     contradiction: Option<String>,
     warnings: VecDeque<String>,
-    /// Oldest first, with rising ids.
-    own: VecDeque<Own>,
-    own_count: u64,
+    pub(super) outbox: Outbox,
 }
 
 #[derive(Serialize)]
@@ -120,17 +120,8 @@ struct Confirmed {
     arrived: u64,
 }
 
-#[derive(Serialize)]
-struct Own {
-    id: u64,
-    text: String,
-    /// The outcome's name, or `None` while the message waits.
-    outcome: Option<&'static str>,
-    state: String,
-}
-
 impl Board {
-    pub(super) const fn new(membership: Membership) -> Self {
+    pub(super) fn new(membership: Membership) -> Self {
         Self {
             membership,
             phase: Phase::Connecting,
@@ -143,8 +134,7 @@ impl Board {
             unconfirmed: BTreeSet::new(),
             contradiction: None,
             warnings: VecDeque::new(),
-            own: VecDeque::new(),
-            own_count: 0,
+            outbox: Outbox::default(),
         }
     }
 
@@ -167,7 +157,7 @@ impl Board {
             "warnings": self.warnings,
             "first": first,
             "entries": Vec::from_iter(self.entries.iter().filter(|entry| entry.id >= from)),
-            "own": self.own,
+            "own": self.outbox.listed,
         })
     }
 
@@ -251,36 +241,6 @@ impl Board {
         }
     }
 
-    /// Whether another own message can be listed without forgetting one that still waits.
-    pub(super) fn has_room(&self) -> bool {
-        self.own.iter().filter(|own| own.outcome.is_none()).count() < OWN_MAX
-    }
-
-    /// Lists a message that the client has accepted, and returns its id. Check [`Self::has_room`] first.
-    pub(super) fn queue(&mut self, text: &str) -> u64 {
-        if self.own.len() >= OWN_MAX
-            && let Some(oldest) = self.own.iter().position(|own| own.outcome.is_some())
-        {
-            self.own.remove(oldest);
-        }
-        self.own_count += 1;
-        let state = wording::WAITING.to_owned();
-        self.own.push_back(Own { id: self.own_count, text: displayed(text), outcome: None, state });
-        self.own_count
-    }
-
-    /// `place` is the message's round and the number of its participants.
-    pub(super) fn deliver(&mut self, id: u64, outcome: Outcome, place: Option<(Round, u32)>) {
-        if let Some(own) = self.own.iter_mut().find(|own| own.id == id) {
-            (own.outcome, own.state) = (Some(outcome.name()), wording::outcome(outcome, place));
-        }
-    }
-
-    /// Forgets the own messages that have an outcome.
-    pub(super) fn clear_own(&mut self) {
-        self.own.retain(|own| own.outcome.is_none());
-    }
-
     fn note_loss(&mut self, now: u64, round: Round) {
         if let Some(Entry { kind: Kind::Lost { rounds }, text, arrived, .. }) = self.entries.back_mut() {
             *rounds += 1;
@@ -304,10 +264,4 @@ impl Board {
             self.text_bytes -= self.entries.pop_front().map_or(0, |entry| entry.text.len());
         }
     }
-}
-
-/// Keeps line breaks and tabs, and replaces the other characters that are invisible or reorder their neighbours.
-fn displayed(text: &str) -> String {
-    let line = |line: &str| Vec::from_iter(line.split('\t').map(untrusted::replace)).join("\t");
-    Vec::from_iter(text.lines().map(line)).join("\n")
 }

@@ -2,6 +2,9 @@
 //!
 //! The three static files hold no data. Everything else needs the token, which the script takes from the fragment of the
 //! address and sends in a header. A cookie would also go to other users' servers on this host, and a query into logs.
+//!
+//! Another user can take over the port once the program stops, and would get the token from an open page. So answers
+//! carry a second secret, the proof, which the script checks and never sends.
 
 use std::net::Ipv4Addr;
 
@@ -11,14 +14,20 @@ use axum::extract::{Path, Request, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post};
+use axum::routing::{delete, get, post};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot};
 use zipnet_transport::system::{random, wall_clock};
 
-use super::board::{Phase, SharedBoard};
+use super::board::{Phase, Refusal, SharedBoard};
 use crate::error::{CliError, Context as _};
 use crate::observation;
+
+const PROOF: &str = "zipnet-proof";
+/// A refusal names the earlier copy of a text in this header, and the page repeats it if the member consents.
+const CONSENT: &str = "zipnet-consent";
+/// By how much a draft may exceed the longest message, since its hidden characters are not sent.
+const HIDDEN_BYTES_MAX: usize = 16 << 10;
 
 const HEADERS: [(&str, &str); 7] = [
     (
@@ -40,10 +49,17 @@ pub(in crate::tool) struct Page {
     access: Access,
 }
 
-/// A message from the page, and where to say whether the client has accepted it.
-pub(super) struct Draft {
-    pub(super) text: String,
-    pub(super) answer: oneshot::Sender<Result<(), &'static str>>,
+/// What the page asks of the client.
+pub(super) enum Action {
+    /// If the client accepts the message, the answer is the notice for its author, which may be empty.
+    Send {
+        draft: String,
+        consent: Option<u64>,
+        answer: oneshot::Sender<Result<String, Refusal>>,
+    },
+    Withdraw {
+        id: u64,
+    },
 }
 
 #[derive(Clone)]
@@ -51,12 +67,13 @@ struct Access {
     port: u16,
     /// New at each start, so that a server which later takes over the port learns nothing from an old bookmark.
     token: String,
+    proof: String,
 }
 
 #[derive(Clone)]
 struct Served {
     board: SharedBoard,
-    drafts: mpsc::Sender<Draft>,
+    actions: mpsc::Sender<Action>,
 }
 
 impl Page {
@@ -65,7 +82,8 @@ impl Page {
         let failed = format!("failed to serve the page on port {port}");
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.context(&failed)?;
         let port = listener.local_addr().context(&failed)?.port();
-        Ok(Self { listener, access: Access { port, token: hex::encode(&random()[..16]) } })
+        let secret = || hex::encode(&random()[..16]);
+        Ok(Self { listener, access: Access { port, token: secret(), proof: secret() } })
     }
 
     /// The address to open, with the token.
@@ -74,7 +92,7 @@ impl Page {
     }
 
     /// Never returns.
-    pub(super) async fn serve(self, board: SharedBoard, drafts: mpsc::Sender<Draft>) {
+    pub(super) async fn serve(self, board: SharedBoard, actions: mpsc::Sender<Action>) {
         let file = |kind: &'static str, text: &'static str| {
             get(async move || ([(header::CONTENT_TYPE, kind)], text))
         };
@@ -84,8 +102,9 @@ impl Page {
             .route("/page.js", file("text/javascript; charset=utf-8", include_str!("page/page.js")))
             .route("/api/state/{from}", get(state))
             .route("/api/own", post(send).delete(clear))
+            .route("/api/own/{id}", delete(withdraw))
             .layer(from_fn_with_state(self.access, guard))
-            .with_state(Served { board, drafts });
+            .with_state(Served { board, actions });
         observation::serve(self.listener, routes).await;
     }
 }
@@ -93,7 +112,8 @@ impl Page {
 async fn guard(State(access): State<Access>, request: Request, next: Next) -> Response {
     let is_public = ["/", "/page.css", "/page.js"].contains(&request.uri().path());
     let mut response = match access.check(request.headers(), is_public) {
-        Ok(()) => next.run(request).await,
+        Ok(()) if is_public => next.run(request).await,
+        Ok(()) => ([(PROOF, access.proof)], next.run(request).await).into_response(),
         Err(refusal) => refusal.into_response(),
     };
     let headers =
@@ -130,27 +150,45 @@ async fn state(State(served): State<Served>, Path(from): Path<u64>) -> Response 
     ([(header::CONTENT_TYPE, "application/json")], snapshot.to_string()).into_response()
 }
 
-async fn send(State(served): State<Served>, body: Body) -> Result<StatusCode, (StatusCode, &'static str)> {
-    let bytes_max = served.board.lock().message_bytes_max();
-    let bytes = to_bytes(body, bytes_max)
-        .await
-        .map_err(|_| (StatusCode::PAYLOAD_TOO_LARGE, "The message is too long."))?;
-    let text = String::from_utf8(bytes.into())
-        .ok()
-        .filter(|text| text.contains(|c: char| !c.is_whitespace() && c != '\0'));
-    let text = text.ok_or((StatusCode::BAD_REQUEST, "The message is empty, or is not text."))?;
-    let unavailable = |reason| (StatusCode::SERVICE_UNAVAILABLE, reason);
+async fn send(
+    State(served): State<Served>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<(StatusCode, String), Refusal> {
+    let bytes_max = served.board.lock().message_bytes_max() + HIDDEN_BYTES_MAX;
+    let bytes = to_bytes(body, bytes_max).await.map_err(|_| Refusal::TooLong)?;
+    let draft = String::from_utf8(bytes.into()).map_err(|_| Refusal::Empty)?;
     if served.board.lock().phase() == Phase::Connecting {
-        return Err(unavailable("The program has not connected yet."));
+        return Err(Refusal::Connecting);
     }
+    let consent = headers.get(CONSENT).and_then(|value| value.to_str().ok()?.parse().ok());
     let (answer, answered) = oneshot::channel();
-    // If the client has stopped, the draft is dropped with its sender.
-    drop(served.drafts.send(Draft { text, answer }).await);
-    answered.await.unwrap_or(Err("The program is stopping.")).map_err(unavailable)?;
+    // If the client has stopped, the action is dropped with its sender.
+    drop(served.actions.send(Action::Send { draft, consent, answer }).await);
+    Ok((StatusCode::ACCEPTED, answered.await.unwrap_or(Err(Refusal::Stopping))?))
+}
+
+async fn withdraw(State(served): State<Served>, Path(id): Path<u64>) -> Result<StatusCode, Refusal> {
+    if served.board.lock().phase() == Phase::Connecting {
+        return Err(Refusal::Connecting);
+    }
+    served.actions.send(Action::Withdraw { id }).await.map_err(|_| Refusal::Stopping)?;
     Ok(StatusCode::ACCEPTED)
 }
 
 async fn clear(State(served): State<Served>) -> StatusCode {
-    served.board.lock().clear_own();
+    served.board.lock().outbox.clear();
     StatusCode::NO_CONTENT
+}
+
+impl IntoResponse for Refusal {
+    fn into_response(self) -> Response {
+        let (status, header) = match self {
+            Self::Empty => (StatusCode::BAD_REQUEST, None),
+            Self::TooLong => (StatusCode::PAYLOAD_TOO_LARGE, None),
+            Self::TooMany | Self::Connecting | Self::Stopping => (StatusCode::SERVICE_UNAVAILABLE, None),
+            Self::NeedsConsent { earlier, .. } => (StatusCode::CONFLICT, Some([(CONSENT, earlier)])),
+        };
+        (status, header, self.to_string()).into_response()
+    }
 }

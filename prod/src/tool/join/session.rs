@@ -1,5 +1,6 @@
 //! Runs a member's publisher and reader, and writes what they report on the board.
 
+use std::collections::BTreeMap;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -7,15 +8,15 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;
-use zipnet::{Config, ConnectError, Publisher, Reader, SendError, Warning};
+use zipnet::{Config, ConnectError, Publisher, Reader, Receipt, SendError, Settled, Warning};
 use zipnet_transport::system::wall_clock;
 
-use super::board::{Board, Membership, Phase, SharedBoard};
-use super::page::{Draft, Page};
+use super::board::{Board, Interruption, Membership, Phase, Refusal, SharedBoard};
+use super::page::{Action, Page};
 use crate::error::CliError;
 use crate::terminal;
 
-/// How often the client's status is copied to the board. Requests of the page never reach the client.
+/// How often the client's status is copied to the board. Polls of the page never reach the client.
 const STATUS_PERIOD: Duration = Duration::from_millis(500);
 
 /// Takes part in rounds and serves the page until `stop` completes. A message may wait for `within`.
@@ -31,19 +32,19 @@ pub(in crate::tool) async fn run(
 ) -> Result<(), CliError> {
     let board = SharedBoard::new(Board::new(membership));
     let warned = board.clone();
-    let config = config.on_warning(move |warning| report(&warned, warning));
-    let (drafts, written) = mpsc::channel(1);
+    let config = config.drop_at_suspension(true).on_warning(move |warning| report(&warned, warning));
+    let (actions, requested) = mpsc::channel(1);
     tokio::select! {
-        ended = take_part(&config, &board, written, within, stop) => ended,
+        ended = take_part(&config, &board, requested, within, stop) => ended,
         ended = read(&config, &board) => ended,
-        () = page.serve(board.clone(), drafts) => unreachable!("the page stopped being served"),
+        () = page.serve(board.clone(), actions) => unreachable!("the page stopped being served"),
     }
 }
 
 async fn take_part(
     config: &Config,
     board: &SharedBoard,
-    mut drafts: mpsc::Receiver<Draft>,
+    mut actions: mpsc::Receiver<Action>,
     within: Duration,
     stop: impl Future<Output = ()>,
 ) -> Result<(), CliError> {
@@ -54,6 +55,8 @@ async fn take_part(
         () = &mut stop => return Ok(()),
     };
     let mut deliveries = FuturesUnordered::new();
+    // Those of the waiting messages that have not been withdrawn.
+    let mut withdrawers = BTreeMap::new();
     let mut look = tokio::time::interval(STATUS_PERIOD);
     look.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -69,21 +72,28 @@ async fn take_part(
                     terminal::to_stderr(phase.title());
                 }
             }
-            Some(Draft { text, answer }) = drafts.recv() => {
-                let sent = if board.lock().has_room() {
-                    publisher.send_within(text.as_str(), within).await.map_err(refusal)
-                } else {
-                    Err(TOO_MANY)
-                };
-                let queued = sent.map(|receipt| {
-                    let id = board.lock().queue(&text);
-                    deliveries.push(async move { (id, receipt.delivery().await) });
-                });
-                // The page may have been closed meanwhile.
-                answer.send(queued).unwrap_or_default();
-            }
-            Some((id, delivery)) = deliveries.next() => {
-                board.lock().deliver(id, delivery.outcome, delivery.round.zip(delivery.participants));
+            Some(action) = actions.recv() => match action {
+                Action::Send { draft, consent, answer } => {
+                    let sent = send(&publisher, board, &draft, consent, within).await;
+                    let notice = sent.map(|(id, receipt, notice)| {
+                        withdrawers.insert(id, receipt.withdrawer());
+                        deliveries.push(async move { (id, receipt.settled().await) });
+                        notice
+                    });
+                    // The page may have been closed meanwhile.
+                    answer.send(notice).unwrap_or_default();
+                }
+                Action::Withdraw { id } => {
+                    if let Some(withdrawer) = withdrawers.remove(&id) {
+                        withdrawer.withdraw();
+                    }
+                }
+            },
+            Some((id, Settled { delivery, by_suspension, .. })) = deliveries.next() => {
+                let withdrawal = withdrawers.remove(&id).is_none().then_some(Interruption::Withdrawal);
+                let interruption = by_suspension.then_some(Interruption::Suspension).or(withdrawal);
+                let place = delivery.round.zip(delivery.participants);
+                board.lock().outbox.deliver(id, delivery.outcome, place, interruption);
             }
             () = &mut stop => break,
         }
@@ -91,14 +101,24 @@ async fn take_part(
     Ok(publisher.close().await?)
 }
 
-const TOO_MANY: &str = "Too many of your messages are waiting. Try again when some have been sent.";
-
-const fn refusal(error: SendError) -> &'static str {
-    match error {
-        SendError::TooLong { .. } => "The message is too long.",
-        SendError::QueueFull { .. } => TOO_MANY,
-        SendError::Closed => "The program is stopping.",
-    }
+/// Returns the message's id, its receipt and the notice for its author. Calls must not overlap, or two tabs could send
+/// the same text without a warning.
+async fn send(
+    publisher: &Publisher,
+    board: &SharedBoard,
+    draft: &str,
+    consent: Option<u64>,
+    within: Duration,
+) -> Result<(u64, Receipt, String), Refusal> {
+    let reviewed = board.lock().outbox.review(draft, consent)?;
+    let receipt =
+        publisher.send_within(reviewed.text.as_str(), within).await.map_err(|error| match error {
+            SendError::TooLong { .. } => Refusal::TooLong,
+            SendError::QueueFull { .. } => Refusal::TooMany,
+            SendError::Closed => Refusal::Stopping,
+        })?;
+    let notice = reviewed.notice.clone();
+    Ok((board.lock().outbox.queue(reviewed), receipt, notice))
 }
 
 async fn read(config: &Config, board: &SharedBoard) -> Result<(), CliError> {

@@ -9,7 +9,8 @@ use console::Term;
 use serde_json::{Value, json};
 use textwrap::core::display_width;
 use zipnet::Broadcast;
-use zipnet_facts::untrusted::is_hidden;
+
+use crate::tool::invisible::{Class, classified};
 
 /// Formats a message for a terminal. Plain text is unchanged. Text is quoted and escaped if it has hidden characters or
 /// could be mistaken for one of the other forms. Invalid UTF-8 is shown in hexadecimal.
@@ -23,9 +24,9 @@ pub(crate) fn shown(bytes: &[u8]) -> String {
     if is_plain(text) && !(trimmed.is_empty() || is_hex || is_count || is_quoted) {
         return text.to_owned();
     }
-    let escaped = characters(text).map(|(c, is_safe)| match c {
+    let escaped = classified(text).map(|(c, class)| match c {
         '"' | '\\' | '\n' | '\r' | '\t' => c.escape_default().to_string(),
-        _ if is_safe => c.to_string(),
+        _ if class != Class::Hidden => c.to_string(),
         _ => c.escape_unicode().to_string(),
     });
     format!("\"{}\"", escaped.collect::<String>())
@@ -88,23 +89,7 @@ pub(super) fn write_each(
 }
 
 fn is_plain(text: &str) -> bool {
-    characters(text).all(|(_, is_safe)| is_safe)
-}
-
-/// Each character, and whether it may be printed: it is visible, or part of an emoji or a ligature where it stands.
-fn characters(text: &str) -> impl Iterator<Item = (char, bool)> {
-    text.chars().scan(' ', |before, c| {
-        let follows_symbol = !before.is_ascii() && !is_hidden(*before);
-        let is_safe = match c {
-            '\u{fe0e}' | '\u{fe0f}' => follows_symbol || matches!(before, '0'..='9' | '#' | '*'),
-            '\u{200c}' | '\u{200d}' => follows_symbol || *before == '\u{fe0f}',
-            // The tag characters of regional flags.
-            '\u{e0020}'..='\u{e007f}' => matches!(before, '\u{1f3f4}' | '\u{e0020}'..='\u{e007e}'),
-            _ => !is_hidden(c),
-        };
-        *before = if is_safe { c } else { ' ' };
-        Some((c, is_safe))
-    })
+    classified(text).all(|(_, class)| class != Class::Hidden)
 }
 
 #[cfg(test)]
@@ -121,6 +106,8 @@ mod tests {
             family,
             wales,
             persian,
+            "ខ្ញុំ\u{200b}ទៅ",
+            "שלום C++\u{200e}!",
             "1\u{fe0f}\u{20e3}",
             r"C:\new",
             "say \"hi\"",

@@ -1,5 +1,5 @@
 use proptest::prelude::*;
-use zipnet::{Checkpoint, Digest, Message, Note, Origin, Tree};
+use zipnet::{Checkpoint, Digest, Message, Note, Origin, Outcome, Tree};
 
 use super::*;
 
@@ -60,25 +60,16 @@ fn a_coded_round_is_a_loss_only_when_no_repeat_follows() {
 }
 
 #[test]
-fn a_waiting_message_is_never_forgotten() {
-    let mut board = board();
-    let first = board.queue("first");
-    for _ in 0..3 * 100 {
-        let id = board.queue("other");
-        board.deliver(id, Outcome::Dropped, None);
-    }
-    assert_eq!((board.own.len(), board.own[0].id), (100, first));
-    board.clear_own();
-    (1..100).for_each(|_| _ = board.queue("other"));
-    assert_eq!((board.own.len(), board.own[0].id, board.has_room()), (100, first, false));
-}
-
-#[test]
 fn only_a_message_that_was_not_revealed_may_be_sent_again() {
     for outcome in [Outcome::Landed, Outcome::Collided, Outcome::Dropped, Outcome::Unknown] {
-        let state = wording::outcome(outcome, None);
-        assert_eq!(state.contains("can send it again"), outcome == Outcome::Dropped, "{state}");
-        assert_eq!(state.contains("narrow down"), matches!(outcome, Outcome::Collided | Outcome::Unknown));
+        for interruption in [None, Some(Interruption::Withdrawal)] {
+            let state = wording::outcome(outcome, None, interruption);
+            assert_eq!(state.contains("can send it again"), outcome == Outcome::Dropped, "{state}");
+            assert_eq!(
+                state.contains("narrow down"),
+                matches!(outcome, Outcome::Collided | Outcome::Unknown)
+            );
+        }
     }
 }
 

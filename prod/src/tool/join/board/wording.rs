@@ -3,6 +3,8 @@
 use serde::Serialize;
 use zipnet::{Outcome, Round};
 
+use super::Interruption;
+
 /// The client's status, as a member needs to know it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -76,12 +78,12 @@ impl Phase {
                  server or too many members are offline."
             }
             Self::Stalled => {
-                "A server may be unreachable, or too few members may be online. Your messages wait. Stay \
-                 connected, because rounds also need you."
+                "A server may be unreachable, or too few members may be online. Stay connected, because rounds also \
+                 need you. If this lasts, withdraw your waiting messages: few others may have one when rounds resume."
             }
             Self::Declining => {
                 "Your program declines the rounds on offer, usually because one of the servers that protect you is \
-                 missing. Your messages wait. Stay connected, and tell the operators if this lasts."
+                 missing. Stay connected. If this lasts, withdraw your waiting messages, and tell the operators."
             }
             Self::Unable => "Your messages wait. Give the technical details on this page to the operators.",
             Self::TakingPart => "",
@@ -90,6 +92,10 @@ impl Phase {
 }
 
 pub(super) const WAITING: &str = "Waiting for a round. While you take part, it goes out after a random delay. It expires if no round takes it.";
+pub(super) const REPEATED: &str =
+    "You have sent this text before. If others read both copies, they can narrow down who wrote it.";
+pub(super) const RETURNED: &str = "Not sent, because your computer slept while this message waited. Do not send it \
+     again at once: a message that appears just as you return points to you.";
 pub(super) const NEW_LOG: &str = "The instance has started a new log, so its rounds count from 1 again.";
 pub(super) const BEHIND: &str =
     "Some rounds are missing here, because they arrived faster than they were read.";
@@ -108,7 +114,12 @@ pub(super) fn knowledge(floor: u32, last: Option<(u32, u64)>) -> String {
     }
 }
 
-pub(super) fn outcome(outcome: Outcome, place: Option<(Round, u32)>) -> String {
+pub(super) fn outcome(
+    outcome: Outcome,
+    place: Option<(Round, u32)>,
+    interruption: Option<Interruption>,
+) -> String {
+    let is_withdrawn = interruption == Some(Interruption::Withdrawal);
     match (outcome, place) {
         (Outcome::Landed, Some((Round(round), participants))) => {
             return format!("Published in round {round}, which had {}.", count(participants.into(), "participant"));
@@ -118,8 +129,14 @@ pub(super) fn outcome(outcome: Outcome, place: Option<(Round, u32)>) -> String {
             "Not published, because it collided with another message or was garbled. Others may still have read it. \
              Do not send it again: that would narrow down who wrote it."
         }
+        (Outcome::Dropped, _) if interruption == Some(Interruption::Suspension) => RETURNED,
+        (Outcome::Dropped, _) if is_withdrawn => "Withdrawn. It was not revealed, so you can send it again.",
         (Outcome::Dropped, _) => {
             "Not sent, because no round took it in time. It was not revealed, so you can send it again."
+        }
+        (Outcome::Unknown, _) if is_withdrawn => {
+            "Outcome unknown. It had gone into a round before you withdrew it, so it may have been read and may \
+             still appear. Sending it again would narrow down who wrote it."
         }
         (Outcome::Unknown, _) => {
             "Outcome unknown. It was sent, but its round was not confirmed in time, so it may have been read and may \
@@ -127,6 +144,17 @@ pub(super) fn outcome(outcome: Outcome, place: Option<(Round, u32)>) -> String {
         }
     }
     .to_owned()
+}
+
+pub(super) fn removed(characters: usize) -> String {
+    if characters == 0 {
+        return String::new();
+    }
+    format!(
+        "The program removed {} from your message. Such characters can mark your copy of a document, and so can \
+         its wording.",
+        count(characters as u64, "hidden character")
+    )
 }
 
 pub(super) fn beginning(Round(round): Round) -> String {

@@ -2,7 +2,7 @@
 
 /**
  * @typedef {{ id: number, arrived: number, kind: string, round?: number, text: string }} Entry
- * @typedef {{ id: number, text: string, outcome: string | null, state: string }} Own
+ * @typedef {{ id: number, text: string, outcome: string | null, state: string, notice: string }} Own
  * @typedef {{ instance: string, fingerprint: string, sequences: string, request: string,
  *   message_bytes_max: number }} Membership
  * @typedef {{
@@ -16,15 +16,17 @@ const POLL_MS = 1000;
 const TIMEOUT_MS = 10000;
 const STOPPED =
   "The zipnet program does not answer. If it has stopped, you are not taking part in rounds. Run zipnet join again, " +
-  "and open the new address that it prints.";
+  "and open the new address that it prints. Do not reload this page.";
+const REPLACED =
+  "Another program answers at this address, so this page has stopped. Do not reload it. Run zipnet join again, and " +
+  "open the address that it prints.";
 const OUTDATED = "This address is incomplete or out of date. Run zipnet join again, and open the address that it prints.";
 const UNANSWERED = "The program did not answer. If it still runs, it may have taken the message, and will list it below.";
 const INTERRUPTED =
   "Outcome unknown, because the program does not answer. The message may have been read. Sending it again can narrow " +
   "down who wrote it.";
-const REPEATED =
-  "You have sent this text before, and others may have read it. Sending it again narrows down who wrote it. Press Send " +
-  "once more to send it anyway.";
+const UNREACHED = "The page has no connection to the program. Nothing was sent.";
+const NOT_REMOVED = "The program did not answer, so assume that nothing was withdrawn or cleared.";
 
 /** @type {(id: string) => HTMLElement} */
 const byId = (id) => document.getElementById(id);
@@ -36,68 +38,137 @@ let newest = 0;
 let isSending = false;
 /** @type {Own[]} */
 let own = [];
+/** The secret in the program's first answer. A program that takes over the port cannot know it. */
+let proof = "";
+let isReplaced = false;
+/** The earlier message that the visible warning is about. */
+let warnedOf = "";
+let refreshed = Promise.resolve(false);
 
-byId("form").addEventListener("submit", send);
+byId("form").addEventListener("submit", (event) => {
+  event.preventDefault();
+  send("");
+});
+byId("consent").addEventListener("click", () => send(warnedOf));
 byId("clear").addEventListener("click", () => {
-  ask("DELETE", "own").catch(() => showFailure(STOPPED));
+  remove("own");
+  setText(byId("removed"), "");
   box.focus();
 });
-box.addEventListener("input", () => {
-  setText(byId("refusal"), "");
-  showLength();
+box.addEventListener("input", showEdit);
+// One gesture has one effect, even if another button has moved under the pointer or the focus has moved.
+addEventListener("click", (event) => event.detail > 1 && event.target.closest("button") && ignore(event), true);
+addEventListener("keydown", (event) => {
+  const isHeld = event.repeat && ["Enter", " "].includes(event.key);
+  if (isHeld && (event.target === box ? !box.value : event.target.matches("button"))) ignore(event);
 });
 // A new address for the same port differs only in its fragment, which would not load the page again.
 addEventListener("hashchange", () => location.reload());
 poll();
 
-/** @returns {Promise<void>} */
-async function poll() {
-  try {
-    const response = await ask("GET", `state/${newest}`);
-    if (response.ok) show(await response.json());
-    else showFailure(OUTDATED);
-  } catch {
-    showFailure(STOPPED);
-  }
-  setTimeout(poll, POLL_MS);
+/** @type {(event: Event) => void} */
+function ignore(event) {
+  event.preventDefault();
+  event.stopPropagation();
 }
 
-/** @type {(method: string, path: string, body?: string) => Promise<Response>} */
-function ask(method, path, body) {
-  const headers = { authorization: `Bearer ${location.hash.slice(1)}` };
-  return fetch(`/api/${path}`, { method, body, headers, cache: "no-store", signal: AbortSignal.timeout(TIMEOUT_MS) });
+/** @returns {Promise<void>} */
+async function poll() {
+  await refresh();
+  if (!isReplaced) setTimeout(poll, POLL_MS);
 }
 
 /**
- * A text without spaces and hidden characters. In the list of own messages, U+FFFD stands for the latter.
- * @type {(text: string) => string}
+ * Shows the program's state. Calls run in turn, so that an older state never replaces a newer one.
+ * @returns {Promise<boolean>} whether the program has answered
  */
-function visible(text) {
-  return text.replace(/[\p{C}\p{Z}\p{Default_Ignorable_Code_Point}\uFFFD]/gu, "");
+function refresh() {
+  refreshed = refreshed.then(async () => {
+    try {
+      const response = await ask("GET", `state/${newest}`);
+      if (response.ok) show(await response.json());
+      else showFailure(OUTDATED);
+      return response.ok;
+    } catch {
+      showFailure(isReplaced ? REPLACED : STOPPED);
+      return false;
+    }
+  });
+  return refreshed;
 }
 
-/** @type {(event: Event) => Promise<void>} */
-async function send(event) {
-  event.preventDefault();
-  if (isSending) return;
-  const revealed = own.filter(({ outcome }) => outcome === "collided" || outcome === "unknown");
-  const isRepeat = revealed.some(({ text }) => visible(text) === visible(box.value));
-  if (isRepeat && byId("refusal").textContent !== REPEATED) {
-    setText(byId("refusal"), REPEATED);
-    return;
-  }
+/** @type {(method: string, path: string, body?: string, more?: Record<string, string>) => Promise<Response>} */
+async function ask(method, path, body, more) {
+  if (isReplaced) throw new Error(REPLACED);
+  const headers = { authorization: `Bearer ${location.hash.slice(1)}`, ...more };
+  const signal = AbortSignal.timeout(TIMEOUT_MS);
+  const response = await fetch(`/api/${path}`, { method, body, headers, signal, cache: "no-store" });
+  const shown = response.headers.get("zipnet-proof") ?? "";
+  proof ||= shown;
+  isReplaced ||= shown !== proof;
+  if (isReplaced) throw new Error(REPLACED);
+  return response;
+}
+
+/** @type {(consent: string) => Promise<void>} */
+async function send(consent) {
+  if (isSending || !box.value.trim()) return;
   isSending = box.readOnly = true;
-  setText(byId("refusal"), "");
-  try {
-    const response = await ask("POST", "own", box.value);
-    if (response.ok) box.value = "";
-    else setText(byId("refusal"), `${await response.text()} Nothing was sent.`);
-  } catch {
-    setText(byId("refusal"), UNANSWERED);
-  }
+  // A browser pauses the polls of a hidden tab, so the program proves itself again before it gets a draft.
+  if (await refresh()) await submit(consent).catch(() => showRefusal(UNANSWERED));
+  else showRefusal(UNREACHED);
   isSending = box.readOnly = false;
   showLength();
+  refresh();
+}
+
+/** @type {(consent: string) => Promise<void>} */
+async function submit(consent) {
+  const response = await ask("POST", "own", box.value, { "zipnet-consent": consent });
+  const [answer, earlier] = [await response.text(), response.headers.get("zipnet-consent")];
+  if (response.ok) {
+    box.value = "";
+    box.focus();
+    showRefusal("");
+    setText(byId("removed"), answer);
+  } else if (earlier) {
+    showRefusal(answer, earlier);
+    byId("send").focus();
+  } else {
+    showRefusal(`${answer} Nothing was sent.`);
+  }
+}
+
+/** @type {(path: string) => Promise<void>} */
+async function remove(path) {
+  const response = (await refresh()) && (await ask("DELETE", path).catch(() => null));
+  if (!response?.ok) showRefusal(NOT_REMOVED);
+  refresh();
+}
+
+/**
+ * Puts a text into the box, below any other draft.
+ * @type {(text: string) => void}
+ */
+function edit(text) {
+  if (isSending) return;
+  if (!box.value.endsWith(text)) box.value += box.value ? `\n${text}` : text;
   box.focus();
+  showEdit();
+}
+
+/** @returns {void} */
+function showEdit() {
+  showRefusal("");
+  setText(byId("removed"), "");
+  showLength();
+}
+
+/** @type {(text: string, earlier?: string) => void} */
+function showRefusal(text, earlier = "") {
+  setText(byId("refusal"), text);
+  warnedOf = earlier;
+  byId("consent").hidden = !earlier;
 }
 
 /** @type {(state: State) => void} */
@@ -142,7 +213,7 @@ function showOwn() {
 
 /** @type {(phase: string, title: string) => void} */
 function showPhase(phase, title) {
-  if (byId("phase").dataset.phase === "connecting" && phase !== "connecting") setText(byId("refusal"), "");
+  if (byId("phase").dataset.phase === "connecting" && phase !== "connecting") showRefusal("");
   byId("phase").dataset.phase = phase;
   setText(byId("phase"), title);
 }
@@ -189,8 +260,17 @@ function entryItem({ arrived, kind, round, text }) {
 }
 
 /** @type {(own: Own) => HTMLElement} */
-function ownItem({ text, outcome, state }) {
-  return element("li", "message", element("p", "text", text), element("p", `quiet ${outcome ?? ""}`, state));
+function ownItem({ id, text, outcome, state, notice }) {
+  const item = element("li", "message", element("p", "text", text), element("p", `quiet state ${outcome ?? ""}`, state));
+  if (notice) item.append(element("p", "quiet", notice));
+  if (!outcome) item.append(button("Withdraw", () => remove(`own/${id}`)));
+  if (outcome === "dropped") item.append(button("Edit", () => edit(text)));
+  return item;
+}
+
+/** @type {(label: string, onclick: () => void) => HTMLElement} */
+function button(label, onclick) {
+  return Object.assign(element("button", "plain", label), { type: "button", onclick });
 }
 
 /** @type {(id: string, tag: string, className: string, texts: string[]) => void} */
