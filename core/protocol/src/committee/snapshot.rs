@@ -21,7 +21,7 @@ use crate::types::id::{LogId, PeerId, Role, Round};
 use crate::wire::is_canonical;
 use crate::wire::message::AnnouncedState;
 
-/// A peer's snapshot must keep every increasing number below this bound, so that later increments cannot overflow.
+/// A peer's snapshot must keep the numbers that its receiver increments below this bound, so that they cannot run out.
 const NUMBER_MAX: u64 = 1 << 62;
 
 /// Why a snapshot is refused.
@@ -33,7 +33,7 @@ pub enum BadSnapshot {
     Inconsistent,
     /// A signature in it is invalid.
     BadSignature,
-    /// A round, epoch, counter, version or index is close to overflowing.
+    /// A number that the log counts, or the receiver's own epoch or counter, is close to overflowing.
     OutOfRange,
     /// It belongs to another log.
     OtherLog,
@@ -122,7 +122,7 @@ impl<C: Checks> Committee<C> {
     /// The reason why the snapshot must not replace this state.
     pub fn examine(&self, snapshot: &[u8], me: &PeerId) -> Result<Self, BadSnapshot> {
         let state = self.read(snapshot)?;
-        state.check_numbers()?;
+        state.check_numbers(me)?;
         if !state.coheres(&self.checks) {
             return Err(BadSnapshot::Inconsistent);
         }
@@ -265,24 +265,14 @@ impl State {
         broken.or_else(|| self.open.as_ref()?.flaw(log))
     }
 
-    /// Checks that every increasing number is below [`NUMBER_MAX`].
-    fn check_numbers(&self) -> Result<(), BadSnapshot> {
-        let servers = self
-            .servers
-            .values()
-            .flat_map(|server| [server.bundle.epoch.0, server.counter.0, server.refusal_counter.0]);
-        let aggregators = self.aggregator.iter().chain(self.replaced.values());
-        let candidates = self.candidates.values().map(|candidate| candidate.bundle.epoch.0);
-        let clients = self.clients.iter().map(|(_, bundle)| bundle.epoch.0);
-        let records = self.records.iter().map(|kept| kept.record.index);
+    /// Checks that the numbers which the log or the server `me` increments are below [`NUMBER_MAX`]. The epochs and
+    /// counters of other nodes have no bound: the log accepts any that they sign, and `me` only compares them.
+    fn check_numbers(&self, me: &PeerId) -> Result<(), BadSnapshot> {
+        let own = self.servers.get(me).map(|own| [own.bundle.epoch.0, own.counter.0, own.refusal_counter.0]);
         let mut numbers = [self.opened.0, self.clients.version().0, self.clients.counter().0]
             .into_iter()
-            .chain(servers)
-            .chain(aggregators.map(|bundle| bundle.epoch.0))
-            .chain(candidates)
-            .chain(clients)
-            .chain(records)
-            .chain(self.farewells.iter().map(|farewell| farewell.counter.0))
+            .chain(own.into_iter().flatten())
+            .chain(self.records.iter().map(|kept| kept.record.index))
             .chain(self.barred.values().flat_map(|bars| bars.values()).map(|until| until.0));
         if numbers.all(|number| number < NUMBER_MAX) { Ok(()) } else { Err(BadSnapshot::OutOfRange) }
     }

@@ -21,6 +21,7 @@ use crate::wire::message::{
 mod aggregators;
 pub(crate) mod cast;
 mod clients;
+mod extremes;
 #[path = "../../tests/fixture.rs"]
 mod fixture;
 mod rounds;

@@ -124,16 +124,19 @@ impl<C: Checks> Server<C> {
         match &self.bundle {
             Some(bundle) if bundle.epoch > last => {
                 let (epoch, standing) = (bundle.epoch, AnnouncedState::Registered);
-                let counter = entry.map(|entry| entry.counter).unwrap_or_default().next();
-                out.push(Effect::Work(Job::Announce { log, epoch, counter, standing }));
+                if let Some(counter) = entry.map(|entry| entry.counter).unwrap_or_default().checked_next() {
+                    out.push(Effect::Work(Job::Announce { log, epoch, counter, standing }));
+                }
             }
             Some(_) | None => self.replace_keys(last, out),
         }
     }
 
     pub(super) fn announce(&self, log: LogId, standing: AnnouncedState, out: &mut Outbox) {
-        if let Some(entry) = self.committee.servers().get(&self.config.me) {
-            let (epoch, counter): (Epoch, _) = (entry.bundle.epoch, entry.counter.next());
+        if let Some(entry) = self.committee.servers().get(&self.config.me)
+            && let Some(counter) = entry.counter.checked_next()
+        {
+            let epoch = entry.bundle.epoch;
             out.push(Effect::Work(Job::Announce { log, epoch, counter, standing }));
         }
     }
@@ -146,8 +149,9 @@ impl<C: Checks> Server<C> {
         refuse: bool,
         out: &mut Outbox,
     ) {
-        if let Some(entry) = self.committee.servers().get(&self.config.me) {
-            let counter = entry.refusal_counter.next();
+        if let Some(entry) = self.committee.servers().get(&self.config.me)
+            && let Some(counter) = entry.refusal_counter.checked_next()
+        {
             out.push(Effect::Work(Job::Refuse { log, counter, client, epoch, refuse }));
         }
     }

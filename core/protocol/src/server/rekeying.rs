@@ -54,7 +54,7 @@ impl<C: Checks> Server<C> {
             self.forget_key(out);
         } else if is_due && self.overlaps_keys() && self.rekeying.next.is_none() {
             let current = self.bundle.as_ref().map(|bundle| bundle.epoch).unwrap_or_default();
-            let epoch = self.begin_key(current, out);
+            let Some(epoch) = self.begin_key(current, out) else { return self.forget_key(out) };
             let next = NextKey { made: self.now, resend_at: self.now, ..NextKey::default() };
             (self.rekeying.prepared, self.rekeying.next) = (epoch, Some(Box::new(next)));
             out.push(Effect::Work(Job::PrepareKey { epoch }));
@@ -76,7 +76,7 @@ impl<C: Checks> Server<C> {
 
     /// Requests a key that replaces all others at once, with an epoch above `last`.
     pub(super) fn replace_keys(&mut self, last: Epoch, out: &mut Outbox) {
-        let epoch = self.begin_key(last, out);
+        let Some(epoch) = self.begin_key(last, out) else { return };
         self.rekeying.next = None;
         out.push(Effect::Work(Job::MakeBundle { epoch, fresh_key: true }));
     }
@@ -129,8 +129,9 @@ impl<C: Checks> Server<C> {
         next.is_agreed = true;
         if let (Some(log), Some(entry)) =
             (self.committee.log(), self.committee.servers().get(&self.config.me))
+            && let Some(counter) = entry.counter.checked_next()
         {
-            let (counter, standing) = (entry.counter.next(), AnnouncedState::Registered);
+            let standing = AnnouncedState::Registered;
             out.push(Effect::Work(Job::Announce { log, epoch, counter, standing }));
         }
     }
@@ -166,14 +167,15 @@ impl<C: Checks> Server<C> {
         }
     }
 
-    /// Tells the keyring a changed floor, and returns an unused epoch above `last`.
-    fn begin_key(&mut self, last: Epoch, out: &mut Outbox) -> Epoch {
+    /// Tells the keyring a changed floor, and returns an unused epoch above `last`. There is none if another holder of
+    /// the identity key has registered the highest one.
+    fn begin_key(&mut self, last: Epoch, out: &mut Outbox) -> Option<Epoch> {
         if self.has_stale_floor() {
             let participants = self.participant_floor();
             self.rekeying.floor = Some(participants);
             out.push(Effect::Work(Job::SetFloor { participants }));
         }
-        last.max(self.rekeying.prepared).next()
+        last.max(self.rekeying.prepared).checked_next()
     }
 
     /// Whether the floor has changed since the newest key was requested.

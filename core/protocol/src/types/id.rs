@@ -157,6 +157,12 @@ macro_rules! counter {
             pub const fn next(self) -> Self {
                 Self(self.0.checked_add(1).expect("a counter overflowed 64 bits"))
             }
+
+            /// The successor, if there is one. Use this for a value that a signed message can set.
+            #[must_use]
+            pub fn checked_next(self) -> Option<Self> {
+                self.0.checked_add(1).map(Self)
+            }
         }
     };
 }

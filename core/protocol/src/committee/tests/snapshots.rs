@@ -6,7 +6,7 @@ use super::*;
 #[test]
 fn a_snapshot_of_a_peer_is_examined() {
     type Change = (BadSnapshot, &'static str, fn(&mut State));
-    let changes: [Change; 26] = [
+    let changes: [Change; 27] = [
         (BadSnapshot::OtherLog, "another log", |state| move_to(state, OTHER_LOG)),
         (BadSnapshot::OtherLog, "no log", |state| *state = State::default()),
         (BadSnapshot::GoesBack, "an earlier round", |state| {
@@ -50,11 +50,14 @@ fn a_snapshot_of_a_peer_is_examined() {
             state.opened = Round(u64::MAX);
             state.open = None;
         }),
-        (BadSnapshot::OutOfRange, "an epoch near the end", |state| {
-            state.servers.values_mut().nth(1).unwrap().bundle.epoch = Epoch(u64::MAX);
+        (BadSnapshot::OutOfRange, "its own epoch near the end", |state| {
+            state.servers.values_mut().next().unwrap().bundle.epoch = Epoch(u64::MAX);
         }),
-        (BadSnapshot::OutOfRange, "a counter near the end", |state| {
-            state.servers.values_mut().nth(1).unwrap().counter = Counter(1 << 62);
+        (BadSnapshot::OutOfRange, "its own counter near the end", |state| {
+            state.servers.values_mut().next().unwrap().counter = Counter(1 << 62);
+        }),
+        (BadSnapshot::OutOfRange, "its own refusal counter near the end", |state| {
+            state.servers.values_mut().next().unwrap().refusal_counter = Counter(1 << 62);
         }),
         (BadSnapshot::BadSignature, "a bundle that nobody signed", |state| {
             break_signature(&mut state.servers.values_mut().nth(1).unwrap().bundle.signature);

@@ -170,3 +170,19 @@ fn a_registration_that_misses_the_round_of_its_partial_is_dropped_once() {
     assert!(kinds(&play.hear(server, &registration)).is_empty(), "it could abandon the next round");
     assert_eq!(kinds(&play.hear(server, &registration)), ["register-server"]);
 }
+
+#[test]
+fn a_stolen_identity_key_overflows_no_number() {
+    for (epoch, counter) in [(u64::MAX, 9), (u64::MAX - 1, 9), (9, u64::MAX), (9, u64::MAX - 1)] {
+        let (mut play, mut thief) = (Play::at(Step::Enrolled), Cast::new().servers.remove(0));
+        play.commit(&Command::RefuseClient(thief.refuse(u64::MAX, &play.cast.clients[0].bundle, false)));
+        refuse(&mut play, &[0]);
+        play.commit(&thief.register_anew(epoch, counter));
+        play.wait(RESEND);
+        play.settle();
+        assert_eq!(play.server.is_registered(), epoch.max(counter) < u64::MAX);
+        for wait in [REKEY, RESEND] {
+            assert!(!kinds(&play.wait(wait)).contains(&"register-server"));
+        }
+    }
+}
