@@ -499,6 +499,9 @@ fn consensus_fact(event: &consensus::Event) -> Option<Fact> {
         consensus::Event::Truncated { after } => Fact::Truncated { after: *after },
         consensus::Event::SnapshotTaken { index } => Fact::SnapshotTaken { index: *index },
         consensus::Event::SnapshotInstalled { index } => Fact::SnapshotInstalled { index: *index },
+        consensus::Event::SnapshotRefused { from, reason } => {
+            Fact::Warning { text: format!("refused a snapshot from server {}: {reason}", from.peer.short()) }
+        }
         consensus::Event::Failed { reason, .. } => Fact::ConsensusFailed { reason: reason.clone() },
         // Only their consequences are logged.
         consensus::Event::Voted { .. } | consensus::Event::Refused { .. } => return None,

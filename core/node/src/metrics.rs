@@ -464,6 +464,7 @@ impl Metrics {
             | consensus::Event::Appended { .. }
             | consensus::Event::Truncated { .. }
             | consensus::Event::Refused { .. }
+            | consensus::Event::SnapshotRefused { .. }
             | consensus::Event::SnapshotTaken { .. } => {}
         }
     }

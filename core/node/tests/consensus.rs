@@ -727,7 +727,9 @@ impl Group {
                     | Event::SnapshotTaken { .. }
                     | Event::SnapshotInstalled { .. }
                     | Event::Failed { .. } => {}
-                    Event::Refused { .. } => panic!("{event:?} of what honest nodes send"),
+                    Event::Refused { .. } | Event::SnapshotRefused { .. } => {
+                        panic!("{event:?} of what honest nodes send")
+                    }
                 }
             }
         }

@@ -48,6 +48,8 @@ pub enum Event {
     SnapshotTaken { index: u64 },
     /// The machine was replaced by the leader's snapshot up to `index`, which is on disk.
     SnapshotInstalled { index: u64 },
+    /// A peer's snapshot was refused, for a reason that has not been reported since the last installation.
+    SnapshotRefused { from: RaftId, reason: String },
     /// A peer's message passed the first checks, but conflicts with this node's state.
     Refused { from: RaftId, refusal: Refusal },
     /// This node cannot continue, usually because of its disk. No event follows.

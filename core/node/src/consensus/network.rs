@@ -82,6 +82,8 @@ struct State {
     candidate_term: u64,
     /// The number of `Append` and `Snapshot` requests admitted so far.
     replications: u64,
+    /// The reasons for which snapshots were refused since the last one was installed. They contain no data of a peer.
+    snapshot_refusals: BTreeSet<String>,
     /// The number of requests in progress, by sender.
     serving: BTreeMap<RaftId, usize>,
     /// The senders that are accepted in addition to the voters in the log.
@@ -124,6 +126,7 @@ impl<T: Transport> Rpc<T> {
             pre_vote_rejected: false,
             candidate_term: 0,
             replications: 0,
+            snapshot_refusals: BTreeSet::new(),
             serving: BTreeMap::new(),
             accepted_senders: AcceptedSenders::default(),
             round_trips: BTreeMap::new(),

@@ -7,6 +7,9 @@
 //! All constants are in heartbeat intervals. A voter that has not heard from its leader for [`SILENCE`] waits a random
 //! one to two election timeouts more, and then starts a pre-vote. The election timeout is three round trips, so that
 //! two candidates that collide rarely do so again.
+//!
+//! Only a leader keeps openraft's election timer. There it fires only after a leadership transfer has expired, and it is
+//! the only way out of that state: the leader sends no heartbeats, accepts no writes, and ignores a triggered election.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -55,6 +58,9 @@ pub(super) async fn run<W: World, M: Machine, T>(
             let voters: BTreeSet<_> = metrics.membership_config.voter_ids().map(|id| id.0).collect();
             (metrics.state == ServerState::Leader, voters)
         };
+        if raft.runtime_config().is_elect_enabled() != leads {
+            raft.runtime_config().elect(leads);
+        }
         let due = if leads {
             acted + heartbeat
         } else {

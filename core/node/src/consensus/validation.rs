@@ -54,7 +54,7 @@ pub use zipnet_link::committee::consensus::Refusal;
 
 #[doc(hidden)]
 pub use self::{AcceptedSenders as Believed, SenderRole as Office};
-use super::codec::{COUNTER_END, Reply, Request};
+use super::codec::{Ballot, COUNTER_END, Reply, Request};
 use super::types::{Entry, LogId, Membership, NodeId, Payload, SnapshotMeta, StoredMembership, Vote, term};
 
 /// The highest term or index that a peer may send. Appending 2^48 entries would take a million years.
@@ -201,6 +201,14 @@ pub(super) fn check_transfer(request: &Request, known: Known<'_>) -> Result<(), 
         | Request::Snapshot(..)
         | Request::Transfer { .. } => Ok(()),
     }
+}
+
+/// Whether a ballot claims a transfer from the leader that this node follows, and so overrides that leader's lease. A
+/// ballot does not name the leader, but a successor stands in the term after its leader's, and a term has one leader.
+pub(super) fn is_transfer_from(followed: &Vote, ballot: &Ballot) -> bool {
+    ballot.transfer
+        && followed.committed
+        && ballot.vote.leader_id.term.checked_sub(1) == Some(followed.leader_id.term)
 }
 
 /// The highest term that a peer may send, derived from this node's own term.
@@ -465,7 +473,6 @@ mod tests {
     use bytes::Bytes;
     use openraft::entry::RaftEntry;
 
-    use super::super::codec::Ballot;
     use super::*;
     use crate::sample::{peer, raft};
 
@@ -803,6 +810,16 @@ mod tests {
         assert_eq!(names.len(), Refusal::ALL.len());
         for name in names {
             assert!(page.contains(&format!("`{name}`")), "{name}");
+        }
+    }
+
+    #[test]
+    fn a_transfer_overrides_only_its_own_leaders_lease() {
+        let followed = Vote::new_committed(5, NodeId(id(1)));
+        let ballot = |term, transfer| Ballot { vote: Vote::new(term, NodeId(id(2))), last: None, transfer };
+        assert!(is_transfer_from(&followed, &ballot(6, true)));
+        for other in [ballot(6, false), ballot(0, true), ballot(5, true), ballot(7, true)] {
+            assert!(!is_transfer_from(&followed, &other), "{other:?}");
         }
     }
 }

@@ -294,8 +294,13 @@ fn a_snapshot_that_the_machine_refuses_leaves_the_node_as_it_was() {
         eventually("it is refused", || group.refused(2) == [Refusal::Snapshot]).await;
         assert_eq!(group.journal(2).followed, None);
         let rubbish = Request::Snapshot(vote, meta(at(5, 50), members(&[1, 2])), Bytes::from_static(&[9]));
-        assert_eq!(send(&node, 1, rubbish), Ok(()));
-        eventually("it is refused", || group.refused(2).len() == 2).await;
+        for count in [2, 3] {
+            assert_eq!(send(&node, 1, rubbish.clone()), Ok(()));
+            eventually("it is refused", || group.refused(2).len() == count).await;
+        }
+        let reports =
+            group.events(2).into_iter().filter(|event| matches!(event, Event::SnapshotRefused { .. }));
+        assert_eq!(reports.count(), 2, "each reason is reported once");
         eventually("only the entries are applied", || node.state().applied == Some(5)).await;
 
         let whole: Vec<_> = (1..=7).map(|byte| vec![byte]).collect();

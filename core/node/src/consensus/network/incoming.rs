@@ -17,12 +17,12 @@ use zipnet_link::host::lock;
 
 use super::{Raft, Rpc, Transport, channel, has_entries};
 use crate::consensus::codec::{self, Frame, Reply, Request};
-use crate::consensus::machine::Machine;
+use crate::consensus::machine::{CorruptSnapshot, Machine};
 use crate::consensus::storage::LogStore;
 use crate::consensus::types::{Entry, LogId, NodeId, Snapshot, SnapshotMeta, Types, Vote};
 use crate::consensus::validation::{
     Bounds, FirstRequest, Installation, Known, LocalLog, Refusal, SenderRole, check_numbers,
-    check_one_leader, check_reply, check_sender, check_transfer, may_send, validate_append,
+    check_one_leader, check_reply, check_sender, check_transfer, is_transfer_from, may_send, validate_append,
     validate_snapshot,
 };
 use crate::consensus::{Event, OnEvent, SNAPSHOT_TIMEOUT};
@@ -169,12 +169,11 @@ impl<T: Transport> Rpc<T> {
                 return self.install(handler, vote, meta, snapshot).await;
             }
             Request::Vote(ballot) => {
-                let is_transfer = ballot.transfer;
                 let mut request = VoteRequest::from(ballot);
-                if is_transfer {
-                    // The lease that it overrides is that of this node's leader.
+                if ballot.transfer {
+                    let followed = raft.with_raft_state(|state| *state.vote_ref()).await.ok();
                     request.leadership_transfer_from =
-                        raft.with_raft_state(|state| *state.vote_ref()).await.ok();
+                        followed.filter(|vote| is_transfer_from(vote, &ballot));
                 }
                 raft.vote(request).await.map_or(Reply::Failed, voted)
             }
@@ -263,11 +262,21 @@ impl<T: Transport> Rpc<T> {
         meta: SnapshotMeta,
         snapshot: Bytes,
     ) -> Result<Reply, Refusal> {
-        check_one_leader(handler.log.vote().as_ref(), &vote)?;
+        let report =
+            |reason| self.report_refused_snapshot(&handler.on_event, vote.leader_id.voted_for.0, reason);
+        let report_conflict = |refusal: &Refusal| report(format!("failed to {refusal}"));
+        let examine = || {
+            let examined = lock(&handler.machine).examine(&snapshot);
+            examined.map_err(|CorruptSnapshot(reason)| {
+                report(reason);
+                Refusal::Snapshot
+            })
+        };
+        check_one_leader(handler.log.vote().as_ref(), &vote).inspect_err(report_conflict)?;
         let mut locked = self.0.log_lock.lock().await;
         if handler.log.vote().is_none() {
             // A node without a vote must not adopt one from a request that it then refuses.
-            lock(&handler.machine).examine(&snapshot).map_err(|_| Refusal::Snapshot)?;
+            examine()?;
         }
         let accepted = locked.filter(|(of, _)| *of == vote).map(|(_, accepted)| accepted);
         let (meta, verdict) = match follow(&handler.raft, vote, accepted, meta, move |local, meta| {
@@ -278,14 +287,14 @@ impl<T: Transport> Rpc<T> {
             Ok(validated) => validated,
             Err(reply) => return Ok(reply),
         };
-        let (installation, committed) = verdict?;
+        let (installation, committed) = verdict.inspect_err(report_conflict)?;
         if installation == Installation::Known {
             return Ok(Reply::SnapshotInstalled(vote));
         }
         if !applied(&handler.raft, committed, SNAPSHOT_TIMEOUT).await {
             return Ok(Reply::Failed);
         }
-        lock(&handler.machine).examine(&snapshot).map_err(|_| Refusal::Snapshot)?;
+        examine()?;
         if installation == Installation::TruncateAndReplace {
             let next = committed.map_or(0, |committed| committed.index.saturating_add(1));
             let absent = LogId::new_term_index(vote.leader_id.term, next);
@@ -300,8 +309,17 @@ impl<T: Transport> Rpc<T> {
         };
         if installed.vote == vote {
             *locked = last.map(|last| (vote, last));
+            lock(&self.0.state).snapshot_refusals.clear();
         }
         Ok(Reply::SnapshotInstalled(installed.vote))
+    }
+
+    /// Reports each reason once until a snapshot is installed, so that retries cannot flood the log.
+    fn report_refused_snapshot(&self, on_event: &OnEvent, from: RaftId, reason: String) {
+        let is_new = lock(&self.0.state).snapshot_refusals.insert(reason.clone());
+        if is_new {
+            on_event(Event::SnapshotRefused { from, reason });
+        }
     }
 }
 
