@@ -43,6 +43,9 @@ pub const FORGED_RECORD: Digest = Digest(*b"a record that no server produced");
 /// The epoch or sequence number of a forged successor. No honest node counts that far.
 pub const FORGED_NUMBER: u64 = 1 << 62;
 
+/// The epochs that follow from a forged bundle. A Byzantine node that signs an extreme epoch itself takes a higher one.
+pub const FORGED_EPOCHS: core::ops::Range<u64> = FORGED_NUMBER..FORGED_NUMBER + (1 << 32);
+
 /// The forgeries that a node may pass on, because only their final receiver verifies them.
 const VERIFIED_LATER: [&str; 3] = ["aggregate", "countersignature", "boot signature"];
 
@@ -188,7 +191,7 @@ impl Authenticity {
                 forgery_in(&wire::encode(&Message::Propose(command.clone())))?
             )),
             Effect::Work(Job::MakeBundle { epoch, .. } | Job::PrepareKey { epoch })
-                if epoch.0 >= FORGED_NUMBER =>
+                if FORGED_EPOCHS.contains(&epoch.0) =>
             {
                 Some("takes its epoch from a forged bundle in its own name".into())
             }

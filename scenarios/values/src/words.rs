@@ -485,6 +485,11 @@ words! {
         ///
         /// It does so for 100 ms, while clients may be awaiting the header's countersignatures.
         SendJunkHeaders = "send-junk-headers",
+        /// The node also signs extreme epochs, counters and other numbers.
+        ///
+        /// A client or aggregator registers its next bundle under an epoch of 2^62 or more, and a follower approves an
+        /// invented aggregator with the highest epoch. Some other messages get a copy with one extreme number.
+        SignExtremes = "sign-extremes",
     }
 }
 
@@ -798,6 +803,7 @@ impl Deviation {
             | Self::ReplayApprovals
             | Self::ReplayBundles
             | Self::SendJunkHeaders
+            | Self::SignExtremes
             | Self::SayNothing => &[],
         }
     }

@@ -11,6 +11,7 @@
 //! - `forger`: small changes to signed messages
 //! - `scripted`: one forgery for each verification
 //! - `signed_mutator`, `forged_rounds`: validly signed forgeries, for servers and clients; built on `mutation` and `ring`
+//! - `extremes`: validly signed messages with extreme numbers
 //! - `hosts`: outcomes that are forged with the identity keys of honest TDX guests
 //! - `series`: attacks on the repeats of a coded instance
 //! - `relay`: false sums
@@ -45,6 +46,7 @@ use zipnet_sim_world::util::{identity_of, lock};
 
 mod byzantine_leader;
 mod censor;
+mod extremes;
 mod forged_rounds;
 mod forger;
 mod hosts;
@@ -71,6 +73,7 @@ pub use self::stranger::PublicRoundData;
 
 use self::byzantine_leader::{ByzantineLeader, Plot, Way};
 use self::censor::Censor;
+use self::extremes::Extremes;
 use self::forged_rounds::ForgedRounds;
 use self::forger::Forger;
 use self::mutation::Mutator;
@@ -132,6 +135,7 @@ struct Shared {
     forger: Option<Forger>,
     censor: Option<Censor>,
     signed_mutator: Option<SignedMutator>,
+    extremes: Option<Extremes>,
     spares_broadcasts: bool,
     forged_rounds: Option<ForgedRounds>,
     series_attack: Option<SeriesAttack>,
@@ -164,6 +168,7 @@ impl Liar {
             forger: None,
             censor: None,
             signed_mutator: None,
+            extremes: None,
             spares_broadcasts: false,
             forged_rounds: None,
             series_attack: None,
@@ -196,6 +201,8 @@ impl Liar {
             let mutator = Mutator::new(shared.spares_broadcasts);
             shared.signed_mutator = (deviation == Deviation::SignAnything)
                 .then(|| SignedMutator::new(random.fork("perjurer"), self.ring.clone(), mutator));
+            shared.extremes =
+                (deviation == Deviation::SignExtremes).then(|| Extremes::new(random.fork("extremes")));
             shared.forged_rounds = (deviation == Deviation::StageRounds)
                 .then(|| ForgedRounds::new(random.fork("theatre"), self.ring.clone()));
             shared.series_attack = SeriesAttack::new(deviation, &self.ring);
@@ -542,6 +549,10 @@ impl Shared {
             && let Some(sum) = self.relay_attack.says(self.deviation, message)
         {
             return Some(vec![(channel, Bytes::from_owner(sum.encode()))]);
+        }
+        if let (Channel::Protocol, Some(extremes)) = (channel, &mut self.extremes) {
+            let said = extremes.says(wire::decode(message).ok()?, self.secret, self.committee.as_ref())?;
+            return Some(vec![protocol(&said), (channel, message.clone())]);
         }
         if let (Channel::Protocol, Some(attack)) = (channel, &mut self.series_attack) {
             return Some(attack.says(to, message, self.identity.as_ref()?)?.iter().map(protocol).collect());

@@ -14,7 +14,7 @@ use super::parts::remember;
 const VALUES_MAX: usize = 8;
 
 /// The fields of records and their signatures that hold the messages of a round, or count them.
-const BROADCAST_FIELDS: [&str; 2] = ["broadcast", "messages"];
+pub(super) const BROADCAST_FIELDS: [&str; 2] = ["broadcast", "messages"];
 
 #[derive(Default)]
 pub(super) struct Mutator {

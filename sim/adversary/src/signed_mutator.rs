@@ -105,7 +105,7 @@ impl SignedMutator {
             .iter()
             .find(|listed| listed.peer == server)
             .map_or(Epoch(1), |listed| listed.epoch);
-        let counter = self.counters.get(&server).copied().unwrap_or_default().next();
+        let counter = self.counters.get(&server).copied().unwrap_or_default().checked_next()?;
         let said = |standing, epoch| Announcement { log, server, epoch, counter, standing, signature };
         let known = (*random.pick(&Vec::from_iter(self.bundles.values()))?).clone();
         let made_up = |peer, role, epoch| Bundle { peer, role, epoch, ..known.clone() };
@@ -113,7 +113,7 @@ impl SignedMutator {
         Some(match random.below(100) {
             0..20 => {
                 let (nonce, repeat) = (random.bytes(), other_repeat(header, random));
-                Command::OpenRound(Header { round: round.next(), nonce, repeat, ..header.clone() })
+                Command::OpenRound(Header { round: round.checked_next()?, nonce, repeat, ..header.clone() })
             }
             20..30 => Command::SignHeader(HeaderSignature {
                 log,
@@ -136,10 +136,10 @@ impl SignedMutator {
             }
             45..55 => {
                 let floors = Some(Floors { participants: 1, servers: Some(1) });
-                let bundle = Bundle { floors, ..made_up(server, Role::Server, epoch.next()) };
+                let bundle = Bundle { floors, ..made_up(server, Role::Server, epoch.checked_next()?) };
                 Command::RegisterServer {
                     bundle,
-                    announcement: said(AnnouncedState::Registered, epoch.next()),
+                    announcement: said(AnnouncedState::Registered, epoch.checked_next()?),
                 }
             }
             55..63 => Command::DepartServer(said(AnnouncedState::Departed, epoch)),
@@ -162,7 +162,7 @@ impl SignedMutator {
                     vec![if random.permille(500) { made_up(liar, Role::Client, epoch) } else { known }];
                 Command::ChangeClients(ClientBatch {
                     log,
-                    counter: self.batches.next(),
+                    counter: self.batches.checked_next()?,
                     register,
                     expire,
                     signature,

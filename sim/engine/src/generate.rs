@@ -24,6 +24,7 @@ use crate::swarm;
 
 mod aggregators;
 mod attacks;
+mod extremes;
 mod features;
 mod hardened;
 mod layout;
@@ -101,6 +102,7 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
     committee.settle();
     committee.await_readers();
     if generated.attacks {
+        committee.perhaps_sign_extremes(&mut whole, seed);
         committee.perhaps_roll_back(&mut whole);
     }
     whole.generated = None;

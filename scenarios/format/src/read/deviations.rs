@@ -41,6 +41,7 @@ pub(super) fn lacks(
         | D::Babble
         | D::SayNothing
         | D::SignAnything
+        | D::SignExtremes
         | D::ForgeSignatures => return None,
         D::ReplayEvidence | D::ReflectEvidence | D::ForgeBootSignature
             if scenario.deployments.iter().all(|it| it.gated.is_none()) =>

@@ -197,7 +197,7 @@ impl Committee {
         }
     }
 
-    fn a_client(&mut self) -> (Role, u32) {
+    pub(super) fn a_client(&mut self) -> (Role, u32) {
         *self.random.pick(&self.clients()).expect("there are some")
     }
 }
@@ -214,8 +214,15 @@ mod tests {
         let scenario = read(include_str!("../../../../scenarios/faults/dishonest-parties.toml"));
         let written = (0..100).map(|seed| super::super::whole(&scenario, seed).to_toml());
         let all: String = written.inspect(|text| drop(read(text))).collect();
-        let others =
-            ["refuse-everybody", "except = ", "shorten-", "34%", SEND_DELAY, REQUIRE_COUNTERSIGNATURES];
+        let others = [
+            "sign-extremes",
+            "refuse-everybody",
+            "except = ",
+            "shorten-",
+            "34%",
+            SEND_DELAY,
+            REQUIRE_COUNTERSIGNATURES,
+        ];
         for word in
             [&FOLLOWER[..], &LEADER, &AGGREGATOR, &SECOND_AGGREGATOR, &CLIENT, &ROLLBACKS, &others].concat()
         {
