@@ -133,7 +133,12 @@ impl Process {
     /// # Errors
     /// If the file cannot be written.
     pub(super) fn record_executable(&self, file: &Path) -> io::Result<()> {
-        let Ok(executable) = std::fs::read_link(format!("/proc/{}/exe", self.id())) else { return Ok(()) };
+        // Only root can read this link of a process that has turned off core dumps.
+        let executable = std::fs::read_link(format!("/proc/{}/exe", self.id())).or_else(|_| {
+            let command = std::fs::read_to_string(format!("/proc/{}/cmdline", self.id()))?;
+            std::fs::canonicalize(command.split('\0').next().unwrap_or_default())
+        });
+        let Ok(executable) = executable else { return Ok(()) };
         writeln!(OpenOptions::new().create(true).append(true).open(file)?, "{}", executable.display())
     }
 
