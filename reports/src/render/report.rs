@@ -286,9 +286,9 @@ impl Report {
                 section {
                     h2 { "Anonymity of rounds" }
                     p {
-                        "The anonymity set of each finalized round: the number of honest clients among \
-                         which a message was hidden if all servers but one "
-                        "collude. A size of 1 means no anonymity. Rounds after the end of the procedure count too."
+                        "The number of honest participants of each finalized round. This is an upper bound on \
+                         the anonymity of a message: one that has waited through a stall or an absence can hide among fewer. "
+                        "A size of 1 means no anonymity. Rounds after the end of the procedure count too."
                     }
                     (spread::table("scenario", &rows))
                 }
@@ -384,7 +384,10 @@ impl Report {
         if lines.len() > 2 {
             lines.push(String::new());
         }
-        lines.push("| scenario | outcome | seeds | rounds | simulated | smallest anonymity set |".to_owned());
+        lines.push(
+            "| scenario | outcome | seeds | rounds | simulated | smallest anonymity set of a round |"
+                .to_owned(),
+        );
         lines.push("|---|---|---:|---:|---:|---:|".to_owned());
         lines.extend(self.scenarios.iter().map(|scenario| {
             let ScenarioResult { title, outcome, seeds, counts, simulated_s, .. } = scenario;

@@ -380,7 +380,7 @@ impl<'o> Reporter<'o> {
         });
         lines.extend(
             counts
-                .chain(anonymity)
+                .chain(anonymity.into_iter().flat_map(|line| [line, SET_LIMIT.to_owned()]))
                 .chain([self.scope.to_string()])
                 .chain(self.covered.clone())
                 .chain(warned)
@@ -478,7 +478,7 @@ impl<'o> Reporter<'o> {
             let (time, cpu) = (short_time(sums.simulated), short_time(sums.cpu));
             prose.push(format!("{}, {time} {passed}, {cpu} of CPU time", counted_len(seeds(task), "seed")));
             prose.push(sums.to_string());
-            prose.extend(smallest_set(task).map(describe_set));
+            prose.extend(smallest_set(task).map(|size| format!("{} {SET_LIMIT}", describe_set(size))));
             prose.extend(sums.rates());
         }
         if self.options.unlink && !task.scenario.has_messages {
@@ -574,6 +574,9 @@ fn smallest_set(task: &Task) -> Option<u64> {
 fn describe_left_out(runs: u64) -> Option<String> {
     (runs > 0).then(|| format!("the event budget left out {}", counted(runs, "run")))
 }
+
+/// What the smallest anonymity set does not measure.
+const SET_LIMIT: &str = "(of a round; a message that has waited can hide among fewer)";
 
 fn describe_set(size: u64) -> String {
     format!("smallest anonymity set: {}", counted(size, "client"))
