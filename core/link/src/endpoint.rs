@@ -212,7 +212,7 @@ impl<H: Host> Endpoint<H> {
             // that writes than in one that does not.
             loop {
                 driver.expire(self);
-                if let Some(due) = driver.next_expiry().filter(|_| !H::FOLLOWS) {
+                if let Some(due) = driver.next_expiry().filter(|_| self.host.times_deadlines()) {
                     expiry.set(&self.host, due);
                 }
                 let asked =

@@ -27,9 +27,6 @@ pub trait Host: Clone + Send + Sync + 'static {
     type Checks: Checks;
 
     /// Whether [`Host::follow`] receives the machine's inputs, which have to be copied for that.
-    ///
-    /// Such a host also has to wake a client after a message's deadline, with any request. A timer in the client would
-    /// make the order of a simulation's tasks depend on who writes.
     const FOLLOWS: bool = false;
 
     /// This node's transport.
@@ -51,6 +48,11 @@ pub trait Host: Clone + Send + Sync + 'static {
     /// How many threads share heavy work.
     fn threads(&self) -> usize {
         1
+    }
+    /// Whether a client sets a timer for its messages' deadlines. If not, the host has to wake it then, with any request.
+    /// A simulation does that where the order of its tasks must not depend on who writes.
+    fn times_deadlines(&self) -> bool {
+        true
     }
     /// Receives every event, in order. Must not block.
     fn observe(&self, event: Event);

@@ -15,4 +15,9 @@ pub trait Observer: World {
 
     /// Receives each operation on the node's state machine.
     fn follow(&self, _: Step<'_>) {}
+
+    /// See [`zipnet_link::host::Host::times_deadlines`].
+    fn times_deadlines(&self) -> bool {
+        true
+    }
 }

@@ -59,6 +59,10 @@ impl<W: Observer, C: Checks> Host for NodeHost<W, C> {
         self.world.threads()
     }
 
+    fn times_deadlines(&self) -> bool {
+        self.world.times_deadlines()
+    }
+
     fn observe(&self, event: Event) {
         self.world.observe(event);
     }

@@ -7,7 +7,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use litemap::LiteMap;
+use zipnet_core::client;
 use zipnet_core::machine::{Abandonment, Outcome, RequestId};
+use zipnet_core::step::{Input, Step};
 use zipnet_core::types::id::{Role, Round};
 use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
@@ -49,7 +51,7 @@ pub struct Calm {
     opened: Option<(Round, Time)>,
     /// The newest round that was open outside a calm period. Clients may report its outcomes much later.
     troubled: Round,
-    /// The messages whose deadlines have passed, by node.
+    /// The messages that have expired, by node.
     expired: BTreeSet<(usize, RequestId)>,
     cases: u64,
 }
@@ -80,6 +82,13 @@ impl Property for Calm {
     }
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+        if let Seen::Step(step) = seen {
+            // The property `receipts` checks that the expiry was due.
+            if let Step::Took { input: Input::Client(client::Input::Expire { request }), .. } = step {
+                self.expired.insert((subject.node, *request));
+            }
+            return Ok(());
+        }
         let is_calm = !self.faults.any() && self.stalled.is_empty() && now >= self.since.after(SETTLED);
         let is_committee_calm = self.is_committee_calm(now);
         self.faults.see(now, subject, seen);
@@ -102,7 +111,6 @@ impl Property for Calm {
             }
             Seen::Paces { deadline, .. } => self.deadline = self.deadline.into_iter().chain([deadline]).min(),
             Seen::OpensRepeat(round) => self.repeat = round,
-            Seen::Expires(request) => _ = self.expired.insert((subject.node, request)),
             Seen::Fact(fact) => match fact {
                 Fact::ServerDeparted { .. }
                 | Fact::ServerLeaving { .. }
@@ -179,6 +187,10 @@ impl Property for Calm {
             _ => {}
         }
         Ok(())
+    }
+
+    fn follows_steps(&self) -> bool {
+        true
     }
 
     fn cases(&self) -> u64 {

@@ -106,7 +106,7 @@ use zipnet_core::wire::broadcast::Contents;
 use zipnet_core::wire::message::Record;
 use zipnet_facts::Fact;
 use zipnet_link::config::Config;
-use zipnet_link::control::Fate;
+use zipnet_link::control::{Expiry, Fate};
 use zipnet_link::status::View;
 
 /// The node that an observation concerns. It stays the same across restarts, but not across a change of identity.
@@ -192,7 +192,14 @@ pub enum Seen<'a> {
     Overflowed(PeerId),
     /// A process that has just started lets peers read without attestation evidence.
     ExemptsReaders,
-    /// The publisher's deadline for this message has passed.
+    /// A publisher gives its client a message.
+    Submits {
+        /// The message.
+        request: RequestId,
+        /// When it is to expire.
+        expiry: Expiry,
+    },
+    /// The publisher withdraws this message.
     Expires(RequestId),
     /// The publisher of an accepted message has got its receipt.
     Receipt {
@@ -256,6 +263,11 @@ pub enum Seen<'a> {
     Paused {
         /// Whether it runs again.
         over: bool,
+    },
+    /// The pause that is about to end was a suspension of the machine.
+    Wakes {
+        /// How long it lasted.
+        slept: Duration,
     },
     /// A fault that drops, changes or adds messages at the node begins or ends. Several may overlap.
     Tampers {
@@ -361,7 +373,9 @@ impl<'a> Seen<'a> {
             | Self::Throttled(_)
             | Self::Overflowed(_)
             | Self::ExemptsReaders
+            | Self::Submits { .. }
             | Self::Expires(_)
+            | Self::Wakes { .. }
             | Self::Step(_)
             | Self::Traffic(_)
             | Self::Acknowledges { .. }

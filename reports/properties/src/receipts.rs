@@ -1,6 +1,7 @@
 //! The `receipts` property: a client reports the outcome of each message correctly, once and promptly.
 //!
-//! A violation reveals a client that misleads its publisher, which would then lose a message or send it twice.
+//! A violation reveals a client that misleads its publisher, which would then lose a message or send it twice. It
+//! also reveals one that sends a message after its expiry, when the moment can identify the author.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -17,6 +18,7 @@ use zipnet_link::control::Fate;
 use super::{Property, Seen, Subject, hash, messages};
 
 mod attempts;
+mod expiry;
 mod publisher;
 
 /// How many headers and records are remembered. Clients report no outcomes for older rounds.
@@ -39,6 +41,7 @@ pub struct Receipts {
     signed: Newest<BTreeSet<PeerId>>,
     /// The servers that have been Byzantine.
     liars: BTreeSet<PeerId>,
+    expiries: expiry::Expiries,
     cases: u64,
 }
 
@@ -48,8 +51,6 @@ struct Client {
     /// Whether its start was observed and no facts are missing since.
     whole: bool,
     outcomes: BTreeSet<RequestId>,
-    /// The messages whose deadlines have passed.
-    expired: BTreeSet<RequestId>,
     /// The records that it has reported as confirmed, by round.
     confirmed: BTreeMap<Round, (LogId, Digest)>,
     /// Under which first header each message was sealed last.
@@ -136,13 +137,17 @@ impl Receipts {
     ) -> Result<(), String> {
         let sealed = |header: &Digest| self.headers.get(header);
         let client = self.clients.entry(subject.node).or_default();
-        // A deadline may pass while the envelope is made, or between two repeats. No further outcome is due then.
-        if client.expired.contains(&request) && client.outcomes.contains(&request) {
+        let is_reported = client.outcomes.contains(&request);
+        if sealed(&header).is_some_and(|sealed| sealed.header.repeat.is_some()) {
+            // A message that expires stays in its series, and no further outcome is due.
+            if !is_reported {
+                client.repeats.entry(request).or_default().push(header);
+            }
             return Ok(());
         }
-        if sealed(&header).is_some_and(|sealed| sealed.header.repeat.is_some()) {
-            client.repeats.entry(request).or_default().push(header);
-            return Ok(());
+        let end = self.expiries.ended_by(at, subject.node, request).or(is_reported.then_some("its outcome"));
+        if let Some(end) = end.filter(|_| !subject.liar) {
+            return Err(format!("{} sealed message {} after {end}", subject.name, request.0));
         }
         client.repeats.remove(&request);
         let owed = sealed(&header).map(|now| now.header.round).and_then(|now| {
@@ -317,13 +322,14 @@ impl Property for Receipts {
     }
 
     fn sentence(&self) -> &'static str {
-        "A client reports the outcome of each message correctly, once and promptly."
+        "A client reports each outcome correctly, once and promptly, and seals no expired message."
     }
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         if subject.liar && subject.role == Role::Server {
             self.liars.insert(subject.peer);
         }
+        self.expiries.see(now, subject, seen).map_err(|how| format!("{} {how}", subject.name))?;
         if let Seen::Step(step) = seen {
             if subject.role == Role::Client {
                 self.clients.entry(subject.node).or_default().attempts.step(step);
@@ -345,9 +351,6 @@ impl Property for Receipts {
             Seen::Record(record) => self.record(record),
             Seen::Signed(record) => {
                 self.signed.get_or_make(*record, BTreeSet::new).insert(subject.peer);
-            }
-            Seen::Expires(request) => {
-                _ = self.clients.entry(subject.node).or_default().expired.insert(request)
             }
             Seen::Receipt { request, got } if !subject.liar => {
                 let owed = &mut self.clients.entry(subject.node).or_default().receipts;

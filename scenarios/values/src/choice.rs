@@ -37,7 +37,7 @@ impl Concern {
             Self::Run => &[Aspect::Lingers],
             Self::Step => &[Aspect::Node, Aspect::Operations],
             Self::Fault => &[Aspect::At, Aspect::Node, Aspect::For, Aspect::Operations],
-            Self::Workload => &[Aspect::Bytes, Aspect::For, Aspect::Node],
+            Self::Workload => &[Aspect::Bytes, Aspect::For, Aspect::Node, Aspect::Withdrawn],
             Self::Power => &[Aspect::Remains],
             Self::Link => &[Aspect::Takes, Aspect::Lost, Aspect::Again, Aspect::Overtaken],
             Self::Disk => &[Aspect::Takes],
@@ -86,9 +86,13 @@ impl Aspect {
             Self::Lingers | Self::Overtaken => 1,
             Self::Lost => 16,
             Self::Takes | Self::Again => 999,
-            Self::At | Self::For | Self::Node | Self::Operations | Self::Bytes | Self::Remains => {
-                (1 << 32) - 1
-            }
+            Self::At
+            | Self::For
+            | Self::Withdrawn
+            | Self::Node
+            | Self::Operations
+            | Self::Bytes
+            | Self::Remains => (1 << 32) - 1,
         }
     }
 }

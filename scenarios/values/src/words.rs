@@ -98,6 +98,8 @@ words! {
         Again = "again",
         /// 1 if a datagram takes four times as long, so that later ones overtake it. By default it does not.
         Overtaken = "overtaken",
+        /// The time after which a message is withdrawn. The default is the minimum.
+        Withdrawn = "withdrawn_ms",
     }
 }
 
@@ -1280,7 +1282,7 @@ words! {
         ClientsLeftOut = "zipnet_clients_left_out_total",
         /// It counts the envelopes that this client has sealed, including cover traffic.
         EnvelopesSealed = "zipnet_envelopes_sealed_total",
-        /// It is the number of honest participants among which a finalized round hides a message.
+        /// It is the number of honest participants of a finalized round. A message that has waited can hide among fewer.
         ///
         /// Only thresholds of simulations can use it.
         Anonymity = "anonymity",

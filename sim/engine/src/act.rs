@@ -76,12 +76,18 @@ impl<S: Site> Run<'_, S> {
                 Ok(())
             }
             Do::Wait { r#for } => self.pass_for(r#for.get().duration()).await,
-            Do::Pause { node, r#for } => {
+            Do::Pause { node, r#for } | Do::Suspend { node, r#for } => {
                 let nodes = self.choose(node, Purpose::Act).await?;
                 for node in &nodes {
                     self.let_go(*node)?;
-                    self.cover("pause", *node);
-                    self.site.pause(*node);
+                    self.cover(act.verb(), *node);
+                    if matches!(act, Do::Suspend { .. }) {
+                        self.site
+                            .suspend(*node)
+                            .map_err(|refusal| self.impossible(act.verb(), line, refusal))?;
+                    } else {
+                        self.site.pause(*node);
+                    }
                 }
                 self.pass_for(r#for.get().duration()).await?;
                 nodes.into_iter().for_each(|node| self.site.resume(node));
@@ -241,9 +247,13 @@ impl<S: Site> Run<'_, S> {
                 }
                 Ok(())
             }
-            Do::Publish { node, payload, deadline } => {
-                let deadline = deadline.as_ref().map(|deadline| deadline.get().duration());
-                let message = Submission { payload: payload.as_bytes().to_vec(), deadline };
+            Do::Publish { node, payload, deadline, withdraw_after, expires_at_suspension } => {
+                let message = Submission {
+                    payload: payload.as_bytes().to_vec(),
+                    deadline: deadline.as_ref().map(|span| span.get().duration()),
+                    withdraw_after: withdraw_after.as_ref().map(|span| span.get().duration()),
+                    expires_at_suspension: expires_at_suspension.unwrap_or(false),
+                };
                 for node in self.choose(node, Purpose::Act).await? {
                     self.publish(node, &message, line).await?;
                 }

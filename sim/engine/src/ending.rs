@@ -151,7 +151,8 @@ impl<S: Site> Run<'_, S> {
     async fn submit(&mut self, client: NodeId) -> Option<Probe> {
         let mut payload = format!("{client} asks at {} ns whether messages land", self.now().0).into_bytes();
         payload.truncate(self.site.payload_bytes(client));
-        let request = self.site.publish(client, Submission { payload, deadline: None }).await.ok()?;
+        let request =
+            self.site.publish(client, Submission { payload, ..Submission::default() }).await.ok()?;
         Some(Probe { client, process: self.witness.of(client).process(), request })
     }
 

@@ -49,7 +49,7 @@ pub(super) enum Trouble {
     Down,
     /// The node's network paths are cut or degraded.
     Hindered(LinkFault),
-    /// The node is frozen.
+    /// The node is frozen or suspended.
     Paused,
     /// The node keeps running, but is degraded or misbehaves.
     Ails(NodeFault),
@@ -211,6 +211,12 @@ impl<S: Site> Run<'_, S> {
                 let ends = lasting(lasts);
                 self.site.pause(node);
                 (ends, Trouble::Paused)
+            }
+            FaultDo::Suspend { lasts, .. } => {
+                if self.site.suspend(node).is_err() {
+                    return Ok(());
+                }
+                (lasting(lasts), Trouble::Paused)
             }
             FaultDo::Narrow { lasts, kib, .. } => {
                 (lasting(lasts), Trouble::Hindered(LinkFault::Narrow(kib.get() * 1_024)))

@@ -34,6 +34,7 @@ mod moving;
 mod overlap;
 mod readers;
 mod restarts;
+mod suspension;
 
 use features::{Features, PINNED};
 use hardened::Operators;
@@ -94,6 +95,7 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
         committee.attack(left);
         committee.maintain();
         committee.perhaps_move(left);
+        committee.perhaps_suspend(left);
         committee.disturb_readers(left == 0);
     }
     if !is_pinned {

@@ -136,6 +136,14 @@ pub trait Site {
     /// Freezes a process.
     fn pause(&mut self, node: NodeId);
 
+    /// Suspends the machine of a process until [`Site::resume`].
+    ///
+    /// # Errors
+    /// If that is not supported here.
+    fn suspend(&mut self, _: NodeId) -> Result<(), Refusal> {
+        Err(Refusal("these machines cannot be suspended".to_owned()))
+    }
+
     /// Lets a frozen process go on.
     fn resume(&mut self, node: NodeId);
 
@@ -511,12 +519,16 @@ pub enum PlatformChange {
 }
 
 /// A message for a client to publish.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Submission {
     /// Its content.
     pub payload: Vec<u8>,
     /// How long the publisher waits for its outcome, if not indefinitely.
     pub deadline: Option<Duration>,
+    /// When the publisher withdraws it, if ever.
+    pub withdraw_after: Option<Duration>,
+    /// Whether a suspension drops it from the queue.
+    pub expires_at_suspension: bool,
 }
 
 /// An operator command to a server.

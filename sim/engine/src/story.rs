@@ -99,7 +99,9 @@ impl<S: Site> Run<'_, S> {
                 ..
             } if env.0.is_empty() => Effect::Passing,
             Do::Stop { .. } | Do::Crash { .. } | Do::Restart { .. } | Do::TryStart { .. } => Effect::Passing,
-            Do::Pause { .. } | Do::Publish { .. } | Do::TransferLeadership { .. } => Effect::Passing,
+            Do::Pause { .. } | Do::Suspend { .. } | Do::Publish { .. } | Do::TransferLeadership { .. } => {
+                Effect::Passing
+            }
             Do::Partition { .. } => Effect::Partition,
             Do::Heal {} => {
                 let partitions = self.actions.iter_mut().filter(|it| it.effect == Effect::Partition);

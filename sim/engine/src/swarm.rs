@@ -236,6 +236,7 @@ fn trouble(random: &mut Random) -> FaultDo {
         }
         7 => FaultDo::Narrow { target, mean_gap, lasts, kib: int(one_of(random, &[16, 128])) },
         8 => FaultDo::Reset { target, mean_gap },
+        9 if random.fork("suspension").permille(500) => FaultDo::Suspend { target, mean_gap, lasts },
         9 => FaultDo::Pause { target, mean_gap, lasts },
         10 => FaultDo::SlowDisk {
             target,

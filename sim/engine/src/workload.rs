@@ -34,7 +34,14 @@ impl<S: Site> Run<'_, S> {
             if !on {
                 continue;
             }
-            let WorkloadDo::Publish { node, permille, payload_bytes, deadline } = &workload.act;
+            let WorkloadDo::Publish {
+                node,
+                permille,
+                payload_bytes,
+                deadline,
+                withdraw_after,
+                expires_at_suspension,
+            } = &workload.act;
             let share = u32::try_from(permille.get().get()).unwrap_or(1_000);
             let draw = |random: &mut Random| {
                 random.permille(share).then(|| payload_bytes.draw(&mut |bound| random.below(bound)).get())
@@ -49,9 +56,16 @@ impl<S: Site> Run<'_, S> {
                             let longest = self.site.payload_bytes(*client);
                             let mut payload = vec![0; usize::try_from(len).unwrap_or(longest).min(longest)];
                             round.fill(&mut payload);
-                            let deadline = deadline.as_ref().map(|it| round.within(Aspect::For, it));
-                            let deadline = deadline.map(Duration::from_millis);
-                            self.site.chat(*client, Submission { payload, deadline });
+                            let mut time = |aspect, span| Duration::from_millis(round.within(aspect, span));
+                            let message = Submission {
+                                payload,
+                                deadline: deadline.as_ref().map(|span| time(Aspect::For, span)),
+                                withdraw_after: withdraw_after
+                                    .as_ref()
+                                    .map(|span| time(Aspect::Withdrawn, span)),
+                                expires_at_suspension: expires_at_suspension.unwrap_or(false),
+                            };
+                            self.site.chat(*client, message);
                         });
                     }
                 }

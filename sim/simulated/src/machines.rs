@@ -7,7 +7,6 @@ use std::sync::{Arc, Mutex};
 use openraft_rt::AsyncRuntime;
 use zipnet_core::checks::Check;
 use zipnet_core::committee::{self, MACHINE_VERSION};
-use zipnet_core::machine::RequestId;
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::WIRE_VERSION;
@@ -249,44 +248,6 @@ impl Machines {
         self.get(node).host.address().to_string()
     }
 
-    /// A fresh request ID.
-    pub(crate) fn next_request(&mut self) -> RequestId {
-        self.last_request += 1;
-        RequestId(self.last_request)
-    }
-
-    /// Enters a message that a client is given into the ledger.
-    pub(crate) fn offer(&self, node: NodeId, request: RequestId, payload: &[u8]) {
-        let machine = self.get(node);
-        self.collector.ledger(|ledger| {
-            ledger.offer(node, request, &machine.build.params, payload);
-            if machine.told_to_stop {
-                ledger.interrupt(node);
-            }
-        });
-    }
-
-    /// Ends the wait for a message at its deadline, as the library does. A silent run only wakes the client then.
-    pub(crate) fn expire_after(
-        &self,
-        node: NodeId,
-        handle: &Handle,
-        request: RequestId,
-        deadline: Option<Duration>,
-    ) {
-        let Some(deadline) = deadline else { return };
-        let (handle, collector, silent) = (handle.clone(), self.collector.clone(), self.silent);
-        madsim::task::spawn(async move {
-            SimRuntime::sleep(deadline).await;
-            if silent {
-                wake(&handle);
-            } else {
-                collector.look(node, now(), Seen::Expires(request));
-                handle.expire(request);
-            }
-        });
-    }
-
     /// Which rules a node enforces.
     pub(crate) fn checks(&self, node: NodeId) -> Defects {
         let machine = self.get(node);
@@ -321,11 +282,6 @@ impl Machines {
 /// Where a node listens unless a step has moved it.
 pub(crate) fn first_address(cast: &Cast, node: NodeId) -> String {
     format!("{}:7000", cast.name(node))
-}
-
-/// Wakes a client as a submission or a deadline would. Clients ignore this command.
-pub(crate) fn wake(client: &Handle) {
-    client.refuse(BTreeSet::new());
 }
 
 /// What the binaries of a deployment are built as.

@@ -32,7 +32,7 @@ use zipnet_sim_world::{Process, heap};
 use crate::answers::Answers;
 use crate::archive::Archive;
 use crate::ledger::Ledger;
-use crate::machines::{Machines, VIEW_WAIT, build_of, wake};
+use crate::machines::{Machines, VIEW_WAIT, build_of};
 use crate::{key_scan, migration, verification};
 
 /// How long the tool waits for a server.
@@ -186,7 +186,16 @@ impl Site for Machines {
         self.get_mut(node).host.pause();
     }
 
+    fn suspend(&mut self, node: NodeId) -> Result<(), Refusal> {
+        self.collector.paused(node, self.now(), false);
+        self.get(node).host.suspend();
+        Ok(())
+    }
+
     fn resume(&mut self, node: NodeId) {
+        if let Some(slept) = self.get(node).host.processor().suspended_for(self.now()) {
+            self.collector.look(node, self.now(), Seen::Wakes { slept });
+        }
         self.collector.paused(node, self.simulation.now(), true);
         self.get_mut(node).host.resume();
     }
@@ -333,18 +342,11 @@ impl Site for Machines {
     }
 
     async fn publish(&mut self, node: NodeId, message: Submission) -> Result<RequestId, String> {
-        let Some(handle) = self.get(node).handle.clone() else {
-            return Err("take a message, because it is down".to_owned());
-        };
-        let request = self.next_request();
+        let (request, call) = self.submit(node, message).ok_or("take a message, because it is down")?;
+        let answer = SimRuntime::timeout(VIEW_WAIT, call).await;
         let refusal = if self.silent {
-            // A query wakes the client and then the engine, as a submission would.
-            drop(SimRuntime::timeout(VIEW_WAIT, handle.clients(String::new())).await);
-            self.held_back += 1;
             self.answers.as_ref().and_then(Answers::replay_refusal)
         } else {
-            self.offer(node, request, &message.payload);
-            let answer = SimRuntime::timeout(VIEW_WAIT, handle.submit(request, message.payload)).await;
             // A frozen client accepts it when it resumes.
             let refusal = answer.ok().flatten().and_then(Result::err).map(|error| error.to_string());
             if let Some(answers) = &self.answers {
@@ -355,20 +357,15 @@ impl Site for Machines {
         if let Some(error) = refusal {
             return Err(format!("take the message: {error}"));
         }
-        self.expire_after(node, &handle, request, message.deadline);
         Ok(request)
     }
 
-    fn chat(&mut self, node: NodeId, Submission { payload, deadline }: Submission) {
-        let Some(handle) = self.get(node).handle.clone() else { return };
-        let request = self.next_request();
-        self.expire_after(node, &handle, request, deadline);
-        if self.silent {
-            wake(&handle);
-            self.held_back += 1;
-        } else {
-            self.offer(node, request, &payload);
-            self.submissions.submit(node, handle, request, payload);
+    /// A publisher runs on its client's machine, and is suspended with it.
+    fn chat(&mut self, node: NodeId, message: Submission) {
+        if self.get(node).host.processor().suspended_for(self.now()).is_none()
+            && let Some((request, call)) = self.submit(node, message)
+        {
+            self.submissions.follow(node, request, call);
         }
     }
 

@@ -1,15 +1,80 @@
-//! Submits the messages of workloads to clients, through the call that the library and `zipnet publish` use.
+//! Submits the messages of steps and workloads to clients, through the call that the library and `zipnet publish` use.
 
 use core::fmt;
 use core::future::poll_fn;
 use core::task::{Context, Poll, Waker};
+use core::time::Duration;
 
 use futures_util::FutureExt as _;
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{BoxFuture, LocalBoxFuture};
+use openraft_rt::AsyncRuntime as _;
+use zipnet_core::client::PublishError;
 use zipnet_core::machine::RequestId;
-use zipnet_node::node::Handle;
+use zipnet_node::node::{Expiry, Handle, Receipt};
 use zipnet_properties::Seen;
+use zipnet_sim_engine::site::Submission;
 use zipnet_sim_engine::site::cast::NodeId;
+use zipnet_sim_world::chain::View;
+use zipnet_sim_world::runtime::{SimRuntime, now};
+
+use crate::machines::Machines;
+
+/// Longer than any message that a scenario's parameters allow.
+const OVERSIZED: usize = 65_537;
+
+const NO_MESSAGE: RequestId = RequestId(u64::MAX);
+
+/// Submits a message when it is first polled, and resolves to the client's answer.
+type Call = BoxFuture<'static, Option<Result<Receipt, PublishError>>>;
+
+impl Machines {
+    /// Prepares the submission of a message, and schedules its withdrawal. `None` if the client is down.
+    pub(super) fn submit(&mut self, node: NodeId, message: Submission) -> Option<(RequestId, Call)> {
+        let handle = self.get(node).handle.clone()?;
+        self.last_request += 1;
+        let request = RequestId(self.last_request);
+        let expiry = Expiry { within: message.deadline, at_suspension: message.expires_at_suspension };
+        let payload = if self.silent {
+            self.held_back += 1;
+            // The client wakes to refuse this payload, so tasks run in the same order as with the message.
+            vec![0; OVERSIZED]
+        } else {
+            self.offer(node, request, &message.payload);
+            message.payload
+        };
+        if self.simulation.recorder().view() == View::Whole {
+            self.collector.look(node, now(), Seen::Submits { request, expiry });
+        } else if let Some(wait) = message.deadline {
+            // The runs that are compared need the same timers, so their clients set none for deadlines.
+            self.withdraw_after(node, handle.clone(), NO_MESSAGE, wait + Duration::from_millis(1));
+        }
+        if let Some(wait) = message.withdraw_after {
+            self.withdraw_after(node, handle.clone(), request, wait);
+        }
+        Some((request, async move { handle.submit_with(request, payload, expiry).await }.boxed()))
+    }
+
+    /// Enters a message that a client is given into the ledger.
+    fn offer(&self, node: NodeId, request: RequestId, payload: &[u8]) {
+        let machine = self.get(node);
+        self.collector.ledger(|ledger| {
+            ledger.offer(node, request, &machine.build.params, payload);
+            if machine.told_to_stop {
+                ledger.interrupt(node);
+            }
+        });
+    }
+
+    /// A client that has no such message only wakes.
+    fn withdraw_after(&self, node: NodeId, handle: Handle, request: RequestId, wait: Duration) {
+        let collector = self.collector.clone();
+        madsim::task::spawn(async move {
+            SimRuntime::sleep(wait).await;
+            collector.look(node, now(), Seen::Expires(request));
+            handle.expire(request);
+        });
+    }
+}
 
 type Publisher = (NodeId, LocalBoxFuture<'static, Option<Seen<'static>>>);
 
@@ -22,9 +87,9 @@ pub(super) struct Submissions {
 }
 
 impl Submissions {
-    pub(super) fn submit(&mut self, client: NodeId, handle: Handle, request: RequestId, payload: Vec<u8>) {
+    pub(super) fn follow(&mut self, client: NodeId, request: RequestId, call: Call) {
         let publisher = async move {
-            let mut receipt = handle.submit(request, payload).await?.ok()?;
+            let mut receipt = call.await?.ok()?;
             let got = poll_fn(|context| receipt.poll_with_participants(context)).await;
             Some(Seen::Receipt { request, got })
         };

@@ -67,6 +67,22 @@ fn a_paused_process_goes_on_where_it_was() {
 }
 
 #[test]
+fn a_suspension_stops_timers_and_one_clock() {
+    run(1, async |simulation| {
+        let mut host = host(&simulation, 0);
+        let process = host.start(async |world| {
+            sleep(2_000).await;
+            [world.awake(), world.now()].map(|time| time.since(Time(0)).as_secs())
+        });
+        sleep(500).await;
+        host.suspend();
+        sleep(5_000).await;
+        host.resume();
+        assert_eq!(process.await, [2, 7]);
+    });
+}
+
+#[test]
 fn clocks_lie_as_told() {
     let clock = WallClock::default();
     let hour = Time(3_600 * 1_000_000_000);

@@ -17,7 +17,7 @@ use zipnet_core::types::time::Time;
 use zipnet_node::event::{Event, Observer};
 use zipnet_node::world::{Address, World};
 
-use self::chain::{Kind, NodeIndex, Recorder};
+use self::chain::{Kind, NodeIndex, Recorder, View};
 use self::chance::Chance;
 use self::disk::{Crash, DiskImage, SimDisk};
 use self::network::{Network, NetworkConfig, SimLink, Tap};
@@ -276,6 +276,7 @@ impl Host {
     /// Drops the futures of the process.
     pub fn end_tasks(&self) {
         let runtime = madsim::runtime::Handle::current();
+        self.processor.wake(now());
         runtime.resume(self.id);
         runtime.kill(self.id);
     }
@@ -290,8 +291,18 @@ impl Host {
         }
     }
 
-    /// Resumes a paused process.
+    /// Suspends the machine: its process is paused, and its timers stand still.
+    pub fn suspend(&self) {
+        if self.is_running() {
+            self.note(&format!("suspend {}", self.name));
+            self.processor.suspend(now());
+            self.pause();
+        }
+    }
+
+    /// Ends a pause or a suspension.
     pub fn resume(&self) {
+        self.processor.wake(now());
         if self.is_running() {
             self.note(&format!("resume {}", self.name));
             self.simulation.network.resume(self.index);
@@ -368,7 +379,7 @@ impl Host {
         &self.platter
     }
 
-    /// The processor, with the monotonic clock.
+    /// The processor, with the monotonic clocks.
     #[must_use]
     pub const fn processor(&self) -> &Processor {
         &self.processor
@@ -540,6 +551,10 @@ impl World for SimWorld {
         self.0.processor.clock(now())
     }
 
+    fn awake(&self) -> Time {
+        self.0.processor.awake(now())
+    }
+
     fn wall_clock(&self) -> u64 {
         self.0.clock.read(now())
     }
@@ -559,6 +574,10 @@ impl Observer for SimWorld {
         if let Some(follower) = &self.0.follower {
             follower(step);
         }
+    }
+
+    fn times_deadlines(&self) -> bool {
+        self.0.recorder.view() == View::Whole
     }
 
     fn observe(&self, event: Event) {

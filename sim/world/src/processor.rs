@@ -1,4 +1,4 @@
-//! Simulates a machine's CPU speed and the rate of its monotonic clock.
+//! Simulates a machine's CPU speed and its two monotonic clocks.
 
 use core::future::{Future, poll_fn};
 use core::task::ready;
@@ -25,7 +25,18 @@ struct State {
     /// When the tasks that have woken up will be done, in virtual time.
     busy_until: Duration,
     drift: Option<Drift>,
+    /// What the clock showed when the current suspension began.
+    suspended_at: Option<Time>,
+    /// The nanoseconds that the clock has counted in earlier suspensions.
+    slept: u64,
     timers: u64,
+}
+
+impl State {
+    fn clock(&self, now: Time) -> Time {
+        let Some(Drift { since, showed, speed }) = self.drift else { return now };
+        Time(showed.0 + (now.0 - since.0).saturating_mul(speed) / RIGHT)
+    }
 }
 
 /// A clock whose speed has changed.
@@ -52,8 +63,33 @@ impl Processor {
     /// What the clock shows at this virtual time.
     #[must_use]
     pub fn clock(&self, now: Time) -> Time {
-        let Some(Drift { since, showed, speed }) = self.state().drift else { return now };
-        Time(showed.0 + (now.0 - since.0).saturating_mul(speed) / RIGHT)
+        self.state().clock(now)
+    }
+
+    /// The same for the clock that drives timers, which stands still during a suspension.
+    #[must_use]
+    pub fn awake(&self, now: Time) -> Time {
+        let state = self.state();
+        Time(state.suspended_at.unwrap_or_else(|| state.clock(now)).0 - state.slept)
+    }
+
+    /// How long the current suspension has lasted, if there is one.
+    #[must_use]
+    pub fn suspended_for(&self, now: Time) -> Option<Duration> {
+        let state = self.state();
+        Some(state.clock(now).since(state.suspended_at?))
+    }
+
+    pub(crate) fn suspend(&self, now: Time) {
+        let shown = self.clock(now);
+        self.state().suspended_at.get_or_insert(shown);
+    }
+
+    pub(crate) fn wake(&self, now: Time) {
+        let mut state = self.state();
+        if let Some(since) = state.suspended_at.take() {
+            state.slept += state.clock(now).0 - since.0;
+        }
     }
 
     /// How many timers have expired in the machine's processes.

@@ -234,7 +234,7 @@ impl Sleep {
         let duration = duration.min(Duration::from_secs(1 << 32));
         let time = TimeHandle::current();
         let inner = time.sleep(clock.as_ref().map_or(duration, |clock| clock.soonest(duration)));
-        let end = clock.as_ref().map(|clock| clock.clock(Time(nanos(time.elapsed()))).after(duration));
+        let end = clock.as_ref().map(|clock| clock.awake(Time(nanos(time.elapsed()))).after(duration));
         Self { inner, alarm: clock.zip(end), registered: None, done: false }
     }
 }
@@ -245,9 +245,9 @@ impl Future for Sleep {
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         if self.inner.is_elapsed() {
             if let Some((processor, end)) = self.alarm.take()
-                && processor.clock(now()) < end
+                && processor.awake(now()) < end
             {
-                let left = end.since(processor.clock(now()));
+                let left = end.since(processor.awake(now()));
                 *self = Self::by(Some(processor), left);
                 return self.poll(context);
             }
@@ -308,7 +308,7 @@ const YEAR: u64 = 365 * 86_400 * 1_000_000_000;
 impl openraft_rt::Instant for SimInstant {
     fn now() -> Self {
         let now = now();
-        Self(with_local(|local| local.processor.clock(now)).unwrap_or(now).0.saturating_add(YEAR))
+        Self(with_local(|local| local.processor.awake(now)).unwrap_or(now).0.saturating_add(YEAR))
     }
 
     fn checked_add(&self, duration: Duration) -> Option<Self> {

@@ -102,6 +102,7 @@ fn argument_lacks(act: &FaultDo) -> Option<&'static str> {
         | FaultDo::Slow { lasts, .. }
         | FaultDo::Lossy { lasts, .. }
         | FaultDo::Pause { lasts, .. }
+        | FaultDo::Suspend { lasts, .. }
         | FaultDo::SlowDisk { lasts, .. }
         | FaultDo::Repeat { lasts, .. }
         | FaultDo::Forge { lasts, .. }
@@ -118,6 +119,7 @@ fn affected(act: &Do) -> Option<&[NodeRef]> {
         Do::Lie { node, .. }
         | Do::Crash { node, .. }
         | Do::Pause { node, .. }
+        | Do::Suspend { node, .. }
         | Do::Partition { node, .. }
         | Do::Disk { node, .. }
         | Do::Damage { node, .. }
@@ -159,10 +161,12 @@ fn node_lacks(scenario: &Scenario, act: &Do, node: &(NodeRef, u32)) -> Option<&'
             let acts = runs_until_replaced() || has_run && *deviation == Deviation::LeakIdentityKey;
             deviations::lacks(scenario, *deviation, node).map_or((acts, RUNNING), |needed| (false, needed))
         }
-        Do::Pause { r#for, .. } | Do::DelaySignatures { r#for, .. } if r#for.0.greatest().millis() == 0 => {
+        Do::Pause { r#for, .. } | Do::Suspend { r#for, .. } | Do::DelaySignatures { r#for, .. }
+            if r#for.0.greatest().millis() == 0 =>
+        {
             (false, "a `for` above zero")
         }
-        Do::Pause { .. } => (all[now].runs, RUNNING),
+        Do::Pause { .. } | Do::Suspend { .. } => (all[now].runs, RUNNING),
         Do::Partition { from: Some(from), .. } if !has_other_running(scenario, from, &node.0) => {
             (false, "another node that runs in `from`")
         }

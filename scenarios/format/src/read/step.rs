@@ -350,6 +350,7 @@ fn act_fits(reader: &mut Reader<'_>, call: &Value<'_>, act: &Do) {
         | Do::TryStart { .. }
         | Do::Wait { .. }
         | Do::Pause { .. }
+        | Do::Suspend { .. }
         | Do::SetEnv { .. }
         | Do::SetDescriptor { .. }
         | Do::Wipe { .. }

@@ -120,12 +120,25 @@ verbs! {
             /// How long to wait.
             r#for: Draw<Span>,
         }
-        /// Suspends processes, as SIGSTOP does, and returns when they have resumed.
+        /// Freezes processes, as SIGSTOP does, and returns when they have resumed.
         ///
         /// ```toml
         /// do.pause = { node = "server:leader", for = "5s" }
         /// ```
         Pause = "pause" {
+            /// The nodes.
+            node: Nodes,
+            /// How long they are frozen.
+            r#for: Draw<Span>,
+        }
+        /// Suspends machines, as closing a laptop does, and returns when they are awake.
+        ///
+        /// Unlike in a `pause`, their timers stand still, and so does one of their two monotonic clocks.
+        ///
+        /// ```toml
+        /// do.suspend = { node = "client-1", for = "5m" }
+        /// ```
+        Suspend = "suspend" {
             /// The nodes.
             node: Nodes,
             /// How long they are suspended.
@@ -367,8 +380,12 @@ verbs! {
             /// How long after this action the message expires.
             ///
             /// Its outcome is then "dropped" if it is still queued, and "unknown" if it is in a round that has no
-            /// result yet. If omitted, it never expires.
+            /// result yet. If omitted, it has no deadline.
             deadline: Option<Draw<Span>>,
+            /// How long after this action the message is withdrawn, with the same outcomes as at a deadline.
+            withdraw_after: Option<Draw<Span>>,
+            /// Whether a suspension drops the message if it is still queued, as in `zipnet join`.
+            expires_at_suspension: Option<bool>,
         }
         /// Asks the leader to hand over to another voter, and does not wait for the election.
         ///

@@ -106,6 +106,23 @@ verbs! {
             /// How long each injection lasts.
             lasts: Spread<Span>,
         }
+        /// Suspends a node's machine: it is frozen, and its timers and one of its two monotonic clocks stand still.
+        ///
+        /// Workloads give a suspended client no messages.
+        ///
+        /// ```toml
+        /// do.suspend = { target = "client:any", mean_gap = "30s", lasts = "20s" }
+        /// ```
+        Suspend = "suspend" {
+            /// The affected node. A selector is evaluated again for each injection.
+            target: NodeRef,
+            /// The mean of the random time before each injection.
+            ///
+            /// The time does not run while the fault affects `at_once` nodes.
+            mean_gap: Span,
+            /// How long each injection lasts.
+            lasts: Spread<Span>,
+        }
         /// Slows down the disk of a node.
         ///
         /// ```toml
@@ -284,6 +301,7 @@ impl FaultDo {
             | Self::Slow { target, mean_gap, .. }
             | Self::Lossy { target, mean_gap, .. }
             | Self::Pause { target, mean_gap, .. }
+            | Self::Suspend { target, mean_gap, .. }
             | Self::SlowDisk { target, mean_gap, .. }
             | Self::Repeat { target, mean_gap, .. }
             | Self::Forge { target, mean_gap, .. }
@@ -322,6 +340,10 @@ verbs! {
             payload_bytes: Spread<Int<1, 65536>> = "{ min = 1, max = 200 }",
             /// The time after which each message expires.
             deadline: Option<Spread<Span>>,
+            /// The time after which each message is withdrawn.
+            withdraw_after: Option<Spread<Span>>,
+            /// Whether a suspension drops the messages that are still queued, as in `zipnet join`.
+            expires_at_suspension: Option<bool>,
         }
     }
 }

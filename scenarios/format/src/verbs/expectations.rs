@@ -45,9 +45,11 @@ verbs! {
         OneLeader = "one-leader" {}
         /// One honest server hides each message among the honest participants of its round.
         Anonymity = "anonymity" {}
-        /// An honest client reports at most one outcome for a message, and that outcome is true.
+        /// An honest client reports one true outcome for a message at most, and seals no expired message.
         ///
-        /// It need not be true once a server has been Byzantine. If the message's round has a record, the outcome is
+        /// An expired or withdrawn message stays in the repeats of its coded series.
+        ///
+        /// An outcome may be false once a server has been Byzantine. If the message's round has a record, the outcome is
         /// due when the client sends a later message 40 or more rounds after that round.
         Receipts = "receipts" {}
         /// An honest server never both gives a partial and signs that it gives none.

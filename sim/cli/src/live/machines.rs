@@ -200,6 +200,9 @@ impl<'a> Machines<'a> {
         if message.deadline.is_some() {
             self.leave_out("the deadline of a message".to_owned());
         }
+        if message.withdraw_after.is_some() {
+            self.leave_out("the withdrawal of a message".to_owned());
+        }
         let payload = message.payload.as_slice();
         self.log_leaks.keep_private(payload);
         self.broadcasts.give(payload);

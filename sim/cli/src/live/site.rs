@@ -160,6 +160,10 @@ impl Site for Machines<'_> {
         }
     }
 
+    fn suspend(&mut self, _: NodeId) -> Result<(), Refusal> {
+        Err(self.uncontrolled("a suspension".to_owned()))
+    }
+
     fn resume(&mut self, node: NodeId) {
         if let Some(process) = &mut self.get_mut(node).process {
             process.resume();

@@ -1,6 +1,6 @@
 //! Features that each seed turns on or off independently, so that every pair of them is tested together: attestation,
 //! attested clients, pins, new releases, Byzantine nodes, relays, a standby aggregator, the hardened configuration,
-//! compact records, message deadlines, a reader and archives.
+//! compact records, messages that expire or are withdrawn, a reader and archives.
 
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::env::Setting;
@@ -140,12 +140,16 @@ fn extend_topology(scenario: &mut Scenario, random: &mut Random) {
 }
 
 fn extend_clients(scenario: &mut Scenario, random: &mut Random) {
-    let [compact_records, deadlines] = [500, 400].map(|it| random.permille(it));
+    let [compact_records, deadlines, withdrawals, suspensions] =
+        [500, 400, 300, 500].map(|share| random.permille(share));
     scenario.network.compact_records |= compact_records;
     let span = |millis| Span::from_millis(millis).expect("it is a valid duration");
-    for workload in scenario.workloads.iter_mut().filter(|_| deadlines) {
-        let WorkloadDo::Publish { deadline, .. } = &mut workload.act;
-        deadline.get_or_insert(Spread(Drawn::Range { min: span(1), max: span(DEADLINE_MAX_MS) }));
+    let wait = || Spread(Drawn::Range { min: span(1), max: span(DEADLINE_MAX_MS) });
+    for workload in &mut scenario.workloads {
+        let WorkloadDo::Publish { deadline, withdraw_after, expires_at_suspension, .. } = &mut workload.act;
+        *deadline = deadline.take().or_else(|| deadlines.then(wait));
+        *withdraw_after = withdraw_after.take().or_else(|| withdrawals.then(wait));
+        *expires_at_suspension = expires_at_suspension.or(suspensions.then_some(true));
     }
 }
 
@@ -268,6 +272,9 @@ mod tests {
             "aggregator-1,aggregator-3",
             "compact_records = true",
             "deadline = { min",
+            "withdraw_after = ",
+            "expires_at_suspension = true",
+            "suspend = ",
             "resuming = ",
             "archives = ",
             "rounds_per_file = ",

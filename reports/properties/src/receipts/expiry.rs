@@ -1,0 +1,180 @@
+//! Checks that a message expires when its publisher has asked for that, by the true time instead of the client's clocks.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+
+use zipnet_core::client;
+use zipnet_core::machine::RequestId;
+use zipnet_core::step::{Input, Step};
+use zipnet_core::types::time::Time;
+use zipnet_facts::Fact;
+use zipnet_link::control::Expiry;
+
+use crate::faults::Faults;
+use crate::{Seen, Subject};
+
+/// A client must notice a suspension of this length.
+const NOTICEABLE: Duration = Duration::from_secs(1);
+
+/// How long a client without a fault may take to handle a timer or a withdrawal.
+const REACTION: Duration = Duration::from_millis(5);
+
+/// How long a client may lag after a fault. A suspension delays the timers that were set before it.
+const RECOVERY: Duration = Duration::from_secs(10);
+
+/// The submitted messages that have no outcome yet, by node.
+#[derive(Debug, Default)]
+pub(super) struct Expiries {
+    messages: BTreeMap<(usize, RequestId), Message>,
+    faults: Faults,
+}
+
+#[derive(Debug, Default)]
+struct Message {
+    expiry: Expiry,
+    accepted: Option<Time>,
+    withdrawn: Option<Time>,
+    /// The longest suspension since it was accepted, if it is to expire at one.
+    slept: Option<Duration>,
+}
+
+impl Message {
+    fn deadline(&self) -> Option<Time> {
+        Some(self.accepted?.after(self.expiry.within?))
+    }
+}
+
+impl Expiries {
+    /// Fails if a message expires early or late. The error completes a sentence about the client.
+    pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+        self.faults.see(now, subject, seen);
+        let node = subject.node;
+        match seen {
+            Seen::Exited { .. } | Seen::Killed => self.messages.retain(|(owner, _), _| *owner != node),
+            Seen::Submits { request, expiry } => {
+                self.messages.insert((node, request), Message { expiry, ..Message::default() });
+            }
+            Seen::Expires(request) => {
+                self.messages.entry((node, request)).and_modify(|message| message.withdrawn = Some(now));
+            }
+            Seen::Wakes { slept } => {
+                for ((owner, _), message) in &mut self.messages {
+                    if *owner == node && message.accepted.is_some() && message.expiry.at_suspension {
+                        message.slept = message.slept.max(Some(slept));
+                    }
+                }
+            }
+            Seen::Step(Step::Took { input: Input::Client(input), .. }) => match *input {
+                client::Input::Publish { request, .. } => {
+                    self.messages.entry((node, request)).and_modify(|message| message.accepted = Some(now));
+                }
+                client::Input::Expire { request } => return self.expires(now, node, request),
+                _ => {}
+            },
+            Seen::Fact(Fact::Published { request, .. }) => return self.reports(now, node, *request),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// The event after which the client must not seal this message for a first round, if there was one.
+    pub(super) fn ended_by(&self, now: Time, node: usize, request: RequestId) -> Option<&'static str> {
+        let message = self.messages.get(&(node, request))?;
+        if message.deadline().is_some_and(|deadline| deadline < now) && !self.has_drifted(node, message) {
+            Some("its deadline")
+        } else if message.slept >= Some(NOTICEABLE) {
+            Some("a suspension")
+        } else {
+            message.withdrawn.filter(|time| self.is_late(now, node, *time)).map(|_| "its withdrawal")
+        }
+    }
+
+    fn expires(&self, now: Time, node: usize, request: RequestId) -> Result<(), String> {
+        let Some(message) = self.messages.get(&(node, request)) else { return Ok(()) };
+        let is_due =
+            message.deadline().is_some_and(|deadline| deadline <= now || self.has_drifted(node, message));
+        if is_due || message.withdrawn.is_some() || message.slept.is_some() {
+            return Ok(());
+        }
+        Err(format!("let message {} expire before any deadline, withdrawal or suspension", request.0))
+    }
+
+    fn reports(&mut self, now: Time, node: usize, request: RequestId) -> Result<(), String> {
+        let Some(message) = self.messages.remove(&(node, request)) else { return Ok(()) };
+        let deadline = message.deadline().filter(|_| !self.has_drifted(node, &message));
+        match deadline.into_iter().chain(message.withdrawn).find(|end| self.is_late(now, node, *end)) {
+            Some(end) => Err(format!(
+                "reported the outcome of message {} only {} ms after it had expired",
+                request.0,
+                now.since(end).as_millis()
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// Whether a client has had the time to react to something that was `due`.
+    fn is_late(&self, now: Time, node: usize, due: Time) -> bool {
+        now > due.after(REACTION) && !self.faults.affected_within(node, RECOVERY, now)
+    }
+
+    /// A client can only measure a deadline with its own clock.
+    fn has_drifted(&self, node: usize, message: &Message) -> bool {
+        self.faults.drifted_until(node) > message.accepted
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zipnet_core::machine::{Outbox, Outcome};
+    use zipnet_core::types::id::Round;
+
+    use super::super::Receipts;
+    use super::*;
+    use crate::sample::{Judge, header_digest};
+
+    const REQUEST: RequestId = RequestId(1);
+    const MINUTE: Duration = Duration::from_secs(60);
+
+    #[test]
+    fn an_expired_message_is_not_sealed() {
+        let (wakes, resumes) = (Seen::Wakes { slept: NOTICEABLE }, Seen::Paused { over: true });
+        for (at_suspension, event, wait, has_expired) in [
+            (true, resumes, NOTICEABLE, false),
+            (true, wakes, NOTICEABLE, true),
+            (false, wakes, NOTICEABLE, false),
+            (false, wakes, 2 * MINUTE, true),
+            (false, Seen::Expires(REQUEST), NOTICEABLE, true),
+        ] {
+            let mut judge = accepted(Expiry { within: Some(MINUTE), at_suspension });
+            judge.see("client-1", event).unwrap();
+            judge.pass(wait);
+            assert_eq!(seal(&mut judge).is_err(), has_expired, "{event:?}");
+            let expires = judge.step("client-1", client::Input::Expire { request: REQUEST }, &Outbox::new());
+            assert_eq!(expires.is_ok(), has_expired, "{event:?}");
+        }
+    }
+
+    #[test]
+    fn the_outcome_is_due_at_the_deadline() {
+        for (wait, holds) in [(MINUTE, true), (2 * MINUTE, false)] {
+            let mut judge = accepted(Expiry { within: Some(MINUTE), at_suspension: false });
+            judge.pass(wait);
+            let dropped = Fact::Published { request: REQUEST, outcome: Outcome::Dropped, round: Round(0) };
+            assert_eq!(judge.fact("client-1", dropped).is_ok(), holds);
+            assert!(!holds || seal(&mut judge).is_err());
+        }
+    }
+
+    fn accepted(expiry: Expiry) -> Judge<Receipts> {
+        let mut judge = Judge::new(Receipts::default());
+        judge.see("client-1", Seen::Submits { request: REQUEST, expiry }).unwrap();
+        let publish = client::Input::Publish { request: REQUEST, payload: Vec::new() };
+        judge.step("client-1", publish, &Outbox::new()).unwrap();
+        judge
+    }
+
+    fn seal(judge: &mut Judge<Receipts>) -> Result<(), String> {
+        judge.envelope("client-1", 1, Some(&[5; 240]))?;
+        judge.see("client-1", Seen::Sealed { request: REQUEST, header: header_digest(1, 1) })
+    }
+}
