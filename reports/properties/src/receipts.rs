@@ -404,7 +404,7 @@ mod tests {
 
     use super::super::sample::{
         Judge, RecordSample, coded_record, delivered, disclaimed, first_header, header_digest, lines_lost,
-        record, repeat_header, started, violated,
+        record, repeat_header, started,
     };
     use super::*;
 
@@ -457,9 +457,14 @@ mod tests {
         };
         let (deadline, roster) = (Some(Time::NEVER), ["server-1", "server-2"]);
         seal(&mut after_three(deadline, &roster), 4).expect("no attempt is used");
-        violated(seal(&mut after_three(None, &roster), 4), "4th time");
-        violated(seal(&mut after_three(deadline, &roster[..1]), 4), "4th time");
-        violated(after_three(deadline, &roster).fact("client-1", told(Outcome::Dropped)), "after 0 attempts");
+        assert!(seal(&mut after_three(None, &roster), 4).unwrap_err().contains("4th time"));
+        assert!(seal(&mut after_three(deadline, &roster[..1]), 4).unwrap_err().contains("4th time"));
+        assert!(
+            after_three(deadline, &roster)
+                .fact("client-1", told(Outcome::Dropped))
+                .unwrap_err()
+                .contains("after 0 attempts")
+        );
     }
 
     #[test]
