@@ -14,6 +14,7 @@ use crate::words::{amount, markdown, markdown_code, printable};
 pub use crate::words::{counted, counted_len, time};
 use crate::{Failure, RunResult, Seconds, StepOutcome, Verdict};
 
+mod causes;
 mod detail;
 mod diagram;
 mod failures;
@@ -24,10 +25,14 @@ mod statement;
 mod trace;
 mod viewer;
 
+use causes::Causes;
 use diagram::End;
 use overview::Checked;
 use spread::Spreads;
 pub use trace::of_trace;
+
+/// The name of the final check that fails without any timeout.
+const NOTHING_LEFT_BEHIND: &str = "nothing-left-behind";
 
 /// No further diagram is drawn once they take this many bytes: half the size budget of a page about 500 runs.
 const DIAGRAMS_LEN_MAX: usize = 1_000_000;
@@ -92,6 +97,7 @@ struct Runs {
     /// The number of runs, and the seeds of those that failed.
     count: u64,
     failed: BTreeSet<u64>,
+    causes: Causes,
 }
 
 /// A step over all runs. Times are in milliseconds since the beginning of the run.
@@ -125,7 +131,7 @@ impl Report {
 
     /// Adds the result of one run.
     pub fn add_run(&mut self, run: &RunResult) {
-        let Runs { stages, spreads, sometimes, count, failed } = self
+        let Runs { stages, spreads, sometimes, count, failed, causes } = self
             .runs
             .entry((run.scenario.clone(), run.strike.is_some()))
             .or_default()
@@ -148,10 +154,14 @@ impl Report {
             stage.failed += u64::from(step.outcome == StepOutcome::Failed);
         }
         spreads.add(run);
+        causes.add(run);
         *count += 1;
         failed.extend((run.verdict != Verdict::Held).then_some(run.seed));
         for (name, cases) in &run.checked {
             self.properties.entry(name.clone()).or_default().add(*cases);
+        }
+        for name in &run.waived {
+            self.properties.entry(name.clone()).or_default().runs_off += 1;
         }
         for (id, _) in run.sometimes.iter().filter(|(_, happened)| **happened) {
             let first = sometimes.entry(id.clone()).or_insert(run.seed);
@@ -321,7 +331,7 @@ impl Report {
         let runs = self.runs_of(scenario).map(|(_, runs)| runs);
         html! {
             details class={ "scenario " (overview::filter(scenario)) } {
-                summary { span class=(class(&scenario.outcome)) { (label(&scenario.outcome)) } " " (scenario.title)
+                summary { span class=(class(&scenario.outcome)) { (self.label_of(scenario)) } " " (scenario.title)
                     @if let count @ 1.. = self.warnings_of(scenario).len() { " (" (counted_len(count, "warning")) ")" }
                 }
                 // A link to an element inside opens the details.
@@ -330,12 +340,14 @@ impl Report {
                     @if !scenario.mode.is_plain() { " " code { (scenario.mode) } }
                 }
                 (self.failed_seeds(scenario))
+                (self.causes_in_full(scenario))
                 @for finding in &scenario.findings {
                     p class="failed" { (finding) " (line " (finding.line) ")" }
                 }
                 @for warning in self.warnings_of(scenario) { p { b { "Warning: " } (warning) } }
                 @if let Some(hunt) = &scenario.hunt { p { "Planted defect: " (hunt.said) "." } }
                 @if scenario.coverage.seen > 0 { p { (capitalized(&scenario.coverage.to_string())) "." } }
+                @for line in scenario.scope.unchecked.lines() { p { (capitalized(&line)) "." } }
                 @if !scenario.not_controlled.is_empty() {
                     p { "Not controlled: " (scenario.not_controlled.join(", ")) "." }
                 }
@@ -374,6 +386,11 @@ impl Report {
             }));
             let name = markdown(&scenario.name);
             lines.extend(
+                self.causes_in_short(scenario)
+                    .iter()
+                    .map(|cause| format!("- **{name}**: {}", markdown(cause))),
+            );
+            lines.extend(
                 self.warnings_of(scenario)
                     .iter()
                     .map(|it| format!("- **{name}**, warning: {}", markdown(it))),
@@ -390,8 +407,8 @@ impl Report {
         );
         lines.push("|---|---|---:|---:|---:|---:|".to_owned());
         lines.extend(self.scenarios.iter().map(|scenario| {
-            let ScenarioResult { title, outcome, seeds, counts, simulated_s, .. } = scenario;
-            let (title, outcome) = (markdown(title), label(outcome));
+            let ScenarioResult { title, seeds, counts, simulated_s, .. } = scenario;
+            let (title, outcome) = (markdown(title), self.label_of(scenario));
             format!(
                 "| {title} | {outcome} | {seeds} | {} | {} | {} |",
                 counts.rounds_finalized,
@@ -546,9 +563,10 @@ fn median(samples: &[u64]) -> Option<u64> {
     sorted.get(sorted.len() / 2).copied()
 }
 
-/// The name of a verdict in words that need no manual.
-fn label(outcome: &str) -> &str {
-    let labels = [(Verdict::Held, "passed"), (Verdict::NotConverged, "timed out")];
+/// The name of a verdict in words that need no manual. `property` is what has failed.
+fn label<'a>(outcome: &'a str, property: Option<&str>) -> &'a str {
+    let not_converged = if property == Some(NOTHING_LEFT_BEHIND) { "unfinished" } else { "timed out" };
+    let labels = [(Verdict::Held, "passed"), (Verdict::NotConverged, not_converged)];
     labels.into_iter().find(|(verdict, _)| verdict.name() == outcome).map_or(outcome, |(_, label)| label)
 }
 
@@ -593,6 +611,28 @@ mod tests {
         };
         assert_eq!((alike.property.as_str(), alike.role.as_deref()), ("floor", Some("server")));
         assert_eq!((cluster.runs, cluster.smallest.failure.event), (3, 98));
+    }
+
+    #[test]
+    fn every_scenario_of_a_cluster_shows_its_own_cause() {
+        let (mut report, verdict) = (Report::default(), Verdict::NotConverged);
+        for kind in ["partition", "no-anonymity"] {
+            let mut run = RunResult { scenario: kind.into(), verdict, defect: None, ..sample() };
+            let failure = run.failure.as_mut().unwrap();
+            (failure.property, failure.detail) = (NOTHING_LEFT_BEHIND.into(), format!("{kind}: its text"));
+            failure.class.causes = [kind.into()].into();
+            report.add_run(&run);
+            let result =
+                ScenarioResult { scenario: kind.into(), outcome: verdict.name().into(), ..scenario() };
+            report.add(&Line::Scenario(Box::new(result)));
+        }
+        for page in [report.to_html(), report.to_markdown().replace('\\', "")] {
+            assert!(
+                page.contains("partition: its text") && page.contains("no-anonymity: its text"),
+                "{page}"
+            );
+            assert!(page.contains("unfinished") && !page.contains("timed out"), "{page}");
+        }
     }
 
     #[test]

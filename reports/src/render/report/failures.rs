@@ -64,6 +64,7 @@ impl Report {
                     @if let Some(path) = self.viewers.get(&key) { " " a href=(url(path)) { "Open its trace" } "." }
                     @if let Some(path) = self.traces.get(&key) { " " a href=(url(path)) download { "Download the trace file" } "." }
                 }
+                (self.causes_in_cluster(alike, name))
                 (found(failure, self.sources.get(scenario).map_or("", String::as_str)))
                 @match self.diagrams.get(alike) {
                     Some(Ok(diagram)) => { details open[is_first] { summary { "Timeline" } (diagram) } }
@@ -77,7 +78,7 @@ impl Report {
 
 /// The key of a cluster, which begins with the name of its verdict, with that name in words.
 fn described(alike: &Alike) -> String {
-    alike.to_string().replacen(alike.verdict.name(), label(alike.verdict.name()), 1)
+    alike.to_string().replacen(alike.verdict.name(), label(alike.verdict.name(), Some(&alike.property)), 1)
 }
 
 /// `source` is the text of the scenario.

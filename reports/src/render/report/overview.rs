@@ -7,7 +7,7 @@ use core::fmt::Write as _;
 
 use maud::{Markup, html};
 
-use super::{Report, class, label};
+use super::{Report, class};
 use crate::words::{counted, time};
 use crate::{ScenarioResult, Verdict, properties};
 
@@ -20,6 +20,8 @@ pub(super) struct Checked {
     cases: u64,
     /// The number of runs with at least one case.
     runs: u64,
+    /// The number of runs in which it was switched off.
+    pub(super) runs_off: u64,
 }
 
 impl Checked {
@@ -66,8 +68,12 @@ impl Report {
                         tbody {
                             @for scenario in self.failed_first() {
                                 tr class=(filter(scenario)) {
-                                    td { a href={ "#" (scenario.name) } { (scenario.title) } (self.failed_seeds(scenario)) }
-                                    td class=(class(&scenario.outcome)) { (label(&scenario.outcome)) }
+                                    td {
+                                        a href={ "#" (scenario.name) } { (scenario.title) }
+                                        @for cause in self.causes_in_short(scenario) { small class="reason" { (cause) } }
+                                        (self.failed_seeds(scenario))
+                                    }
+                                    td class=(class(&scenario.outcome)) { (self.label_of(scenario)) }
                                     td class="number" { (self.passed(scenario)) }
                                     td class="number narrow" { (scenario.counts.rounds_finalized) }
                                     td class="number narrow" { (time(scenario.simulated_s)) }
@@ -89,14 +95,19 @@ impl Report {
         };
         let rows = self.properties.iter().map(|(name, it)| (violations(name), name.as_str(), it));
         let (violated, others): (Vec<_>, Vec<_>) = rows.partition(|(violations, ..)| *violations > 0);
-        let held = others.iter().filter(|(.., checked)| checked.cases > 0).count();
+        let held = others.iter().filter(|(.., checked)| checked.cases > 0 && checked.runs_off == 0).count();
+        let off = others.iter().filter(|(.., checked)| checked.runs_off > 0).count();
         html! {
             @if !self.properties.is_empty() {
                 section {
                     h2 { "Properties" }
                     @if !violated.is_empty() { div class="is-failed" { (property_table(&violated)) } }
                     details class="is-passed" {
-                        summary { (held) " never violated" @if others.len() > held { ", " (others.len() - held) " had no cases" } }
+                        summary {
+                            (held) " never violated"
+                            @if off > 0 { ", " (off) " off" }
+                            @if others.len() > held + off { ", " (others.len() - held - off) " had no cases" }
+                        }
                         (property_table(&others))
                         p class="note" { "A case is one round, partial, vote or step that a property has checked." }
                     }
@@ -154,6 +165,8 @@ fn property_table(rows: &[(u64, &str, &Checked)]) -> Markup {
                             td { code { (name) } small { (properties::sentence(name).unwrap_or_default()) } }
                             @if *violations > 0 {
                                 td class="failed" { "violated in " (counted(*violations, "run")) }
+                            } @else if checked.runs_off > 0 {
+                                td { "off in " (counted(checked.runs_off, "run")) }
                             } @else if checked.cases > 0 {
                                 td class="held" { "never violated" }
                             } @else {

@@ -15,8 +15,12 @@ use crate::words::{one_line, printable};
 pub fn of_trace(trace: &Trace, events: &Events<'_>, until: Option<usize>) -> String {
     let failure = trace.result.as_ref().and_then(|result| result.failure.as_ref());
     let outcome = trace.result.as_ref().map_or("damaged", |result| result.verdict.name());
-    let title =
-        printable(&format!("{} seed {}: {}", trace.header.scenario, trace.header.seed, label(outcome)));
+    let title = printable(&format!(
+        "{} seed {}: {}",
+        trace.header.scenario,
+        trace.header.seed,
+        label(outcome, failure.map(|failure| &*failure.property))
+    ));
     let until = until.filter(|place| *place < events.all().len()).map(End::Caused);
     let failed = trace.result.as_ref().filter(|_| until.is_none());
     let (noticed, focus) = failed.and_then(|result| noticed(events, result.verdict, failure?)).unzip();
