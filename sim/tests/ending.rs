@@ -108,8 +108,51 @@ fn an_unfinished_upgrade_is_left_behind() {
         format!("do = [{{ upgrade = {{ node = '{node}' }} }}, {{ restart = {{ node = '{node}' }} }}]\n")
     };
     let said = run("half", &upgrade("server-2"), &["--strict"]).exits(6).out;
-    has_all(&said, &["differing-binaries: the binary of server-2 differs", "name it in `leaves`"]);
+    has_all(
+        &said,
+        &["differing-binaries: the binary differs: the upgrade on server-2;", "name it in `leaves`"],
+    );
     run("whole", &upgrade("server:all"), &["--strict"]).exits(0);
+}
+
+#[test]
+fn half_done_changes_are_named() {
+    let step = "do = [{ stop = { node = 'client-3' } }, \
+                { allow-clients = { node = 'aggregator-1', clients = ['client-1', 'client-2'] } }, \
+                { set-descriptor = { node = 'server-2', min_servers = 3 } }, \
+                { set-env = { node = 'client-1', env = { ZIPNET_CADENCE = '2' } } }]\n[hardened]\n";
+    let mistakes = [
+        "client allow-list differs: client-1..2 on aggregator-1;",
+        "the descriptor's min_servers differs: 3 on server-2;",
+        "not restarted after set-descriptor: server-2",
+        "ZIPNET_CADENCE differs: 2 on client-1;",
+        "a procedure is unfinished",
+    ];
+    has_all(&run("half-done", step, &["--strict"]).exits(6).out, &mistakes);
+}
+
+#[test]
+fn a_retired_bootstrap_peer_must_be_replaced() {
+    let step = "do = [{ set-env = { node = 'client:all', env = { ZIPNET_BOOTSTRAP = 'server-3' } } }, \
+                { retire = { node = 'server-3' } }, { stop = { node = 'server-3' } }, \
+                { set-env = { node = 'client-1', env = { ZIPNET_BOOTSTRAP = 'server-1' } } }]\n";
+    let said = run("bootstrap", step, &["--strict"]).exits(6).out;
+    has(&said, "ZIPNET_BOOTSTRAP on client-2, client-3 still names the retired server-3");
+    assert!(!said.contains("not-restarted"), "{said}");
+}
+
+#[test]
+fn a_declaration_covers_only_its_nodes_and_must_occur() {
+    let declaring = |nodes| {
+        let leaves =
+            format!("{{ kind = 'stopped-node', node = {nodes} }}, {{ kind = 'old-vote', optional = true }}");
+        run("named", &format!("do.stop = {{ node = 'client-3' }}\n[strict]\nleaves = [{leaves}]\n"), &[])
+    };
+    has(&declaring("'server:all'").exits(6).out, "(not declared for client-3)");
+    has(&declaring("'client:any'").err, "a node's name");
+    let said = declaring("['client-2', 'client-3']").exits(0).out;
+    has(&said, "`stopped-node on client-2` in leaves");
+    assert!(!said.contains("client-3") && !said.contains("old-vote"), "{said}");
 }
 
 #[test]

@@ -744,6 +744,8 @@ words! {
         /// The server reports this instead of naming the late nodes if all of them are connected, unless the last round
         /// was abandoned for having too few envelopes.
         DeadlineTooShort = "deadline-too-short",
+        /// The node was frozen or suspended a moment ago. It reports this instead of calling its peers absent or late.
+        Resuming = "resuming",
         /// Noise has spoiled at least five of the last eight rounds that a server has seen finalized. The status lists
         /// this as a note, not as a stall cause.
         RoundsSpoiled = "rounds-spoiled",
@@ -866,7 +868,7 @@ words! {
 }
 
 words! {
-    /// The properties that are checked at every event of every run.
+    /// The properties that are checked at every event of a run.
     Property {
         /// All nodes agree permanently on one output for each log and round.
         Agreement = "agreement",
@@ -928,6 +930,22 @@ words! {
         ///
         /// This cannot be waived, because such a run would never end.
         NoBusyLoop = "no-busy-loop",
+        /// No record combines contributions from two groups or logs.
+        ///
+        /// This is checked only if an expectation names it.
+        NoMixedGroups = "no-mixed-groups",
+        /// No aggregate with too few participants is unblinded.
+        ///
+        /// This is checked only if an expectation names it.
+        NeverUnblinded = "never-unblinded",
+    }
+}
+
+impl Property {
+    /// Whether it is checked only if an expectation names it.
+    #[must_use]
+    pub const fn is_optional(self) -> bool {
+        matches!(self, Self::NoMixedGroups | Self::NeverUnblinded)
     }
 }
 
@@ -941,19 +959,17 @@ words! {
         StoppedNode = "stopped-node",
         /// A server that has announced its retirement is still running.
         RetiredServer = "retired-server",
-        /// A node was not restarted after a change of its settings, binary or platform.
+        /// A node was not restarted after a change of its settings, descriptor floors, binary or platform.
         ///
-        /// A change of `RUST_LOG` does not count, and neither does a change of the platform to `silent`, or from
-        /// `silent` to `sound`.
+        /// A change of `RUST_LOG` or `ZIPNET_BOOTSTRAP` does not count, and neither does a change of the platform to
+        /// `silent`, or from `silent` to `sound`.
         NotRestarted = "not-restarted",
-        /// Nodes of one role have different values of a variable that they should share.
+        /// Nodes differ in a variable, a descriptor's floor or collateral that they should share.
         ///
-        /// Only nodes of one instance are compared, and an unset variable has its default value. Their `ZIPNET_SECRET`,
-        /// `ZIPNET_MESSAGE`, `ZIPNET_CADENCE` and `RUST_LOG` may differ, and so may the variables that name bootstrap
-        /// peers, servers, aggregators or relays. Relays are compared only with relays, and readers only with readers.
-        /// A node that has never started, or that a step has left stopped, does not count.
+        /// Only nodes of one instance are compared, and an unset variable has its default value. A node that has never
+        /// started, or that a step has left stopped, does not count.
         DifferingSettings = "differing-settings",
-        /// The servers, the aggregators or the relays of an instance have different binaries.
+        /// The servers, the aggregators or the relays of an instance have different binaries or images.
         ///
         /// A node that has never started, or that a step has left stopped, does not count.
         DifferingBinaries = "differing-binaries",
@@ -1003,6 +1019,10 @@ words! {
         Partition = "partition",
         /// At least 20 messages had an outcome before the final checks, and none landed.
         LostMessages = "lost-messages",
+        /// Nodes differ in a list of peers that they should share, such as an allow-list.
+        DifferingLists = "differing-lists",
+        /// A list of peers still names one that was removed, or lacks one that it needs.
+        OutdatedList = "outdated-list",
     }
 }
 

@@ -1,16 +1,17 @@
 //! The checks that end a run: each instance delivers a new message, and the procedure has left nothing behind.
 
 use core::time::Duration;
+use std::collections::BTreeSet;
 
 use zipnet_core::machine::{Outcome, RequestId};
 use zipnet_facts::variable;
-use zipnet_reports_format::{Class, Verdict};
+use zipnet_reports_format::{Class, Item, Verdict};
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::Strict;
 use zipnet_scenarios_format::value::Span;
 use zipnet_scenarios_format::words::{Leftover, Word as _};
 
-use super::oversights::Note;
+use super::leftover::Note;
 use super::story::Causes;
 use super::{Found, Going, Run};
 use crate::site::cast::NodeId;
@@ -84,8 +85,13 @@ impl<S: Site> Run<'_, S> {
     /// The messages so far, if many were lost and none has landed.
     fn losses(&self) -> Option<Note> {
         let totals = self.witness.totals();
-        (totals.landed == 0 && totals.lost >= LOST_MANY)
-            .then(|| (Leftover::LostMessages, format!("{} messages were lost, and none landed", totals.lost)))
+        (totals.landed == 0 && totals.lost >= LOST_MANY).then(|| {
+            Note::on(
+                Leftover::LostMessages,
+                Vec::new(),
+                format!("{} messages were lost, and none landed", totals.lost),
+            )
+        })
     }
 
     /// The instances in which a server and a publisher are running, or else the main one.
@@ -175,9 +181,13 @@ impl<S: Site> Run<'_, S> {
     }
 
     fn report_leftovers(&mut self, declared: &Strict, losses: Option<Note>, causes: &Causes) -> Going {
-        let notes = self.left_undone().into_iter().chain(self.inconsistencies()).chain(self.open_partition());
-        let notes = notes.chain(losses).filter(|(kind, _)| !declared.leaves.contains(kind));
-        let notes = notes.map(|(kind, text)| (kind.name().to_owned(), text));
+        let notes = [self.left_undone(), self.inconsistencies(), self.half_done()].into_iter().flatten();
+        let mut notes = Vec::from_iter(notes.chain(self.open_partitions()).chain(losses));
+        self.note_declarations(declared, &notes);
+        notes = notes.into_iter().filter_map(|note| self.undeclared(declared, note)).collect();
+        // One path is enough to show a partition.
+        notes.dedup_by(|one, other| [one.kind, other.kind] == [Leftover::Partition; 2]);
+        let notes = notes.into_iter().map(|note| (note.kind.name().to_owned(), note.text));
         let lasting = causes.len();
         let causes = causes.iter().map(|(name, (nodes, text))| {
             (name.clone(), format!("{}: {}", self.names(nodes), self.named(text)))
@@ -205,6 +215,41 @@ impl<S: Site> Run<'_, S> {
             ..Class::of(NOTHING_LEFT_BEHIND)
         };
         Err(Found { class, ..found }.into())
+    }
+
+    /// The note, unless `leaves` covers it.
+    fn undeclared(&self, declared: &Strict, mut note: Note) -> Option<Note> {
+        let mut named = BTreeSet::new();
+        for entry in declared.leftovers().into_iter().filter(|entry| entry.kind == note.kind) {
+            // An entry without nodes covers all.
+            named.extend(entry.node?.0.iter().flat_map(|reference| self.site.cast().matching(reference)));
+        }
+        if !named.is_empty() {
+            let others = Some(note.undeclared(&named)).filter(|others| !others.is_empty())?;
+            note.text.push_str(&format!(" (not declared for {})", self.names(&others)));
+        }
+        Some(note)
+    }
+
+    /// Records which entries of `leaves` have occurred, so that a sweep can warn of those that never do.
+    fn note_declarations(&mut self, declared: &Strict, notes: &[Note]) {
+        let Some(place) = declared.place else { return };
+        let mut record = |what: &str, has_occurred: bool| {
+            let why_not = (!has_occurred).then(|| "it is declared, but was not left behind".to_owned());
+            self.items.note(Item { precautionary: true, ..Item::new("leaves", what, place.line, why_not) });
+        };
+        for entry in declared.leftovers().into_iter().filter(|entry| !entry.optional) {
+            let of_kind = || notes.iter().filter(|note| note.kind == entry.kind);
+            let Some(nodes) = &entry.node else {
+                record(entry.kind.name(), of_kind().next().is_some());
+                continue;
+            };
+            for reference in &nodes.0 {
+                let nodes = self.site.cast().matching(reference);
+                let has_occurred = of_kind().any(|note| nodes.iter().any(|node| note.concerns(*node)));
+                record(&format!("{} on {reference}", entry.kind.name()), has_occurred);
+            }
+        }
     }
 
     /// The time that this patience allows, with the longest round period and the slowest cadence of any node.

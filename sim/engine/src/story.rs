@@ -15,7 +15,7 @@ use zipnet_scenarios_format::words::State;
 
 use super::Run;
 use super::condition::Wait;
-use super::oversights::Note;
+use super::leftover::Note;
 use super::witness::LastRound;
 use crate::site::Site;
 use crate::site::cast::NodeId;
@@ -144,14 +144,14 @@ impl<S: Site> Run<'_, S> {
         }
     }
 
-    /// Inconsistencies, then the last finalized round and the actions around it. Each line has a line end before it.
+    /// Leftovers, then the last finalized round and the actions around it. Each line has a line end before it.
     pub(super) fn story(&self) -> String {
-        self.differences() + &self.timeline()
+        Note::lines(self.left_undone()) + &self.differences() + &self.timeline()
     }
 
     /// Inconsistencies, and the table of what the nodes use if it shows any.
     pub(super) fn differences(&self) -> String {
-        notes(self.inconsistencies()) + &self.usage(&BTreeMap::new()).lines()
+        Note::lines(self.inconsistencies()) + &self.usage(&BTreeMap::new())
     }
 
     /// The last finalized round and the actions around it.
@@ -202,11 +202,11 @@ impl<S: Site> Run<'_, S> {
 
     /// The detail and the class of a failure to make progress. `how` is its first line.
     pub(super) async fn stalled(&self, how: String, rule: &str) -> (String, Class) {
-        let (undone, reports) = (notes(self.left_undone()), self.reports(&UNSPECIFIC).await);
+        let (undone, reports) = (Note::lines(self.left_undone()), self.reports(&UNSPECIFIC).await);
         let mut class = Class { causes: reports.causes.keys().cloned().collect(), ..Class::of(rule) };
         let lines = Vec::from_iter(self.ranked(reports.causes).into_iter().map(|line| format!("\n{line}")));
         let (first, others) = lines.split_at(lines.len().min(1));
-        let (differing, table) = (notes(self.inconsistencies()), self.usage(&reports.aggregators).lines());
+        let (differing, table) = (Note::lines(self.inconsistencies()), self.usage(&reports.aggregators));
         let detail =
             [how, undone, differing, table, first.concat(), self.timeline(), others.concat()].concat();
         // A wrong setting and a setting that never took effect are different mistakes.
@@ -240,7 +240,7 @@ impl<S: Site> Run<'_, S> {
                 .map_or(self.scenario.hardened, |floor| !["", "1"].contains(&floor))
         };
         let ignored: &[_] =
-            if self.scenario.deployments.iter().all(has_floor) { &[] } else { &["no-anonymity"] };
+            if self.site.cast().deployments().iter().all(has_floor) { &[] } else { &["no-anonymity"] };
         let mut causes = self.reports(ignored).await.causes;
         causes.retain(|name, (nodes, _)| {
             nodes.retain(|node| !self.witness.of(*node).is_byzantine());
@@ -292,8 +292,4 @@ impl<S: Site> Run<'_, S> {
         }
         with_names(text, |word| names.get(word).map(String::as_str))
     }
-}
-
-fn notes(notes: Vec<Note>) -> String {
-    notes.into_iter().flat_map(|(_, sentence)| ["\nnote: ".to_owned(), sentence]).collect()
 }

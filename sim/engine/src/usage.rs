@@ -1,180 +1,167 @@
-//! The table in a failure report that shows where the running nodes' aggregators, pins, lists, manifests and images
-//! differ.
+//! Compares everything that the nodes were given. The final check and the explanation of a failure both read the result.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::types::id::PeerId;
-use zipnet_facts::variable::{AGGREGATOR, ALLOWED_SERVERS, RELAY_OF, RELAYS, SERVERS};
-use zipnet_reports_format::words::counted;
 use zipnet_scenarios_format::node::Role;
+use zipnet_scenarios_format::words::Leftover;
 
-use self::table::Row;
-pub(super) use self::table::Table;
+use self::table::{Row, Table};
 use super::Run;
+use crate::leftover::{Note, grouped};
 use crate::site::Site;
 use crate::site::cast::NodeId;
 
+mod lists;
+mod settings;
 mod table;
 
-/// The variables that the table shows, and that need no note if they differ.
-pub(super) const SHOWN: [&str; 5] = [AGGREGATOR, ALLOWED_SERVERS, RELAY_OF, RELAYS, SERVERS];
-
-/// What a node uses, and what is wrong with that.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Use {
+/// One thing that a node was given.
+struct Given {
+    topic: Topic,
+    /// Values that mean the same have the same text.
     value: String,
-    flaw: Option<String>,
+    flaws: Vec<Flaw>,
 }
 
-/// What a node uses of one kind, if it uses any.
-type Lookup<'a> = &'a dyn Fn(NodeId) -> Option<Use>;
+/// Nodes of one instance should have the same value for a topic.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Topic {
+    what: &'static str,
+    among: Among,
+    /// What a difference counts as. With `None`, it only helps to explain a failure.
+    differing: Option<Leftover>,
+    /// A failure shows it in the table, and not in a sentence.
+    is_tabulated: bool,
+}
+
+/// The nodes with which one is compared.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Among {
+    /// Each node has its own value.
+    Nobody,
+    /// Relays and readers have other settings than the rest of their role.
+    Role {
+        role: Role,
+        is_relay_or_reader: bool,
+    },
+    /// Those to which the topology gave this value.
+    BeganWith(String),
+    All,
+}
+
+/// What is wrong with a value, even if all nodes have it.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Flaw {
+    /// A predicate, such as `lacks client-3`.
+    text: String,
+    /// What it counts as. With `None`, it only helps to explain a failure.
+    kind: Option<Leftover>,
+}
+
+/// A topic, and what each node has for it.
+struct Compared {
+    topic: Topic,
+    values: Vec<(NodeId, Given)>,
+}
+
+impl Given {
+    /// A value without flaws, for the table.
+    const fn new(what: &'static str, among: Among, differing: Option<Leftover>, value: String) -> Self {
+        Self { topic: Topic { what, among, differing, is_tabulated: true }, value, flaws: Vec::new() }
+    }
+
+    fn flawed(mut self, kind: Option<Leftover>, text: Option<String>) -> Self {
+        self.flaws.extend(text.map(|text| Flaw { text, kind }));
+        self
+    }
+
+    const fn in_a_sentence(mut self) -> Self {
+        self.topic.is_tabulated = false;
+        self
+    }
+}
+
+impl Compared {
+    fn differs(&self) -> bool {
+        self.topic.among != Among::Nobody
+            && self.values.iter().any(|(_, given)| given.value != self.values[0].1.value)
+    }
+
+    fn has_flaws(&self) -> bool {
+        self.values.iter().any(|(_, given)| !given.flaws.is_empty())
+    }
+}
 
 impl<S: Site> Run<'_, S> {
-    /// `aggregators` has the peer id of the aggregator that each node reports.
-    pub(super) fn usage(&self, aggregators: &BTreeMap<NodeId, String>) -> Table {
-        let kinds: [(&str, Lookup<'_>); 11] = [
-            ("aggregator", &|node| self.aggregator_use(node, aggregators.get(&node)?)),
-            ("aggregator list", &|node| self.aggregator_list(node, AGGREGATOR)),
-            ("relay list", &|node| self.relay_list(node, Role::Aggregator)),
-            ("relay of", &|node| self.aggregator_list(node, RELAY_OF)),
-            ("client's relays", &|node| self.relay_list(node, Role::Client)),
-            ("pins", &|node| self.pins(node)),
-            ("client allow-list", &|node| self.allow_list(node, Role::Client)),
-            ("server allow-list", &|node| self.allow_list(node, Role::Server)),
-            ("manifest", &|node| self.manifest(node)),
-            ("collateral", &|node| self.collateral(node)),
-            ("image", &|node| {
-                Some(Use { value: self.site.cast().images.running(node)?.0.clone(), flaw: None })
-            }),
-        ];
-        let (mut flawed, mut others) = (Vec::new(), Vec::new());
-        for home in 0..self.site.cast().deployments().len() {
-            let running: Vec<_> = Role::ALL.into_iter().flat_map(|role| self.up(home, role)).collect();
-            for (what, of) in kinds {
-                let mut groups = BTreeMap::<Use, Vec<NodeId>>::new();
-                for node in &running {
-                    of(*node).into_iter().for_each(|used| groups.entry(used).or_default().push(*node));
-                }
-                if groups.keys().any(|used| used.flaw.is_some()) {
-                    flawed.extend(self.rows(what, groups));
-                } else if groups.len() > 1 {
-                    others.extend(self.rows(what, groups));
-                }
+    /// The changes that are half done, a sentence each.
+    pub(super) fn half_done(&self) -> Vec<Note> {
+        self.compare(&BTreeMap::new()).iter().flat_map(|compared| self.sentences(compared)).collect()
+    }
+
+    /// The same as lines of a failure's detail. `aggregators` has the peer id of the aggregator that each node reports.
+    pub(super) fn usage(&self, aggregators: &BTreeMap<NodeId, String>) -> String {
+        let (mut tabulated, others): (Vec<_>, Vec<_>) =
+            self.compare(aggregators).into_iter().partition(|compared| compared.topic.is_tabulated);
+        tabulated.sort_by_key(|compared| !compared.has_flaws());
+        Note::lines(others.iter().flat_map(|compared| self.sentences(compared)))
+            + &Table(tabulated.iter().flat_map(|compared| self.rows(compared)).collect()).lines()
+    }
+
+    /// The topics with a difference or a flaw.
+    fn compare(&self, aggregators: &BTreeMap<NodeId, String>) -> Vec<Compared> {
+        let (mut topics, removed) = (BTreeMap::<_, Vec<_>>::new(), self.removed());
+        for node in self.in_service() {
+            let in_use = aggregators.get(&node).and_then(|peer| self.aggregator_in_use(node, peer));
+            for given in self.settings_of(node).chain(self.lists_of(node, &removed)).chain(in_use) {
+                let home = self.site.cast().get(node).home;
+                topics.entry((home, given.topic.clone())).or_default().push((node, given));
             }
         }
-        flawed.append(&mut others);
-        Table(flawed)
+        let all = topics.into_iter().map(|((_, topic), values)| Compared { topic, values });
+        all.filter(|compared| compared.differs() || compared.has_flaws()).collect()
+    }
+
+    fn sentences(&self, compared: &Compared) -> Vec<Note> {
+        let Compared { topic: Topic { what, differing, .. }, values } = compared;
+        let difference = differing.filter(|_| compared.differs()).map(|kind| {
+            let mut groups =
+                Vec::from_iter(grouped(values.iter().map(|(node, given)| (&given.value, *node))));
+            groups.sort_by_key(|(_, nodes)| nodes.len());
+            let described = groups.iter().map(|(value, nodes)| format!("{value} on {}", self.names(nodes)));
+            let text = format!("{what} differs: {}", Vec::from_iter(described).join("; "));
+            Note::between(kind, groups.into_iter().map(|(_, nodes)| nodes), self.named(&text))
+        });
+        let flaws = values.iter().flat_map(|(node, given)| given.flaws.iter().map(|flaw| (flaw, *node)));
+        let flaws = grouped(flaws).into_iter().filter_map(|(Flaw { text, kind }, nodes)| {
+            let text = format!("{what} on {} {text}", self.names(&nodes));
+            Some(Note::on((*kind)?, nodes, self.named(&text)))
+        });
+        difference.into_iter().chain(flaws).collect()
     }
 
     /// The groups with a flaw are marked, or else all but the largest.
-    fn rows(&self, what: &'static str, groups: BTreeMap<Use, Vec<NodeId>>) -> Vec<Row> {
-        let has_flaws = groups.keys().any(|used| used.flaw.is_some());
+    fn rows(&self, compared: &Compared) -> Vec<Row> {
+        let groups =
+            grouped(compared.values.iter().map(|(node, given)| ((&given.value, &given.flaws), *node)));
         let sizes: Vec<_> = groups.values().map(Vec::len).collect();
-        let row = |(Use { value, flaw }, nodes): (Use, Vec<NodeId>)| {
+        let row = |((value, flaws), nodes): ((&String, &Vec<Flaw>), Vec<NodeId>)| {
             let is_largest = sizes.iter().filter(|size| **size >= nodes.len()).count() == 1;
-            let is_marked = if has_flaws { flaw.is_some() } else { !is_largest };
-            let value = flaw.map_or_else(|| value.clone(), |flaw| format!("{value} ({flaw})"));
-            let nodes = if sizes.len() == 1 && nodes.len() > 1 && self.site.cast().deployments().len() == 1 {
-                self.roles(&nodes)
-            } else {
-                self.ranges(nodes)
-            };
+            let is_marked = if compared.has_flaws() { !flaws.is_empty() } else { !is_largest };
+            let value = flaws.iter().fold(value.clone(), |value, flaw| format!("{value} ({})", flaw.text));
             // The names must be in place before the columns are measured.
-            Row { is_marked, what, value: self.named(&value), nodes }
+            Row { is_marked, what: compared.topic.what, value: self.named(&value), nodes: self.ranges(nodes) }
         };
         let mut rows: Vec<_> = groups.into_iter().map(row).collect();
         rows.sort_by_key(|row| !row.is_marked);
         rows
     }
 
-    /// A reader or a relay may be linked with a standby, and a client with a relay. That is no difference.
-    fn aggregator_use(&self, node: NodeId, peer: &str) -> Option<Use> {
+    fn same_role(&self, node: NodeId) -> Among {
         let cast = self.site.cast();
-        let member = cast.all().find(|(_, member)| member.peer.to_string().starts_with(peer));
-        let running = member.map(|(used, _)| used).filter(|used| self.site.is_up(*used));
-        let is_free = |used| cast.reads(node) || cast.runs_as_relay(node) || cast.runs_as_relay(used);
-        let flaw = running.is_none().then(|| "not running".to_owned());
-        (!running.is_some_and(is_free)).then(|| Use { value: peer.to_owned(), flaw })
-    }
-
-    /// A server names its aggregators in `AGGREGATOR`, and a relay in `RELAY_OF`.
-    fn aggregator_list(&self, node: NodeId, variable: &str) -> Option<Use> {
-        let cast = self.site.cast();
-        let listed = cast.listed_in(node, variable)?;
-        let mut running = self.up(cast.get(node).home, Role::Aggregator);
-        running.retain(|other| !cast.runs_as_relay(*other));
-        Some(self.list(&listed, running))
-    }
-
-    /// An aggregator must list every relay. A client may choose.
-    fn relay_list(&self, node: NodeId, role: Role) -> Option<Use> {
-        let cast = self.site.cast();
-        if cast.get(node).role != role || cast.runs_as_relay(node) || cast.reads(node) {
-            return None;
-        }
-        let mut relays = self.up(cast.get(node).home, Role::Aggregator);
-        relays.retain(|other| cast.runs_as_relay(*other));
-        let listed = cast.listed_in(node, RELAYS).or_else(|| (!relays.is_empty()).then(BTreeSet::new))?;
-        Some(self.list(&listed, if role == Role::Aggregator { relays } else { Vec::new() }))
-    }
-
-    fn pins(&self, node: NodeId) -> Option<Use> {
-        let cast = self.site.cast();
-        let home = Some(cast.get(node)).filter(|member| member.role == Role::Client)?.home;
-        let mut pins = cast.listed_in(node, SERVERS).unwrap_or_default();
-        for (operator, founders) in cast.operators(home) {
-            pins.extend(self.witness.of(node).statements.get(&operator).cloned().unwrap_or(founders));
-        }
-        let roster = self.witness.roster(home);
-        let absent: BTreeSet<_> = pins.iter().copied().filter(|pin| !roster.contains(pin)).collect();
-        let is_running = |peer| cast.node_of(peer).is_some_and(|server| self.site.is_up(server));
-        let how = if absent.iter().any(is_running) { "not in the roster" } else { "not running" };
-        let flaw = (!absent.is_empty() && !roster.is_empty())
-            .then(|| format!("{how}: {}", self.peer_ranges(&absent)));
-        (!pins.is_empty()).then(|| Use { value: self.peer_ranges(&pins), flaw })
-    }
-
-    fn allow_list(&self, node: NodeId, role: Role) -> Option<Use> {
-        let cast = self.site.cast();
-        let mut listed = cast.allow_list(node, role)?;
-        // The lists also have identities that no node has taken yet.
-        listed.retain(|peer| cast.node_of(peer).is_some());
-        let mut running = self.up(cast.get(node).home, role);
-        running.retain(|other| !cast.reads(*other) && !self.witness.has_left(*other));
-        Some(self.list(&listed, running))
-    }
-
-    fn manifest(&self, node: NodeId) -> Option<Use> {
-        let cast = self.site.cast();
-        let first = core::slice::from_ref(cast.image(node)?);
-        let admitted = self.machines.manifests.get(&node).map_or(first, Vec::as_slice);
-        let guests = Role::ALL.into_iter().flat_map(|role| self.up(cast.get(node).home, role));
-        let running = guests.filter_map(|guest| cast.images.running(guest));
-        let lacking: BTreeSet<_> =
-            running.filter(|it| !admitted.contains(it)).map(|it| it.0.as_str()).collect();
-        Some(Use {
-            value: Vec::from_iter(admitted.iter().map(|image| image.0.as_str())).join(", "),
-            flaw: (!lacking.is_empty()).then(|| format!("lacks {}", Vec::from_iter(lacking).join(", "))),
-        })
-    }
-
-    /// Every node of a gated deployment verifies evidence, also if it is no guest.
-    fn collateral(&self, node: NodeId) -> Option<Use> {
-        self.site.cast().deployment(node).gated.as_ref().filter(|_| self.machines.day > 0)?;
-        let fetched = self.machines.collateral.get(&node).copied().unwrap_or(0);
-        let is_left_out = self.machines.collateral.values().any(|day| *day > fetched);
-        Some(Use {
-            value: format!("{} old", counted(self.machines.day - fetched, "day")),
-            flaw: is_left_out.then(|| "left out of the last fetch-collateral".to_owned()),
-        })
-    }
-
-    /// A list that should have the `needed` nodes.
-    fn list(&self, listed: &BTreeSet<PeerId>, mut needed: Vec<NodeId>) -> Use {
-        needed.retain(|node| !listed.contains(&self.site.cast().peer(*node)));
-        Use {
-            value: self.peer_ranges(listed),
-            flaw: (!needed.is_empty()).then(|| format!("lacks {}", self.ranges(needed))),
+        Among::Role {
+            role: cast.get(node).role,
+            is_relay_or_reader: cast.runs_as_relay(node) || cast.reads(node),
         }
     }
 
@@ -187,15 +174,6 @@ impl<S: Site> Run<'_, S> {
             Some(self.ranges(peers.iter().filter_map(node).collect())).filter(|names| !names.is_empty());
         let all: Vec<_> = nodes.into_iter().chain(others).collect();
         if all.is_empty() { "none".to_owned() } else { all.join(", ") }
-    }
-
-    /// `all servers`, or `all` for nodes of several roles.
-    fn roles(&self, nodes: &[NodeId]) -> String {
-        let roles: BTreeSet<_> = nodes.iter().map(|node| self.site.cast().get(*node).role).collect();
-        roles
-            .first()
-            .filter(|_| roles.len() == 1)
-            .map_or_else(|| "all".to_owned(), |role| format!("all {role}s"))
     }
 
     /// `server-1..3, client-2`.

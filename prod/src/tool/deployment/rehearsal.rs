@@ -35,6 +35,8 @@ struct State {
     description: Description,
     /// The nodes and members whose folders are here, with any edits.
     local: BTreeMap<PeerId, Configuration>,
+    /// The archives whose folders are here.
+    archives: Vec<Configuration>,
 }
 
 struct Rehearsal {
@@ -199,13 +201,16 @@ do.reset = {{ target = "server:any", mean_gap = {gap} }}
     )
 }
 
-/// The table `[strict]`. Settings are the operators' choice, so unusual or differing ones are no failure.
+/// The table `[strict]`. Settings are the operators' choice, so unusual or differing ones are no failure. The steps
+/// update only the bootstrap lists of nodes that they start.
 fn leftovers(topology: &Topology, last: &Description) -> String {
-    let stops_client =
-        topology.nodes.iter().any(|node| node.kind.role() == Role::Client && !node.is_in(last));
     let has_archive = topology.nodes.iter().any(|node| node.kind == Kind::Archive);
-    let leaves = ["unusual-duration", "differing-settings"].into_iter();
-    let leaves =
-        leaves.chain(stops_client.then_some("stopped-node")).chain(has_archive.then_some("archive-outage"));
-    format!("[strict]\nleaves = {}\n", list(leaves))
+    let optional = ["unusual-duration", "differing-settings", "outdated-list"].into_iter();
+    let optional = optional.chain(has_archive.then_some("archive-outage"));
+    let mut leaves = Vec::from_iter(optional.map(|kind| format!("{{ kind = \"{kind}\", optional = true }}")));
+    let removed = topology.select(|node| node.kind.role() == Role::Client && !node.is_in(last));
+    if !removed.is_empty() {
+        leaves.push(format!("{{ kind = \"stopped-node\", node = {}, optional = true }}", list(removed)));
+    }
+    format!("[strict]\nleaves = [\n  {},\n]\n", leaves.join(",\n  "))
 }

@@ -198,11 +198,6 @@ impl Images {
         }
     }
 
-    /// The image in which the latest process of a node was started.
-    pub(crate) fn running(&self, node: usize) -> Option<&Image> {
-        Some(&self.built.get(self.guests.get(&node)?.booted?)?.name)
-    }
-
     /// Whether the latest process of a node was started in a guest.
     pub(crate) fn has_booted(&self, node: usize) -> bool {
         self.guests.get(&node).is_some_and(|guest| guest.booted.is_some())

@@ -260,8 +260,7 @@ impl<'a> Procedure<'a> {
         self.step(id, &say, &[verb("publish-statement", &arguments.join(", "))], &[]);
     }
 
-    /// The actions that give nodes their part of a state. Bootstrap peers matter only to those that are `starting`, and the
-    /// simulator would demand a restart of the others.
+    /// The actions that give nodes their part of a state. Bootstrap peers matter only to those that are `starting`.
     fn install(&mut self, state: &State, nodes: &[&'a Simulated], starting: &[&Simulated]) -> Vec<String> {
         let mut actions = BTreeMap::<_, Vec<_>>::new();
         for node in nodes {
@@ -302,6 +301,10 @@ impl<'a> Procedure<'a> {
         }
         let (id, gap) = (format!("{}-{id}", self.ids.len()), if self.ids.is_empty() { "" } else { "\n" });
         self.text += &format!("{gap}[[step]]\nid = \"{id}\"\nsay = {}\n", quoted(say));
+        // The simulator models only part of a deployment, and may already have a value that the change sets.
+        if !actions.is_empty() && self.phase != Phase::Verifying {
+            self.text += "may_do_nothing = true\n";
+        }
         for (key, verbs) in [("do", actions), ("until", until)] {
             if !verbs.is_empty() {
                 self.text += &format!("{key} = [\n  {},\n]\n", verbs.join(",\n  "));
