@@ -5,9 +5,10 @@
 
 use std::io;
 
+use zipnet_core::archive::{Entry, HEADER};
 use zipnet_core::types::id::{Digest, LogId, Round};
 
-use crate::layout::{EXTENTS, INDEX, PARTIAL, QUEUE, SEALED, file_name, order_name};
+use crate::layout::{EXTENTS, Extents, INDEX, PARTIAL, QUEUE, SEALED, file_name, order_name};
 use crate::writer::Stored;
 use crate::{Catalog, Delivered};
 
@@ -90,15 +91,28 @@ impl Verification {
             }
             verification.check_order(log, &catalog.stated_order(log)?.unwrap_or_default(), &logs);
         }
-        let flaws = &mut verification.verdict.flaws;
-        match &catalog.extents {
-            Some(stored) => flaws.extend(stored.losses(&held)),
-            None => flaws.push(format!("`{EXTENTS}` is damaged; --reindex rebuilds it")),
-        }
+        verification.check_extents(catalog.extents.as_ref(), &held);
         if let Some(oldest) = logs.iter().find(|log| !catalog.numbers(**log).is_empty()) {
             verification.check_start(catalog, *oldest)?;
         }
         Ok(verification)
+    }
+
+    fn check_extents(&mut self, stored: Option<&Extents>, held: &Extents) {
+        let Verdict { flaws, notes, .. } = &mut self.verdict;
+        let Some(stored) = stored else {
+            flaws.push(format!("`{EXTENTS}` is damaged; --reindex rebuilds it"));
+            return;
+        };
+        flaws.extend(stored.losses(held));
+        let state = if stored.0.is_empty() { "absent or empty" } else { "incomplete" };
+        notes.extend(held.0.keys().filter(|log| !stored.0.contains_key(log)).map(|log| {
+            format!(
+                "`{EXTENTS}` is {state}, so a loss at either end of log {} may not show; compare with another \
+                 archive, then run --reindex",
+                log.short()
+            )
+        }));
     }
 
     /// Compares the `listed` logs with the order that the folder of `log` has `stated`.
@@ -131,9 +145,7 @@ impl Verification {
         // Only a complete file is sealed, so the record before this one must have been in an earlier file.
         let is_short = round > size.first_round(number) && catalog.read(log, number)?.1;
         let name = file_name(log, number, SEALED);
-        if is_short && number == 0 {
-            flaws.push(format!("{name}: its records before {round} are missing"));
-        } else if is_short && noted.is_none_or(|(first, _)| *first > round) {
+        if is_short && number > 0 && noted.is_none_or(|(first, _)| *first > round) {
             notes.push(format!("{name}: its rounds before {round} were either abandoned or lost"));
         } else if flaws.is_empty() {
             *late_start = Some((log, round));
@@ -147,11 +159,24 @@ impl Verification {
         let is_full = file.entries().last().is_some_and(|last| catalog.file_size().ends_file(last.round));
         let Verdict { flaws, notes, .. } = &mut self.verdict;
         if let Some(flaw) = file.flaw {
-            flaws.push(format!("{name}: {flaw}; its last {unread} bytes cannot be read"));
-        } else if is_sealed && (unread > 0 || is_last && !is_full) {
+            let bytes = catalog.store.read(&name)?.unwrap_or_default();
+            let rest = [HEADER.as_bytes(), &bytes[bytes.len().saturating_sub(unread)..]].concat();
+            let rest = catalog.file_size().parse(rest, log, number, &catalog.params_of(log));
+            let cause = match file.entries().last().zip(rest.entries().first()) {
+                Some((last, next)) if next.round <= last.round => {
+                    format!("its records are out of order: {} follows {}", next.round, last.round)
+                }
+                _ => flaw.to_string(),
+            };
+            flaws.push(format!("{name}: {cause}; its last {unread} bytes cannot be read"));
+        } else if is_sealed && (unread > 0 || file.entries().is_empty() || is_last && !is_full) {
             flaws.push(format!("{name}: it is truncated, or the file after it is missing"));
         } else if unread > 0 {
             notes.push(format!("{name}: its last {unread} bytes are an incomplete record"));
+        } else if let Some(first) = file.entries().first().filter(|_| is_sealed)
+            && lacks_predecessor(catalog, first)?
+        {
+            flaws.push(format!("{name}: its records before {} are missing", first.round));
         }
         Ok(())
     }
@@ -189,4 +214,17 @@ impl Verification {
         }
         verdict
     }
+}
+
+/// Whether the record before the `first` one of a sealed file must have been in that file too.
+fn lacks_predecessor(catalog: &Catalog, first: &Entry) -> io::Result<bool> {
+    let size = catalog.file_size();
+    let number = size.file_of(first.round);
+    if first.previous == Digest::default() || first.round == size.first_round(number) {
+        return Ok(false);
+    }
+    let Some(earlier) = number.checked_sub(1) else { return Ok(true) };
+    let (file, _) = catalog.read(first.log, earlier)?;
+    Ok(file.entries().last().is_some_and(|last| size.ends_file(last.round))
+        && file.entries().iter().all(|entry| entry.digest != first.previous))
 }

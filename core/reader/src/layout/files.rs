@@ -66,6 +66,10 @@ impl FileSize {
         if let Some(at) = file.entries().iter().position(|entry| self.file_of(entry.round) != number) {
             return truncated(&file, at, Flaw::Misplaced);
         }
+        // The file has the right name, and the next record may only be out of order.
+        if file.flaw == Some(Flaw::Misplaced) && !file.entries().is_empty() {
+            file.flaw = Some(Flaw::Damaged);
+        }
         if let [before @ .., last] = file.entries()
             && let [_, _, _, _, shortened @ .., _] = last.as_bytes()
             && begins_with_record(shortened)

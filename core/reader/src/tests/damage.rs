@@ -209,7 +209,42 @@ fn a_late_start_is_told_from_a_loss() {
     old.remove(layout::EXTENTS);
     assert!(verify(&without(&old, &log[..1])).flaws[0].ends_with("its records before r2 are missing"));
     let unclear = verify(&without(&old, &log[..2]));
-    assert_eq!((unclear.failure(), unclear.late_start, unclear.notes.len()), (None, None, 1));
+    assert_eq!((unclear.failure(), unclear.late_start), (None, None));
+    assert!(unclear.notes.last().unwrap().ends_with("either abandoned or lost"));
+}
+
+#[test]
+fn a_cut_sealed_file_fails_without_extents() {
+    let all = [1, 2].map(|log| pinned(log, [1, 1024, 1025, 1525, 2050, 2549, 3073])).concat();
+    let mut old = archive(&all);
+    old.remove(layout::EXTENTS);
+    let whole = verify(&old);
+    assert!(whole.failure().is_none() && whole.notes[0].contains("`extents` is absent"), "{whole:?}");
+    for log in all.chunks(7) {
+        for (number, records) in (0..3).zip(log.chunks(2)) {
+            let name = layout::file_name(log[0].record.log, number, layout::SEALED);
+            for kept in [&records[1..], &[]] {
+                let mut files = old.clone();
+                files.insert(name.clone(), encode(kept)).unwrap();
+                assert!(verify(&files).failure().is_some(), "{name} with {}", kept.len());
+            }
+        }
+    }
+}
+
+#[test]
+fn swapped_records_are_out_of_order() {
+    let mut log = pinned(1, 1..=4);
+    let mut files = archive(&log);
+    log.swap(1, 2);
+    files.insert(layout::file_name(log[0].record.log, 0, layout::PARTIAL), encode(&log));
+    let verdict = format!("{:?}", verify(&files));
+    assert!(verdict.contains("r2 follows r3") && !verdict.contains("another file"), "{verdict}");
+}
+
+fn encode(records: &[Delivered]) -> Vec<u8> {
+    let entries = records.iter().flat_map(|kept| Entry::new(&kept.record, &kept.note).as_bytes().to_vec());
+    HEADER.bytes().chain(entries).collect()
 }
 
 #[test]
