@@ -47,10 +47,7 @@ use zipnet_core::server::MaxAbsent;
 use zipnet_core::types::id::{Digest, GroupId, LogId, PeerId, Role, Round, UniqueId};
 use zipnet_core::types::instance::Instance;
 use zipnet_core::wire::message::Floors;
-use zipnet_facts::variable::{
-    ANNOUNCE_INTERVAL, AUDIT_LOG, CADENCE, LISTEN, MESSAGE, RELAYS, REQUIRE_COUNTERSIGNATURES, RUST_LOG,
-    SEND_DELAY, STATE_DIR,
-};
+use zipnet_facts::variable::{ANNOUNCE_INTERVAL, AUDIT_LOG, LISTEN, RUST_LOG, STATE_DIR};
 
 pub use self::attesting::{GateFiles, Wanted};
 pub use self::derivation::{Derivation, Derivations};
@@ -347,8 +344,9 @@ impl Config {
             }
         }
         let set = |name: &&str| env.get(*name).is_some_and(|value| !value.is_empty());
-        let unused =
-            [MESSAGE, CADENCE, SEND_DELAY, REQUIRE_COUNTERSIGNATURES, RELAYS].into_iter().filter(set);
+        let publishing =
+            zipnet_facts::VARIABLES.iter().filter(|variable| variable.policy().is_for_publishing);
+        let unused = publishing.map(|variable| variable.name).filter(set);
         warnings.extend(unused.map(|variable| Warning::UnusedByReader { variable }));
         Ok((config.into_reader(None), warnings))
     }

@@ -119,6 +119,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_table_promises_only_these_reloads() {
+        use zipnet_facts::variable::{COLLATERAL, MANIFEST, VARIABLES};
+
+        let promised = VARIABLES.iter().filter(|variable| variable.policy().reload.follows_content());
+        // The transport watches the last two.
+        assert!(promised.map(|variable| variable.name).eq([
+            ALLOWED_SERVERS,
+            ALLOWED_CLIENTS,
+            MANIFEST,
+            COLLATERAL
+        ]));
+    }
+
+    #[test]
     fn a_half_written_file_is_skipped_and_a_lasting_error_is_reported_once() {
         let reads =
             [Ok("a"), Ok("a"), Ok(""), Ok("b"), Ok("bc"), Ok("bc"), Err("gone"), Err("gone"), Err("gone")];

@@ -4,9 +4,9 @@
 //! derived from it, and all files are written with one commit point.
 //!
 //! - The commands: `init`, `request`, `create`, `add`, `remove`, `rotate`, `set`, `apply`, `cancel`, `check` and `install`.
-//!   They share `founding`, `select`, `settings` and `new_node`.
-//! - The decisions, without I/O: `description` with its `node`s, `plan`, `derive` and `adopt`. They see a node's files as a
-//!   `configuration` with an `env_file`.
+//!   They share `founding`, `select`, `settings`, `new_node` and `inheritance`.
+//! - The decisions, without I/O: `description` with its `node`s, `plan`, `derive`, `adopt` and `group`. They see a node's
+//!   files as a `configuration` with an `env_file`.
 //! - The files: `folder`, `node_folder`, `own_key`, `statements`, `member_names` and `writes`.
 //! - The output: `steps`, `report` and `rehearsal`.
 
@@ -22,6 +22,8 @@ mod description;
 mod env_file;
 mod folder;
 mod founding;
+mod group;
+mod inheritance;
 pub(super) mod init;
 mod install;
 mod member_names;
@@ -37,7 +39,7 @@ pub(super) mod request;
 mod rotate;
 mod select;
 mod set;
-pub(super) mod settings;
+mod settings;
 mod statements;
 mod steps;
 mod traffic;

@@ -109,6 +109,9 @@ impl Document {
 
 pub(super) fn read<T>(path: &Path, parse: fn(&str) -> Result<T, Unreadable>) -> Result<T, CliError> {
     let text = zipnet_input::text(path, zipnet_input::FILE_BYTES_MAX).path_context("failed to read", path)?;
+    for warning in Descriptor::warnings(&text) {
+        terminal::to_stderr(&format!("warning: {}: {warning}", path.display()));
+    }
     parse(&text).path_context("failed to read", path)
 }
 

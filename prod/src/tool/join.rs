@@ -15,10 +15,9 @@ use std::time::Duration;
 
 use clap::{Arg, ArgMatches, Command};
 use zipnet::{Config, Digest};
+use zipnet_core::types::id::Role;
 use zipnet_facts::Variable;
-use zipnet_facts::variable::{
-    COLLATERAL, DESCRIPTOR, KEY_LIFETIME, MANIFEST, RELAYS, SECRET, SEND_DELAY, STATE_DIR,
-};
+use zipnet_facts::variable::{DESCRIPTOR, Holds, Origin, SECRET, STATE_DIR, Scope};
 use zipnet_node::descriptor::Descriptor;
 use zipnet_transport::addresses::instance_folder;
 
@@ -27,15 +26,11 @@ use self::folder::MemberFolder;
 use self::page::Page;
 use super::control::publish::warn_of_remote_use;
 use super::deployment::report::fill;
-use super::deployment::settings::SHARED;
 use super::descriptor::show::{announcement, unusable};
 use super::shell::word;
 use super::{descriptor, signals};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::{core_dumps, flags, terminal};
-
-/// The client's settings that have a flag. The environment is ignored, so that a service behaves like the command.
-const SETTINGS: [&str; 5] = [SEND_DELAY, KEY_LIFETIME, RELAYS, MANIFEST, COLLATERAL];
 
 /// The name of the default folder, among the state folders of its instance.
 pub(super) const FOLDER: &str = "member";
@@ -43,7 +38,7 @@ pub(super) const FOLDER: &str = "member";
 pub(super) fn command() -> Command {
     let path = || clap::value_parser!(PathBuf);
     let setting = |variable: &Variable| {
-        let default = SHARED.iter().find(|it| it.variable == variable.name).map(|it| it.default);
+        let default = variable.policy().recommended.fixed();
         let argument =
             flags::argument(variable).help(variable.help).help_heading("Settings from the operators");
         default.into_iter().fold(argument, Arg::default_value)
@@ -78,7 +73,25 @@ pub(super) fn command() -> Command {
                 .default_value("1h")
                 .help("How long a message may wait for its outcome"),
         )
-        .args(SETTINGS.into_iter().filter_map(Variable::named).map(setting))
+        .args(settings().map(setting))
+}
+
+/// The settings that have a flag: those that a member needs from its group, and that the descriptor lacks. The
+/// environment is ignored, so that a service behaves like the command.
+fn settings() -> impl Iterator<Item = &'static Variable> {
+    flags::variables(Role::Client).filter(|variable| {
+        let policy = variable.policy();
+        match policy.origin {
+            Origin::Description | Origin::Membership => policy.scope.is_shared(),
+            Origin::Node => policy.scope == Scope::Equal,
+            Origin::Release => is_path(variable),
+            Origin::Descriptor | Origin::Gating => false,
+        }
+    })
+}
+
+const fn is_path(variable: &Variable) -> bool {
+    matches!(variable.holds, Holds::File | Holds::Folder)
 }
 
 pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
@@ -183,17 +196,15 @@ fn config(matches: &ArgMatches, folder: &MemberFolder, secret: String) -> Result
     };
     let own =
         [(SECRET, secret), (DESCRIPTOR, text(folder.descriptor())?), (STATE_DIR, text(folder.client())?)];
-    let given =
-        SETTINGS.into_iter().filter_map(|name| Some((name, matches.get_one::<String>(name)?.clone())));
+    let given = settings()
+        .filter_map(|&Variable { name, .. }| Some((name, matches.get_one::<String>(name)?.clone())));
     let variables = given.chain(own).map(|(name, value)| (name.to_owned(), value)).collect();
     let name_flag = |text: String, variable: &Variable| {
         let flag = format!("--{}", flags::argument(variable).get_long().unwrap_or_default());
         text.replace(variable.name, &flag)
     };
-    Config::from_variables(&variables).map_err(|mistakes| {
-        let settings = SETTINGS.into_iter().filter_map(Variable::named);
-        CliError::config(settings.fold(mistakes.to_string(), name_flag).lines())
-    })
+    Config::from_variables(&variables)
+        .map_err(|mistakes| CliError::config(settings().fold(mistakes.to_string(), name_flag).lines()))
 }
 
 /// The arguments of this command, with the folder's own copy of the descriptor and with absolute paths.
@@ -201,12 +212,13 @@ fn service_arguments(matches: &ArgMatches, folder: &MemberFolder) -> Result<Vec<
     let mut words = vec!["join".into(), folder.descriptor(), "--state-dir".into(), folder.path().to_owned()];
     for argument in command().get_arguments() {
         let (id, Some(flag)) = (argument.get_id().as_str(), argument.get_long()) else { continue };
-        if !SETTINGS.contains(&id) && !["port", "within"].contains(&id) {
+        let setting = Variable::named(id);
+        if setting.is_none() && !["port", "within"].contains(&id) {
             continue;
         }
         for value in matches.get_raw(id).into_iter().flatten().map(Path::new) {
-            let is_path = [MANIFEST, COLLATERAL].contains(&id);
-            let value = if is_path { std::path::absolute(value)? } else { value.to_owned() };
+            let value =
+                if setting.is_some_and(is_path) { std::path::absolute(value)? } else { value.to_owned() };
             words.extend([format!("--{flag}").into(), value]);
         }
     }

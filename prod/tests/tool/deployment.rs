@@ -15,6 +15,7 @@ mod changes;
 mod independent;
 mod install;
 mod running;
+mod settings;
 mod state_machine;
 
 const ADDRESSES: &str = "--servers a.example:1,b.example:1,c.example:1 --aggregators g.example:1";

@@ -28,6 +28,7 @@ pub(super) fn apply(
     let path = path.to_owned();
     let unusable = |why| vec![ConfigError::Unreadable { file: DESCRIPTOR, path: path.clone(), why }];
     let descriptor = Descriptor::parse(text).map_err(|why| unusable(why.to_string()))?;
+    warnings.extend(Descriptor::warnings(text));
     let mut variables = Variables { env, errors: Vec::new() };
     variables.fix(INSTANCE, descriptor.operators.instance().name(), |one, other| one == other);
     variables.fix(UNIVERSE, &descriptor.universe, |one, other| {
@@ -159,6 +160,15 @@ mod tests {
             ("acme.mainnet", 5, Some(2))
         );
         assert_eq!(Vec::from_iter(config.bootstrap.iter().map(|first| first.peer)), [peer(1), peer(2)]);
+    }
+
+    #[test]
+    fn a_misplaced_field_warns() {
+        let text = descriptor().text().replace("\"num_slots\"", "\"min_servers\": 3, \"num_slots\"");
+        let mut env = BTreeMap::from([(DESCRIPTOR.to_owned(), "acme.json".to_owned())]);
+        read_files(&mut env, |_| Ok(text.clone())).unwrap();
+        let (_, warnings) = Config::from_env(Role::Client, &env, Build::CURRENT).unwrap();
+        assert_eq!(warnings, [Warning::MisplacedField { field: "min_servers".to_owned() }]);
     }
 
     #[test]

@@ -63,6 +63,8 @@ pub enum Warning {
     BelowDescriptor { variable: &'static str, floor: u32 },
     /// A server's attestation settings fall short of what its descriptor requires.
     Unattested,
+    /// The descriptor's `parameters` have a field that is not a parameter of its layout.
+    MisplacedField { field: String },
 }
 
 impl fmt::Display for Warning {
@@ -163,6 +165,11 @@ impl fmt::Display for Warning {
             Self::Unattested => f.write_str(
                 "the descriptor requires attested servers, and clients decline a round with any other: set \
                  ZIPNET_ATTESTATION=tdx, and a manifest with the descriptor's ZIPNET_RELEASE_KEY",
+            ),
+            Self::MisplacedField { field } => write!(
+                f,
+                "the descriptor has `{field}` inside `parameters`, where it has no effect: its operators should \
+                 move or remove it"
             ),
             Self::FloorTooHigh { variable, floor, most } => write!(
                 f,

@@ -9,7 +9,8 @@ use zipnet_node::config::parse_peer;
 use zipnet_node::descriptor::Descriptor;
 
 use super::folder::Deployment;
-use super::new_node::{fresh_identity, inherit};
+use super::inheritance::inherit;
+use super::new_node::fresh_identity;
 use super::node::{self, Kind, Node};
 use super::node_folder::NodeFolder;
 use super::request::Request;

@@ -12,7 +12,6 @@ use super::configuration::{ids, lists_of};
 use super::description::Description;
 use super::node::{self, Kind, Node};
 use super::node_folder::NodeFolder;
-use super::plan::protections::weakens;
 use super::settings::{SHARED, Shared, is_optional};
 use crate::error::CliError;
 
@@ -43,9 +42,7 @@ pub(super) fn import(descriptor: &Descriptor, folders: &[NodeFolder]) -> Result<
         }
     }
     for shared in SHARED.iter().filter(|it| !is_optional(it.variable)) {
-        let is_weaker = |old: &str, new: &str| {
-            weakens(shared.kinds[0], shared.variable, Some(old), Some(new), description.listed())
-        };
+        let is_weaker = |old: &str, new: &str| shared.weakens(Some(old), Some(new), description.listed());
         let recorded = active(folders).filter_map(|it| it.stored.settings.disabled(SEND_DELAY));
         let all = values(folders, shared).flatten().chain(recorded.filter(|_| shared.variable == SEND_DELAY));
         let strictest = all
@@ -90,7 +87,7 @@ pub(super) fn edits(
         let old = applied.settings.get(variable);
         if let (Some(Some(value)), true) = (all.pop_first(), all.is_empty())
             && next.settings.get(variable) == old
-            && !weakens(shared.kinds[0], variable, old.map(String::as_str), Some(value), next.listed())
+            && !shared.weakens(old.map(String::as_str), Some(value), next.listed())
         {
             next.settings.extend((shared.parse)(value).map(|value| (variable, value)));
         }
@@ -103,9 +100,7 @@ fn active(folders: &[NodeFolder]) -> impl Iterator<Item = &NodeFolder> {
 }
 
 fn values<'a>(folders: &'a [NodeFolder], shared: &Shared) -> impl Iterator<Item = Option<&'a str>> {
-    active(folders)
-        .filter(|it| shared.kinds.contains(&it.kind))
-        .map(|it| it.stored.settings.get(shared.variable))
+    active(folders).filter(|it| shared.is_for(it.kind)).map(|it| it.stored.settings.get(shared.variable))
 }
 
 /// A node with the name and the address that the folders know.

@@ -42,14 +42,16 @@ pub(super) fn command() -> Command {
 }
 
 pub(super) fn run(mut files: Files, matches: &ArgMatches) -> Result<Deployment, CliError> {
-    let (mut statement, mut other) = (None, None);
+    let (mut statement, mut other, mut warnings) = (None, None, Vec::new());
     if let Some(path) = matches.get_one::<PathBuf>("file") {
         let text = zipnet_input::text(path, FILE_BYTES_MAX).path_context("failed to read", path)?;
         if text.trim_start().starts_with('{') {
             statement = Some(parse_statement(&text).path_context("failed to read", path)?);
         } else {
             other = Some((path, Description::parse(&text).path_context("failed to read", path)?));
-            if !is_described(&files) {
+            if is_described(&files) {
+                warnings = file::warnings(&text);
+            } else {
                 files.write(file::NAME, text, Mode::Public);
             }
         }
@@ -58,6 +60,9 @@ pub(super) fn run(mut files: Files, matches: &ArgMatches) -> Result<Deployment, 
     if let Some(statement) = statement {
         follow(&mut deployment.next, &statement)?;
     } else if let Some((path, other)) = other {
+        warnings
+            .iter()
+            .for_each(|warning| deployment.report.note(&path.to_string_lossy(), &warning.to_string()));
         merge(&mut deployment, &other, matches.get_flag("keep-settings"))
             .path_context("failed to use", path)?;
     }

@@ -8,7 +8,7 @@ use super::folder::Deployment;
 use super::node::Kind;
 use super::plan::{self, order};
 use super::writes::Files;
-use super::{install, subcommand};
+use super::{group, install, subcommand};
 use crate::error::Outcome;
 use crate::terminal;
 
@@ -32,7 +32,7 @@ pub(super) fn run(files: Files) -> Outcome {
     deployment.plan()?;
     let (outdated, mut steps) = (install::outdated(&deployment), order::remaining(&deployment.next));
     deployment.keep_own_steps(&mut steps);
-    let Deployment { report, risks, applied, folders, .. } = &mut deployment;
+    let Deployment { report, risks, applied, next, folders, .. } = &mut deployment;
     risks.iter().chain(&plan::flaws(applied)).for_each(|risk| report.differs(file::NAME, risk));
     outdated.iter().for_each(|(name, text)| report.differs(name, text));
     if report.has_changes() {
@@ -55,6 +55,14 @@ pub(super) fn run(files: Files) -> Outcome {
                 &folder.name,
                 &format!("set {BOOTSTRAP} after the first round, or it could start a second log"),
             );
+        }
+    }
+    for kind in Kind::ALL {
+        // The plan has reported the required ones.
+        for norm in group::norms(next, folders, kind).iter().filter(|norm| !norm.is_required()) {
+            for folder in folders.iter().filter(|folder| folder.kind == kind && folder.is_active()) {
+                norm.deviation(&folder.stored).iter().for_each(|text| report.note(&folder.name, text));
+            }
         }
     }
     deployment.describe(&steps);

@@ -28,7 +28,7 @@ use crate::tool::descriptor::{self, changes};
 /// The variables that the description sets on a kind of node, apart from lists.
 pub(super) fn variables(kind: Kind) -> impl Iterator<Item = &'static str> {
     let floor = matches!(kind, Kind::Server | Kind::Client).then_some(MIN_PARTICIPANTS);
-    floor.into_iter().chain(SHARED.iter().filter(move |it| it.kinds.contains(&kind)).map(|it| it.variable))
+    floor.into_iter().chain(SHARED.iter().filter(move |it| it.is_for(kind)).map(|it| it.variable))
 }
 
 /// Those of [`variables`] that this description does not leave to the operators.

@@ -79,8 +79,8 @@ impl Deployment {
         let applied = if last == text { written.clone() } else { parse(APPLIED, &last).advice(DAMAGED)? };
         let statements = statements::stored(&files)?;
         let path = files.root().join(descriptor::FILE);
-        let descriptor =
-            files.text(Path::new(descriptor::FILE))?.as_deref().map(Descriptor::parse).transpose();
+        let descriptor_text = files.text(Path::new(descriptor::FILE))?;
+        let descriptor = descriptor_text.as_deref().map(Descriptor::parse).transpose();
         let descriptor = descriptor.path_context("failed to read", &path)?;
         let is_first = applied.is_none() && !folders.iter().any(NodeFolder::is_active) && written.is_some();
         let applied = match (applied, &written, &descriptor) {
@@ -100,6 +100,12 @@ impl Deployment {
             ),
         };
         let mut this = Self { is_first, statements, ..Self::new(files, applied, folders) };
+        for (name, warnings) in [
+            (file::NAME, text.as_deref().map(file::warnings)),
+            (descriptor::FILE, descriptor_text.as_deref().map(Descriptor::warnings)),
+        ] {
+            warnings.iter().flatten().for_each(|warning| this.report.note(name, &warning.to_string()));
+        }
         match written {
             Some(written) => this.accept(written).context(file::NAME)?,
             None => this.report.changed(file::NAME, "new, from the files that are here".to_owned()),

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use clap::{Arg, ArgMatches};
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::wire::SERVERS_MAX;
-use zipnet_facts::variable::MAX_ABSENT;
+use zipnet_facts::variable::{MAX_ABSENT, recommended_floor};
 
 use super::description::Description;
 use super::node::{Kind, Node};
@@ -31,14 +31,15 @@ pub(super) fn arguments() -> impl Iterator<Item = Arg> {
         ),
         absent.argument().help(format!(
             "{} [default: {}, or no limit with --min-participants]",
-            absent.help, absent.default
+            absent.help,
+            absent.recommended()
         )),
         count_flag("min-operators", 1).help("Number of operators that must keep a server [default: all]"),
     ];
     floors
         .into_iter()
-        .chain(others.iter().map(|it| it.argument().default_value(it.default)))
-        .chain([period.argument().help(format!("{} [default: {}]", period.help, period.default))])
+        .chain(others.iter().map(|it| it.argument().default_value(it.recommended())))
+        .chain([period.argument().help(format!("{} [default: {}]", period.help, period.recommended()))])
         .chain(parameters::arguments())
 }
 
@@ -86,9 +87,9 @@ pub(super) fn describe(
             bail!("--min-participants exceeds the {listed} clients, so no round could finish")
         }
         Some(floor) => floor,
-        None => settings::lower_bound(
+        None => recommended_floor(
             listed,
-            settings.entry(MAX_ABSENT).or_insert_with(|| SHARED[0].default.to_owned()).parse()?,
+            settings.entry(MAX_ABSENT).or_insert_with(|| SHARED[0].recommended().to_owned()).parse()?,
         ),
     };
     let descriptor = descriptor::with_defaults(

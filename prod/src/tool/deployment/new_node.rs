@@ -1,49 +1,21 @@
-//! The folder of a new node: its secret, its own settings, and the edits that it inherits from its operator's nodes.
+//! The folder of a new node: its secret and its own settings.
 
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::Path;
 
 use zipnet_core::types::id::PeerId;
-use zipnet_facts::Variable;
 use zipnet_facts::variable::{
-    ADVERTISE, AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, ATTESTATION, BOOTSTRAP, COLLATERAL,
-    COMMITTEE_SECRET, COMMITTEE_SECRET_FILE, DESCRIPTOR, GATED_CLIENTS, INSTANCE, LISTEN, MANIFEST, MESSAGE,
-    METRICS, MIN_SERVERS, NEW_LOG, RELAY_OF, RELAYS, RELEASE_KEY, SECRET, SECRET_DERIVATION, SECRET_FILE,
-    SERVERS, STATE_DIR,
+    ADVERTISE, BOOTSTRAP, COMMITTEE_SECRET_FILE, INSTANCE, LISTEN, METRICS, SECRET_FILE, STATE_DIR,
 };
 
 use super::configuration::Configuration;
-use super::folder::Deployment;
 use super::node::Kind;
-use super::node_folder::{self, NodeFolder};
-use super::plan::protections::weakens;
+use super::node_folder::NodeFolder;
 use super::writes::{Files, Mode};
-use crate::error::CliError;
 use crate::tool::secret::{fresh_secret, identity};
 
-/// The settings that belong to one node or are derived, and are never inherited.
-const OWN: [&str; 14] = [
-    INSTANCE,
-    DESCRIPTOR,
-    STATE_DIR,
-    SECRET,
-    SECRET_FILE,
-    SECRET_DERIVATION,
-    LISTEN,
-    ADVERTISE,
-    METRICS,
-    BOOTSTRAP,
-    RELAYS,
-    RELAY_OF,
-    NEW_LOG,
-    MESSAGE,
-];
-const ALLOW_LISTS: [&str; 3] = [ALLOWED_CLIENTS, ALLOWED_SERVERS, AGGREGATOR];
-/// These mean something else on another kind of node.
-const OF_KIND: [&str; 3] = [ATTESTATION, MIN_SERVERS, SERVERS];
-/// What a node needs to take part in an attested instance. Nothing else is inherited from another operator.
-const OF_ATTESTATION: [&str; 5] = [MANIFEST, RELEASE_KEY, COLLATERAL, ATTESTATION, GATED_CLIENTS];
+/// The variable with the flags that an archive's systemd unit passes, and its first value.
+pub(super) const ARCHIVE_OPTIONS: (&str, &str) = ("OPTIONS", "--metrics=127.0.0.1:9110");
 
 /// A fresh secret and its peer id.
 pub(super) fn fresh_identity() -> (PeerId, String) {
@@ -71,8 +43,7 @@ impl NodeFolder {
         settings.comment(url.unwrap_or(&peer.to_string()));
         settings.set(INSTANCE, instance);
         if url.is_some() {
-            // The systemd unit passes these flags.
-            settings.set("OPTIONS", "--metrics=127.0.0.1:9110");
+            settings.set(ARCHIVE_OPTIONS.0, ARCHIVE_OPTIONS.1);
         } else {
             settings.set(STATE_DIR, "./state");
             settings.set(SECRET_FILE, "./secret");
@@ -101,108 +72,5 @@ impl NodeFolder {
         settings.comment("This server starts the log. Uncomment the next line after the first round,");
         settings.comment("or it would start a second log if it lost its disk.");
         settings.set_disabled(BOOTSTRAP, "");
-    }
-}
-
-/// The nodes of the nearest kind that are here, with a predecessor first, and whether they are its own operator's.
-fn relatives<'a>(
-    deployment: &'a Deployment,
-    new: &NodeFolder,
-    replaced: Option<PeerId>,
-) -> (Vec<&'a NodeFolder>, bool) {
-    let nearest = if matches!(new.kind, Kind::Client | Kind::Archive) {
-        Kind::Client
-    } else {
-        new.kind.min(Kind::Aggregator)
-    };
-    let kinds = [new.kind, nearest, Kind::Server].into_iter();
-    let mut all = kinds
-        .map(|kind| Vec::from_iter(deployment.active(kind)))
-        .find(|all| !all.is_empty())
-        .unwrap_or_default();
-    all.sort_by_key(|it| it.peer != replaced);
-    let operator = |folder: &NodeFolder| deployment.next.node(folder.peer?)?.operator;
-    let is_own = |it: &&NodeFolder| {
-        it.peer == replaced || operator(it).zip(operator(new)).is_none_or(|(one, other)| one == other)
-    };
-    let own = Vec::from_iter(all.iter().copied().filter(is_own));
-    if own.is_empty() { (all, false) } else { (own, true) }
-}
-
-/// Gives a new node the settings of its first relative and any stricter ones of the others, with the files that they name.
-pub(super) fn inherit(
-    deployment: &mut Deployment,
-    new: &mut NodeFolder,
-    replaced: Option<PeerId>,
-) -> Result<(), CliError> {
-    let ((relatives, is_own), kind, mut copies) =
-        (relatives(deployment, new, replaced), new.kind, Vec::new());
-    let mut taken = BTreeSet::new();
-    for (index, relative) in relatives.iter().enumerate() {
-        let settings = &relative.stored.settings;
-        for variable in settings.names().filter(|it| !OWN.contains(it) && !ALLOW_LISTS.contains(it)) {
-            let is_read = Variable::named(variable).is_none_or(|known| known.roles.contains(&kind.role()));
-            let is_alike = is_read && !(OF_KIND.contains(&variable) && relative.kind.role() != kind.role());
-            let is_inherited = match kind {
-                Kind::Archive if relative.kind != kind => OF_ATTESTATION[..3].contains(&variable),
-                _ => (is_alike || relative.kind == kind) && (is_own || OF_ATTESTATION.contains(&variable)),
-            };
-            let (value, own) = (settings.get(variable), new.next.settings.get(variable));
-            // A manifest, its key and its collateral come from one node.
-            let is_better = match OF_ATTESTATION[..3].contains(&variable) {
-                true => !taken.contains(variable),
-                false => {
-                    index == 0
-                        || value != own && weakens(kind, variable, value, own, deployment.next.listed())
-                }
-            };
-            let Some(value) = value.filter(|_| is_inherited && is_better) else { continue };
-            taken.insert(variable);
-            new.next.settings.set(variable, value);
-            if [MANIFEST, COLLATERAL].contains(&variable) {
-                copies.extend(relative.file(variable).zip(new.file(variable)));
-            }
-        }
-    }
-    if taken.contains(COMMITTEE_SECRET) {
-        new.next.settings.set(COMMITTEE_SECRET_FILE, "");
-    }
-    for (from, to) in copies {
-        for (path, content) in deployment.files.copies(&from, &to)? {
-            deployment.files.write(path, content, Mode::Public);
-        }
-    }
-    // If the copies differ, some are from before a rotation.
-    let paths = deployment.active(Kind::Server).filter_map(|server| server.file(COMMITTEE_SECRET_FILE));
-    let mut secrets =
-        BTreeSet::from_iter(paths.filter_map(|path| node_folder::secret(&deployment.files, &path)));
-    if let (Some(path), Some(secret), true) =
-        (new.file(COMMITTEE_SECRET_FILE), secrets.pop_first(), secrets.is_empty())
-    {
-        deployment.files.write(path, format!("{secret}\n"), Mode::Secret);
-    }
-    Ok(())
-}
-
-/// Keeps a new node's allow-lists in line with its operator's other nodes. It omits a client that they have dropped by hand.
-/// If they all keep a list elsewhere or have none, the description may not know its entries, so the node does the same.
-pub(super) fn follow_lists(deployment: &Deployment, new: &NodeFolder, node: &mut Configuration) {
-    let lists = Vec::from_iter(ALLOW_LISTS.into_iter().filter(|it| node.settings.get(it).is_some()));
-    let Some((relatives, true)) = (!lists.is_empty()).then(|| relatives(deployment, new, None)) else {
-        return;
-    };
-    for variable in lists {
-        let theirs = Vec::from_iter(relatives.iter().filter_map(|it| it.stored.peers(variable)));
-        if deployment.active(relatives[0].kind).all(|it| it.stored.entries(variable).is_none()) {
-            node.settings.set(variable, relatives[0].stored.settings.get(variable).unwrap_or_default());
-            node.files.remove(variable);
-        } else if variable == ALLOWED_CLIENTS {
-            let mut entries = deployment.next.entries(Kind::Client);
-            entries.retain(|it| {
-                !deployment.applied.members.contains(&it.peer)
-                    || theirs.iter().all(|list| list.contains(&it.peer))
-            });
-            node.set_entries(variable, &entries);
-        }
     }
 }

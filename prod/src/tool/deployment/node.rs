@@ -1,6 +1,7 @@
 //! The kinds of nodes, and a node's entry in the description.
 
 use zipnet_core::types::id::{PeerId, Role};
+use zipnet_facts::Variable;
 use zipnet_node::config::{PeerAddress, parse_peer_address};
 use zipnet_node::world::Address;
 
@@ -42,6 +43,12 @@ impl Kind {
             Self::Aggregator | Self::Relay => Role::Aggregator,
             Self::Client | Self::Archive => Role::Client,
         }
+    }
+
+    /// The settings that it reads.
+    pub(super) fn variables(self) -> impl Iterator<Item = &'static Variable> {
+        crate::flags::variables(self.role())
+            .filter(move |variable| self != Self::Archive || !variable.policy().is_for_publishing)
     }
 
     /// What follows `zipnet-` in the name of its systemd unit.

@@ -1,6 +1,6 @@
 //! The planner. It compares two descriptions, and does no I/O.
 //!
-//! - `protections` compares two configurations of one node, and is the only definition of a weakening
+//! - `protections` compares two configurations of one node, by the policies of its settings
 //! - `order` puts the steps in an order that keeps rounds running
 //! - `review` has the further checks for a description that another operator may have edited
 //! - `agreement` finds the changes that a receiver must confirm although they weaken no setting
@@ -87,7 +87,7 @@ impl Plan {
             let [old, new] = [before, after].map(|it| it.settings.get(shared.variable).map(String::as_str));
             let change =
                 format!("{}: {} -> {}", shared.key(), old.unwrap_or("unset"), new.unwrap_or("unset"));
-            if protections::weakens(shared.kinds[0], shared.variable, old, new, after.listed()) {
+            if shared.weakens(old, new, after.listed()) {
                 self.risks.push(format!("this weakens the instance: {change}"));
             }
             self.changes.extend((old != new).then_some(change));

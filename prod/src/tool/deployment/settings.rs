@@ -1,4 +1,4 @@
-//! The settings that all operators share besides those of the descriptor, and their defaults.
+//! The flags and keys for the description's settings.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -6,70 +6,53 @@ use std::time::Duration;
 
 use clap::{Arg, ArgMatches};
 use zipnet_core::server::MaxAbsent;
-use zipnet_facts::variable::{KEY_LIFETIME, MAX_ABSENT, ROUND_PERIOD, SEND_DELAY, SEND_DELAY_MOST};
+use zipnet_facts::Variable;
+use zipnet_facts::variable::{
+    KEY_LIFETIME, MAX_ABSENT, Origin, Policy, ROUND_PERIOD, Recommended, SEND_DELAY, SEND_DELAY_MOST,
+};
 use zipnet_link::config::tuning::{KEY_LIFETIME_MIN, Tuning};
 use zipnet_node::config::parse_duration;
 
 use super::node::Kind;
+use super::plan::protections::weakens;
 use crate::flags;
 
-pub(in crate::tool) struct Shared {
-    pub(in crate::tool) variable: &'static str,
+pub(super) struct Shared {
+    pub(super) variable: &'static str,
     pub(super) flag: &'static str,
-    /// The nodes that read it.
-    pub(super) kinds: &'static [Kind],
-    /// Its value in a new deployment.
-    pub(in crate::tool) default: &'static str,
     pub(super) parse: fn(&str) -> Result<String, String>,
-    value_name: &'static str,
     pub(super) help: &'static str,
 }
 
-/// No other variable can be set through the description, so another operator cannot name files or set
-/// arbitrary timeouts.
-pub(in crate::tool) const SHARED: [Shared; 4] = [
+/// The syntax of each setting with [`Origin::Description`], in the order of the description's file.
+pub(super) const SHARED: [Shared; 4] = [
     Shared {
         variable: MAX_ABSENT,
         flag: "max-absent",
-        kinds: &[Kind::Server],
-        // With 100 independent clients that are each online 90 % of the time, fewer than 1 in 1,000 rounds lacks more.
-        default: "20%",
         parse: |text| text.parse::<MaxAbsent>().map(|it| it.to_string()).map_err(|reason| reason.to_string()),
-        value_name: "N|N%",
         help: "Number or share of the listed clients that a round may lack",
     },
     Shared {
         variable: SEND_DELAY,
         flag: "send-delay",
-        kinds: &[Kind::Client],
-        default: "3",
         parse: |text| {
             let rounds = text.parse().ok().filter(|rounds: &u32| *rounds <= SEND_DELAY_MOST);
             rounds
                 .map(|it| it.to_string())
                 .ok_or_else(|| format!("expected a number from 0 to {SEND_DELAY_MOST}"))
         },
-        value_name: "ROUNDS",
         help: "Mean number of rounds that a message waits, at random",
     },
     Shared {
         variable: KEY_LIFETIME,
         flag: "key-lifetime",
-        kinds: &[Kind::Server, Kind::Client],
-        // The shortest round figure at which key changes cost every role under 5 % of its CPU time, with 1,000 clients.
-        // See `docs/reference/performance.md`.
-        default: "15m",
         parse: |text| duration(text, KEY_LIFETIME_MIN..=Tuning::default().rekey(), "from 2m to 24h"),
-        value_name: "TIME",
         help: "Age at which servers and clients replace a round key",
     },
     Shared {
         variable: ROUND_PERIOD,
         flag: "round-period",
-        kinds: &[Kind::Server],
-        default: "3s",
         parse: |text| duration(text, Duration::from_secs(1)..=PERIOD_MAX, "from 1s to 30s"),
-        value_name: "TIME",
         help: "Interval between rounds, on all servers",
     },
 ];
@@ -84,17 +67,37 @@ fn duration(text: &str, range: RangeInclusive<Duration>, in_words: &str) -> Resu
 
 /// Whether each operator chooses this setting, unless the description has it.
 pub(super) fn is_optional(variable: &str) -> bool {
-    variable == ROUND_PERIOD
+    let policy = Policy::of(variable);
+    policy.origin == Origin::Description && policy.recommended == Recommended::Default
 }
 
 impl Shared {
+    fn entry(&self) -> &'static Variable {
+        Variable::named(self.variable).expect("the table has every variable")
+    }
+
+    /// Its value in a new deployment.
+    pub(super) fn recommended(&self) -> &'static str {
+        self.entry().policy().recommended.fixed().or(self.entry().default()).unwrap_or_default()
+    }
+
+    /// Whether the description sets it on this kind of node.
+    pub(super) fn is_for(&self, kind: Kind) -> bool {
+        kind != Kind::Archive && self.entry().roles.contains(&kind.role())
+    }
+
+    /// Whether the new value protects an instance with this many clients less.
+    pub(super) fn weakens(&self, old: Option<&str>, new: Option<&str>, listed: u32) -> bool {
+        Kind::ALL.into_iter().any(|kind| self.is_for(kind) && weakens(kind, self.variable, old, new, listed))
+    }
+
     /// Its name in the description's file.
     pub(super) fn key(&self) -> String {
         self.flag.replace('-', "_")
     }
 
     pub(super) fn argument(&self) -> Arg {
-        flags::option(self.flag, self.value_name).value_parser(self.parse).help(self.help)
+        flags::option(self.flag, self.entry().holds.placeholder()).value_parser(self.parse).help(self.help)
     }
 }
 
@@ -103,22 +106,18 @@ pub(super) fn given(matches: &ArgMatches) -> BTreeMap<&'static str, String> {
     SHARED.iter().filter_map(|it| Some((it.variable, matches.get_one::<String>(it.flag)?.clone()))).collect()
 }
 
-/// The floor of a new descriptor. Clients can verify only this one. It is about half of the list, so that members can be
-/// removed without a new descriptor.
-pub(super) fn lower_bound(listed: u32, max_absent: MaxAbsent) -> u32 {
-    listed.div_ceil(2).min(max_absent.floor(listed)).max(2)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn the_lower_bound_is_half_of_the_list_between_two_and_the_floor() {
-        for (listed, max_absent, bound) in
-            [(2, "20%", 2), (5, "20%", 3), (100, "20%", 50), (100, "70", 30), (3, "9", 2)]
-        {
-            assert_eq!(lower_bound(listed, max_absent.parse().unwrap()), bound);
+    fn the_description_has_the_settings_of_the_table() {
+        for variable in zipnet_facts::VARIABLES {
+            let (policy, shared) =
+                (variable.policy(), SHARED.iter().find(|shared| shared.variable == variable.name));
+            assert_eq!(shared.is_some(), policy.origin == Origin::Description, "{}", variable.name);
+            assert!(shared.is_some() || policy.recommended.fixed().is_none(), "init omits {}", variable.name);
+            assert!(shared.is_none_or(|shared| (shared.parse)(shared.recommended()).is_ok()));
         }
     }
 }

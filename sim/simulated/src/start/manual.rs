@@ -47,9 +47,7 @@ impl Program {
             }
         }
         let is_ignored = |it: &&Variable| {
-            let publishing =
-                [var::MESSAGE, var::CADENCE, var::SEND_DELAY, var::REQUIRE_COUNTERSIGNATURES, var::RELAYS];
-            !it.roles.contains(&self.role) || self.is_reader && publishing.contains(&it.name)
+            !it.roles.contains(&self.role) || self.is_reader && it.policy().is_for_publishing
         };
         let set = VARIABLES.iter().filter(|it| env.get(it.name).is_some_and(|text| !text.is_empty()));
         due.extend(set.filter(is_ignored).map(|it| format!("{} has no effect", it.name)));

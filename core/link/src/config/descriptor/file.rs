@@ -14,7 +14,7 @@ use zipnet_core::types::instance::{Instance, InstanceError};
 use zipnet_facts::formats::{DESCRIPTOR, Format, HISTORY, STATEMENT};
 
 use super::{Descriptor, Required};
-use crate::config::{is_hidden, parse_peer};
+use crate::config::{Warning, is_hidden, parse_peer};
 
 /// Why a text is not a valid descriptor or statement.
 #[derive(Debug, thiserror::Error)]
@@ -134,6 +134,23 @@ impl Descriptor {
             }),
             archives: file.archives,
         })
+    }
+
+    /// A warning for each field that [`Self::parse`] skips. They are not errors, because stored descriptors may have them.
+    #[must_use]
+    pub fn warnings(text: &str) -> Vec<Warning> {
+        #[derive(Deserialize)]
+        struct Written {
+            parameters: serde_json::Value,
+        }
+        let Ok(Written { parameters }) = read(text, DESCRIPTOR) else { return Vec::new() };
+        let Ok(used) = RoundParams::deserialize(&parameters).and_then(serde_json::to_value) else {
+            return Vec::new();
+        };
+        let fields = parameters.as_object().into_iter().flat_map(serde_json::Map::keys);
+        // The slot layout may be named, although it is written without its name.
+        let skipped = fields.filter(|field| *field != "layout" && used.get(field.as_str()).is_none());
+        skipped.map(|field| Warning::MisplacedField { field: field.replace(is_hidden, "?") }).collect()
     }
 
     /// The content of its file.

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::formats::{DEPLOYMENT, DESCRIPTOR};
+use zipnet_node::config::Warning;
 use zipnet_node::config::parse_peer;
 use zipnet_node::descriptor::{Descriptor, parse_statement, statement_line};
 
@@ -108,7 +109,7 @@ pub(crate) fn schema() -> String {
 
 impl Description {
     pub(crate) fn parse(text: &str) -> Result<Self, CliError> {
-        let file = read(&text.replace("\r\n", "\n").replace('\r', "\n"))?;
+        let file = read(text)?;
         let mut this = Self::new(descriptor(file.descriptor, &file.operators)?);
         this.raise_revisions(file.revisions);
         for text in &file.planned {
@@ -186,6 +187,7 @@ impl Description {
 
 /// An error names the line without quoting it, because the file may be a secret that was passed by mistake.
 fn read(text: &str) -> Result<File, CliError> {
+    let text = &text.replace("\r\n", "\n").replace('\r', "\n");
     let version =
         text.lines().find_map(|line| line.replace(' ', "").strip_prefix("schema=")?.parse::<u32>().ok());
     if let Some(version) = version.filter(|version| *version != DEPLOYMENT.version) {
@@ -202,6 +204,16 @@ fn read(text: &str) -> Result<File, CliError> {
     })
 }
 
+/// The warnings about the table `[descriptor]` of a description.
+pub(crate) fn warnings(text: &str) -> Vec<Warning> {
+    read(text).map(|file| Descriptor::warnings(&descriptor_text(file.descriptor))).unwrap_or_default()
+}
+
+fn descriptor_text(mut fields: BTreeMap<String, Value>) -> String {
+    fields.insert("format".to_owned(), json!(format!("zipnet descriptor {}", DESCRIPTOR.version)));
+    json!(fields).to_string()
+}
+
 fn descriptor(mut fields: BTreeMap<String, Value>, published: &[String]) -> Result<Descriptor, CliError> {
     let mut newest = BTreeMap::new();
     let mut statements = Vec::new();
@@ -210,9 +222,8 @@ fn descriptor(mut fields: BTreeMap<String, Value>, published: &[String]) -> Resu
         newest.insert(statement.operator, serde_json::from_str::<Value>(text)?);
         statements.push(statement);
     }
-    fields.insert("format".to_owned(), json!(format!("zipnet descriptor {}", DESCRIPTOR.version)));
     fields.insert("statements".to_owned(), newest.into_values().collect());
-    let mut descriptor = Descriptor::parse(&json!(fields).to_string()).context("[descriptor]")?;
+    let mut descriptor = Descriptor::parse(&descriptor_text(fields)).context("[descriptor]")?;
     statements.iter().try_for_each(|it| adopt(&mut descriptor.operators, it).map(drop))?;
     Ok(descriptor)
 }

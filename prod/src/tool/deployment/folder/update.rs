@@ -19,7 +19,7 @@ use crate::tool::deployment::node_folder::NodeFolder;
 use crate::tool::deployment::plan::{self, Difference, Effect, Plan, Step};
 use crate::tool::deployment::report::{Report, progress, short_ids};
 use crate::tool::deployment::writes::Mode;
-use crate::tool::deployment::{new_node, statements};
+use crate::tool::deployment::{group, inheritance, statements};
 use crate::tool::descriptor;
 
 /// What git ignores in a folder that is shared whole.
@@ -102,6 +102,8 @@ impl Deployment {
         let (derivation, mut effects) = (Derivation::new(applied, next, overrides), BTreeMap::new());
         let (mut derived, pins, pins_before) = (Vec::new(), next.pins().len(), applied.pins().len());
         let admits_clients = !next.members.is_subset(&applied.members);
+        let mut norms = group::norms(next, &self.folders, Kind::Client);
+        norms.retain(group::Norm::is_required);
         for (index, folder) in progress("planning nodes", self.folders.iter().enumerate()) {
             let NodeFolder { name, kind, peer, .. } = folder;
             let is_described = peer.is_none_or(|peer| next.kind_of(peer) == Some(*kind));
@@ -117,9 +119,18 @@ impl Deployment {
             if [SECRET, COMMITTEE_SECRET].iter().any(|it| node.settings.get(it).is_some()) {
                 report.note(name, "has a secret in node.env: keep that file out of version control");
             }
+            for norm in norms.iter().filter(|_| *kind == Kind::Client) {
+                match norm.deviation(&node) {
+                    Some(_) if overrides.everything => {
+                        node.settings.set(norm.variable.name, norm.value.unwrap_or_default())
+                    }
+                    Some(text) => report.differs(name, &text),
+                    None => {}
+                }
+            }
             if folder.is_new {
                 derivation.create(*kind, *peer, &mut node);
-                new_node::follow_lists(self, folder, &mut node);
+                inheritance::follow_lists(self, folder, &mut node);
                 report.changed(name, "new".to_owned());
             } else {
                 derivation.update(*kind, *peer, &mut node).context(name)?;
@@ -138,6 +149,17 @@ impl Deployment {
             derivation.differences(*kind, &node).iter().for_each(|text| report.differs(name, text));
             all_risks.extend(name, risks);
             derived.push((index, node));
+        }
+        if next.members.len()
+            > self.folders.iter().filter(|folder| folder.kind == Kind::Client && folder.is_in_use()).count()
+        {
+            for norm in norms.iter().filter(|norm| !norm.is_default()) {
+                let setting = format!("{}={}", norm.variable.name, norm.value.unwrap_or_default());
+                report.note(
+                    file::NAME,
+                    &format!("does not record {setting}: make sure that all members have this value"),
+                );
+            }
         }
         derived.into_iter().for_each(|(index, node)| self.folders[index].next = node);
         Ok(effects)

@@ -5,10 +5,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 use zipnet_core::types::id::PeerId;
-use zipnet_facts::variable::{
-    ALLOWED_SERVERS, BOOTSTRAP, DESCRIPTOR, KEY_LIFETIME, MAX_ABSENT, MIN_PARTICIPANTS, MIN_SERVERS,
-    SEND_DELAY,
-};
+use zipnet_facts::variable::{BOOTSTRAP, DESCRIPTOR, Policy, Reload, Scope, Weakens};
 
 use super::source::Source;
 use crate::tool::deployment::configuration::{Configuration, lists_of};
@@ -53,8 +50,8 @@ pub(super) struct Decision {
     pub(super) risks: Vec<String>,
     pub(super) history: History,
     pub(super) updated_files: Vec<PathBuf>,
-    /// The derived settings for which the machine keeps a value of its own.
-    kept: Vec<&'static str>,
+    /// The settings that are derived or must be equal, and for which the machine keeps a value of its own.
+    kept: BTreeSet<&'static str>,
 }
 
 /// The settings that can follow from the description.
@@ -88,7 +85,11 @@ impl Installed {
         let (kind, state, mut history) = (source.kind, source.digest(), self.history.clone());
         let mut difference = Difference::new(kind, &self.node, &next);
         // A service reloads only the lists that are files.
-        if difference.settings.iter().any(|it| it.variable == ALLOWED_SERVERS) {
+        if difference
+            .settings
+            .iter()
+            .any(|setting| Policy::of(&setting.variable).reload == Reload::ContentOrValue)
+        {
             difference.effect = Effect::Restart;
         }
         let mut risks = Vec::new();
@@ -125,7 +126,11 @@ impl Installed {
         history.states.push(state);
         history.change = source.changes.last().cloned();
         let described = derived(kind).filter(|it| !is_optional(it) || wanted.get(it).is_some());
-        let kept = described.filter(|it| next.settings.get(it) != wanted.get(it)).collect();
+        let equal = kind.variables().filter(|variable| variable.policy().scope == Scope::Equal);
+        let kept = described
+            .chain(equal.map(|variable| variable.name))
+            .filter(|it| next.settings.get(it) != wanted.get(it))
+            .collect();
         Decision { settings: next.settings, difference, risks, history, updated_files: Vec::new(), kept }
     }
 
@@ -152,9 +157,9 @@ impl Installed {
 }
 
 fn weakening(Changed { variable, old, new, .. }: &Changed) -> String {
-    let verb = match variable.as_str() {
-        MIN_PARTICIPANTS | MIN_SERVERS | SEND_DELAY => "lowers",
-        MAX_ABSENT | KEY_LIFETIME => "raises",
+    let verb = match Policy::of(variable).weakens {
+        Weakens::Lowering => "lowers",
+        Weakens::Raising => "raises",
         _ => "changes",
     };
     match (old, new) {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 use std::{env, fs};
 
-use zipnet_facts::variable::{ALLOWED_SERVERS, COLLATERAL, INSTANCE, MANIFEST, SECRET};
+use zipnet_facts::variable::{ALLOWED_SERVERS, INSTANCE, Origin, Policy, SECRET};
 
 use super::decision::{Decision, History, Installed};
 use super::source::{self, SECRETS, Source};
@@ -160,7 +160,7 @@ impl Machine {
         let (wanted, named) = source.for_service(&Path::new("/etc").join(&public), inline_servers)?;
         for (variable, (name, copies)) in named {
             // The machine keeps these current by itself, so the folder's copies may be older.
-            if !([MANIFEST, COLLATERAL].contains(&variable)
+            if !(Policy::of(variable).origin == Origin::Release
                 && service.is_installed()
                 && files.exists(public.join(name)))
             {

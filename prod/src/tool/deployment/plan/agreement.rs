@@ -54,7 +54,7 @@ pub(crate) fn changes(before: &Description, after: &Description) -> Vec<Change> 
 }
 
 pub(super) fn is_stricter_for_clients(shared: &Shared, old: Option<&str>, new: Option<&str>) -> bool {
-    shared.kinds.contains(&Kind::Client) && weakens(Kind::Client, shared.variable, new, old, 0)
+    shared.is_for(Kind::Client) && weakens(Kind::Client, shared.variable, new, old, 0)
 }
 
 #[cfg(test)]

@@ -4,12 +4,8 @@ use std::collections::BTreeSet;
 
 use zipnet_core::server::MaxAbsent;
 use zipnet_core::types::id::PeerId;
-use zipnet_facts::variable::{
-    AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, ATTESTATION, BOOTSTRAP, DESCRIPTOR, GATED_CLIENTS,
-    GATED_READERS, KEY_LIFETIME, MANIFEST, MAX_ABSENT, MESSAGE, MIN_PARTICIPANTS, MIN_SERVERS, NEW_LOG,
-    RELEASE_KEY, REQUIRE_COUNTERSIGNATURES, SEND_DELAY, SERVERS,
-};
-use zipnet_link::config::tuning::Tuning;
+use zipnet_facts::Variable;
+use zipnet_facts::variable::{ALLOWED_CLIENTS, Holds, Policy, Reload, Unset, Weakens};
 use zipnet_node::config::parse_duration;
 use zipnet_node::descriptor::Descriptor;
 
@@ -59,8 +55,11 @@ impl Difference {
             let (old, new) = (before.settings.get(variable), after.settings.get(variable));
             if old != new {
                 let is_inline = |it: &Configuration| it.entries(variable).is_some() && !it.is_file(variable);
-                let is_reloaded = variable == BOOTSTRAP
-                    || variable == ALLOWED_SERVERS && is_inline(before) && is_inline(after);
+                let is_reloaded = match Policy::of(variable).reload {
+                    Reload::Restart | Reload::Content => false,
+                    Reload::NextStart => true,
+                    Reload::ContentOrValue => is_inline(before) && is_inline(after),
+                };
                 this.needs(if is_reloaded { Effect::Reload } else { Effect::Restart });
                 let weakens = weakens(kind, variable, old, new, listed);
                 let [old, new] = [old, new].map(|it| it.map(str::to_owned));
@@ -115,37 +114,42 @@ fn effect_of(kind: Kind, old: &Descriptor, new: &Descriptor) -> Effect {
 
 /// Whether a node with a list of this many clients is less protected by the new value of a setting.
 pub(crate) fn weakens(kind: Kind, variable: &str, old: Option<&str>, new: Option<&str>, listed: u32) -> bool {
-    let number = |value: Option<&str>, unset| value.map_or(unset, |it| it.parse().unwrap_or(0));
-    let is_on = |value: Option<&str>| {
-        value.is_some_and(|it| !["false", "0", "no", "off", "none"].contains(&&*it.to_lowercase()))
+    let Some(variable) = Variable::named(variable) else { return false };
+    let is_on = |value: Option<&str>| match value {
+        Some(text) => !["false", "0", "no", "off", "none"].contains(&&*text.to_lowercase()),
+        // A flag that follows another one may be on.
+        None => variable.holds == Holds::Flag && variable.unset != Unset::Value("false"),
     };
-    match variable {
-        // Without it, a server waits for all others.
-        MIN_SERVERS if kind == Kind::Server => number(new, u32::MAX) < number(old, u32::MAX),
-        MIN_PARTICIPANTS => number(new, 1) < number(old, 1),
-        MIN_SERVERS | SEND_DELAY => number(new, 0) < number(old, 0),
-        MAX_ABSENT => {
-            let absent = |value: Option<&str>, of| {
-                value.and_then(|it| it.parse().ok()).map_or(u32::MAX, |it: MaxAbsent| it.of(of))
-            };
-            // A larger share may make no difference until the list grows.
-            [listed, listed.max(100)].into_iter().any(|of| absent(new, of) > absent(old, of))
-        }
-        KEY_LIFETIME => {
-            let time = |value: Option<&str>| {
-                value.and_then(parse_duration).unwrap_or_else(|| Tuning::default().rekey())
-            };
-            time(new) > time(old)
-        }
-        ALLOWED_SERVERS | ALLOWED_CLIENTS | AGGREGATOR | DESCRIPTOR | MANIFEST | SERVERS => {
-            old.is_some() && new.is_none()
-        }
-        // A server without bootstrap peers starts a second log if it loses its disk.
-        BOOTSTRAP => kind == Kind::Server && old.is_some() && new.is_none(),
-        ATTESTATION | GATED_CLIENTS | REQUIRE_COUNTERSIGNATURES => is_on(old) && !is_on(new),
-        GATED_READERS => (old.is_none() || is_on(old)) && new.is_some() && !is_on(new),
-        NEW_LOG | MESSAGE => !is_on(old) && is_on(new),
-        RELEASE_KEY => old.is_some() && old != new,
-        _ => false,
+    // A larger share may make no difference until the list grows.
+    let is_below = |one, other| {
+        [listed, listed.max(100)]
+            .into_iter()
+            .any(|listed| amount(kind, variable, one, listed) < amount(kind, variable, other, listed))
+    };
+    let is_dropped = old.is_some() && new.is_none();
+    match variable.policy().weakens {
+        Weakens::Never => false,
+        Weakens::Lowering => is_below(new, old),
+        Weakens::Raising => is_below(old, new),
+        Weakens::Dropping => is_dropped,
+        Weakens::DroppingOnServer => kind == Kind::Server && is_dropped,
+        Weakens::Replacing => old.is_some() && old != new,
+        Weakens::Disabling => is_on(old) && !is_on(new),
+        Weakens::Enabling => !is_on(old) && is_on(new),
     }
+}
+
+/// A value as a number that can be compared. An invalid one counts as the weakest.
+fn amount(kind: Kind, variable: &Variable, value: Option<&str>, listed: u32) -> u128 {
+    let text = match (value, variable.unset) {
+        (Some(text), _) | (None, Unset::Value(text)) => text,
+        // Without a number, a server waits for all other servers, and lets all clients be absent.
+        (None, _) => return if kind == Kind::Server { u128::MAX } else { 0 },
+    };
+    let amount = match variable.holds {
+        Holds::Time => parse_duration(text).map(|time| time.as_millis()),
+        Holds::NumberOrShare => text.parse().ok().map(|share: MaxAbsent| share.of(listed).into()),
+        _ => text.parse::<u32>().ok().map(u128::from),
+    };
+    amount.unwrap_or(if variable.policy().weakens == Weakens::Raising { u128::MAX } else { 0 })
 }

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use zipnet_core::types::id::PeerId;
 
 use super::agreement::is_stricter_for_clients;
-use super::protections::weakens;
 use crate::tool::deployment::description::Description;
 use crate::tool::deployment::node::Kind;
 use crate::tool::deployment::report::{names, short_ids};
@@ -86,9 +85,9 @@ pub(crate) fn risks(accepted: &Description, received: &Description, own: &BTreeS
 /// compare it with.
 pub(crate) fn unlike_defaults(description: &Description) -> Vec<String> {
     let unusual = SHARED.iter().filter_map(|shared| {
-        let (value, default) = (description.settings.get(shared.variable).map(String::as_str), shared.default);
+        let (value, default) = (description.settings.get(shared.variable).map(String::as_str), shared.recommended());
         let setting = format!("{} is {}", shared.key(), value.unwrap_or("unset"));
-        if weakens(shared.kinds[0], shared.variable, Some(default), value, description.listed()) {
+        if shared.weakens(Some(default), value, description.listed()) {
             Some(format!("{setting}, which is weaker than the default of {default}"))
         } else {
             is_stricter_for_clients(shared, Some(default), value).then(|| {

@@ -3,17 +3,18 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use zipnet_facts::variable::{
-    ALLOWED_SERVERS, ATTESTATION, AUDIT_LOG, GATED_CLIENTS, GATED_READERS, MANIFEST, MESSAGE, NEW_LOG,
-    REQUIRE_COUNTERSIGNATURES, SEND_DELAY,
-};
+use zipnet_facts::variable::{ALLOWED_SERVERS, Recommended, SEND_DELAY};
 
 use super::State;
 use super::procedure::Pace;
-use super::setup::SEND_DELAY_MAX;
+use super::setup::{self, SEND_DELAY_MAX};
 use super::topology::Topology;
 use crate::error::{CliError, bail};
-use crate::tool::deployment::configuration::lists_of;
+use crate::tool::deployment::configuration::{Configuration, lists_of};
+use crate::tool::deployment::derive;
+use crate::tool::deployment::description::Description;
+use crate::tool::deployment::group::is_fixed_by_descriptor;
+use crate::tool::deployment::new_node::ARCHIVE_OPTIONS;
 use crate::tool::deployment::node::Kind;
 
 /// The largest committee that every run of CI simulates.
@@ -22,18 +23,6 @@ const NODES_MAX: usize = 100;
 const VECTOR_BYTES_MAX: usize = 1 << 20;
 /// With longer rounds, a rehearsal may not fit into the day that a scenario can last.
 const ROUND_MAX: Duration = Duration::from_secs(600);
-
-/// The settings that change a node's behavior, and are not simulated.
-const IGNORED: [&str; 8] = [
-    ATTESTATION,
-    MANIFEST,
-    GATED_CLIENTS,
-    GATED_READERS,
-    REQUIRE_COUNTERSIGNATURES,
-    AUDIT_LOG,
-    MESSAGE,
-    NEW_LOG,
-];
 
 pub(super) fn check(topology: &Topology, before: &State, after: &State, pace: Pace) -> Result<(), CliError> {
     let (old, new) = (&before.description, &after.description);
@@ -89,14 +78,15 @@ pub(super) fn notes(topology: &Topology, before: &State, after: &State) -> Vec<S
         new.nodes.iter().any(|node| old.node(node.peer).is_some_and(|it| it.address != node.address));
     let is_long = |rounds: &str| rounds.parse().is_ok_and(|rounds: u32| rounds > SEND_DELAY_MAX);
     let (mut ignored, mut has_long_delay) = (BTreeSet::new(), false);
-    for State { description, local } in [before, after] {
+    for State { description, local, archives } in [before, after] {
+        let is_edited = archives.iter().any(|archive| is_edited_archive(description, archive));
+        ignored.extend(is_edited.then(|| "the edits in an archive's folder".to_owned()));
         ignored.extend(description.descriptor.attestation.map(|_| "attestation".to_owned()));
         has_long_delay |= description.settings.get(SEND_DELAY).is_some_and(|it| is_long(it));
         for (peer, node) in local {
             has_long_delay |= node.settings.get(SEND_DELAY).is_some_and(is_long);
-            ignored.extend(
-                IGNORED.into_iter().filter(|name| node.settings.get(name).is_some()).map(str::to_owned),
-            );
+            let edits = description.kind_of(*peer).into_iter().flat_map(|kind| unsimulated(kind, node));
+            ignored.extend(edits.map(str::to_owned));
             let lists = description.kind_of(*peer).into_iter().flat_map(lists_of).map(|list| list.variable);
             let unknown = lists.filter(|name| node.entries(name).is_none());
             ignored.extend(unknown.map(|name| format!("a {name} that is unset or elsewhere")));
@@ -128,4 +118,28 @@ pub(super) fn notes(topology: &Topology, before: &State, after: &State) -> Vec<S
         (old.unpublished().next().is_some(), "the steps of earlier changes count as done".to_owned()),
     ];
     notes.into_iter().filter_map(|(applies, note)| applies.then_some(note)).collect()
+}
+
+/// The settings that were added to a node's folder, and that its simulated node does not get.
+fn unsimulated(kind: Kind, node: &Configuration) -> impl Iterator<Item = &'static str> {
+    kind.variables()
+        .filter(|variable| {
+            variable.policy().recommended == Recommended::Default && !is_fixed_by_descriptor(variable)
+        })
+        .map(|variable| variable.name)
+        .filter(move |name| {
+            node.settings.get(name).is_some()
+                && setup::variables(kind).all(|simulated| simulated.name != *name)
+        })
+}
+
+/// A simulated archive has only what the description gives it.
+fn is_edited_archive(description: &Description, archive: &Configuration) -> bool {
+    let mut plain = derive::common(description, Kind::Archive).settings;
+    plain.set(ARCHIVE_OPTIONS.0, ARCHIVE_OPTIONS.1);
+    archive.settings.names().any(|name| archive.settings.get(name) != plain.get(name))
+        || archive
+            .descriptor
+            .as_ref()
+            .is_none_or(|own| own.fingerprint() != description.descriptor.fingerprint())
 }

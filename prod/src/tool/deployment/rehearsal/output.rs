@@ -10,6 +10,7 @@ use clap::{Arg, ArgMatches};
 use super::{HEADING, Rehearsal, State};
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::folder::Deployment;
+use crate::tool::deployment::node::Kind;
 use crate::tool::deployment::plan::Step;
 use crate::tool::deployment::report::fill;
 use crate::tool::shell::quoted;
@@ -28,8 +29,11 @@ pub(in crate::tool::deployment) fn write(
     matches: &ArgMatches,
 ) -> Result<String, CliError> {
     let Some(path) = matches.get_one::<PathBuf>("scenario") else { return Ok(String::new()) };
-    let [mut before, mut after] = [&deployment.applied, &deployment.next]
-        .map(|it| State { description: it.clone(), local: BTreeMap::new() });
+    let [mut before, mut after] = [&deployment.applied, &deployment.next].map(|it| State {
+        description: it.clone(),
+        local: BTreeMap::new(),
+        archives: Vec::new(),
+    });
     for folder in &deployment.folders {
         if let Some(mistake) = folder.next.mistake(folder.kind).filter(|_| !folder.is_removed) {
             bail!("failed to write a rehearsal, because {} cannot start: {mistake}", folder.name);
@@ -38,6 +42,11 @@ pub(in crate::tool::deployment) fn write(
         for (state, configuration) in [(&mut before, stored), (&mut after, &folder.next)] {
             let peer = folder.peer.filter(|peer| state.description.kind_of(*peer).is_some());
             state.local.extend(peer.map(|peer| (peer, configuration.clone())));
+            let is_listed =
+                |url: &str| state.description.descriptor.archives.iter().any(|listed| listed == url);
+            if folder.kind == Kind::Archive && folder.url().is_none_or(is_listed) {
+                state.archives.push(configuration.clone());
+            }
         }
     }
     let Rehearsal { scenario, notes } =
