@@ -13,13 +13,16 @@ async fn chat() -> Result<(), Box<dyn std::error::Error>> {
     let arguments = env::args().skip(1).collect::<Vec<_>>();
     arguments.first().ok_or("usage: chat DESCRIPTOR [SECRET_FILE]")?;
     let variables = ["ZIPNET_DESCRIPTOR", "ZIPNET_SECRET_FILE"].map(String::from).into_iter().zip(arguments);
+    // All members need the same send delay. A new deployment has 3.
+    let delay = env::var("ZIPNET_SEND_DELAY").ok().filter(|rounds| !rounds.is_empty());
+    let variables = variables.chain([("ZIPNET_SEND_DELAY".into(), delay.unwrap_or_else(|| "3".into()))]);
     let config = Config::from_variables(&variables.collect())?.on_warning(|it| eprintln!("warning: {it}"));
     let publisher = std::sync::Arc::new(Publisher::connect(config.clone()).await?);
     let mut reader = Reader::connect(config).await?;
     let (writer, runtime) = (publisher.clone(), tokio::runtime::Handle::current());
     std::thread::spawn(move || {
         for line in io::BufRead::split(io::stdin().lock(), b'\n').map_while(Result::ok) {
-            let sent = runtime.block_on(writer.send_within(line.trim_ascii_end(), Duration::from_secs(60)));
+            let sent = runtime.block_on(writer.send_within(line.trim_ascii_end(), Duration::from_secs(3600)));
             match sent.map(|receipt| runtime.block_on(receipt).outcome) {
                 Ok(Outcome::Landed) => {}
                 Ok(outcome) => eprintln!("outcome: {}", outcome.name()),

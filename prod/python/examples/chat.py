@@ -1,6 +1,7 @@
 """An anonymous chat. It runs until Ctrl-C, because leaving early would reveal an author."""
 
 import asyncio
+import os
 import sys
 from pathlib import Path
 from signal import SIG_DFL, SIGINT, signal
@@ -11,7 +12,7 @@ import zipnet
 async def write(publisher: zipnet.Publisher) -> None:
     while line := await asyncio.to_thread(sys.stdin.buffer.readline):
         try:
-            delivery = await (await publisher.send(line.rstrip(b"\r\n"), within=60))
+            delivery = await (await publisher.send(line.rstrip(b"\r\n"), within=3600))
             if delivery.outcome is not zipnet.Outcome.LANDED:
                 print("outcome:", delivery.outcome, file=sys.stderr)
         except zipnet.SendError as error:
@@ -36,6 +37,9 @@ signal(SIGINT, SIG_DFL)  # Otherwise Ctrl-C would wait for the thread that reads
 try:
     path = sys.argv[1] if len(sys.argv) > 1 else sys.exit("usage: chat.py DESCRIPTOR [SECRET_FILE]")
     secret = Path(sys.argv[2]).read_text().strip() if len(sys.argv) > 2 else None
-    asyncio.run(chat(zipnet.Config.from_descriptor(path, secret=secret)))
+    # All members need the same send delay. A new deployment has 3.
+    delay = os.environ.get("ZIPNET_SEND_DELAY") or "3"
+    rounds = int(delay) if delay.isdecimal() else sys.exit("error: invalid ZIPNET_SEND_DELAY")
+    asyncio.run(chat(zipnet.Config.from_descriptor(path, secret=secret, send_delay=rounds)))
 except (zipnet.ZipnetError, OSError) as error:
     sys.exit(f"error: {error}")
