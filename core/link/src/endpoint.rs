@@ -6,6 +6,7 @@
 //! - `start`: construction; `inbox`: the queues; `alarm`: timers; `check`, `invariants`: what holds between events
 //! - `handshake`, `links`: from a connection to a link; `frames`: incoming messages; `records`: shorter forms
 //! - `evidence`, `counterparts`: attestation of linked peers, and of the nodes that share pads with this one
+//! - `freezes`: when this node itself did not run
 //! - `readers`: the limits on readers that are exempt from attestation
 //! - `peers`, `dial`, `last_seen`: where peers are, and when they are dialled
 //! - `statements`: the operators' statements; `lists`: which peers have allow-lists
@@ -18,6 +19,7 @@ mod dial;
 pub mod driver;
 mod evidence;
 mod frames;
+mod freezes;
 mod handshake;
 mod inbox;
 mod invariants;
@@ -54,6 +56,7 @@ use self::alarm::Alarm;
 pub use self::dial::BACKOFF_MAX;
 use self::dial::Dial;
 use self::evidence::Attesting;
+use self::freezes::Freezes;
 pub use self::inbox::Mailbox;
 use self::inbox::{Inbox, LoopEvent};
 use self::last_seen::Remembered;
@@ -166,6 +169,7 @@ pub struct Endpoint<H: Host> {
     /// When the event loop began.
     pub started: Time,
     housekeeping_at: Time,
+    freezes: Freezes,
     /// Housekeeping does not slow down before this time.
     active_until: Time,
     announce_at: Time,
@@ -259,6 +263,7 @@ impl<H: Host> Endpoint<H> {
             self.obey(driver, orders);
         }
         if self.housekeeping_at <= now {
+            self.freezes = self.freezes_at(now);
             self.housekeeping_at = now.after(HOUSEKEEPING);
             self.tick_gossip(now);
             self.housekeep(driver, now);
@@ -267,6 +272,21 @@ impl<H: Host> Endpoint<H> {
                 self.housekeeping_at = self.housekeeping_at.max(later);
             }
         }
+    }
+
+    /// Whether this node was frozen or suspended so recently that its peers may not have reached it again.
+    pub(crate) fn is_resuming(&self, now: Time) -> bool {
+        now < self.freezes_at(now).recovered_at
+    }
+
+    /// The time by a clock that stops while this node is frozen or suspended.
+    pub(crate) fn running_time(&self, now: Time) -> Time {
+        Time(0).after(now.since(Time(0).after(self.freezes_at(now).total)))
+    }
+
+    /// Includes a freeze that has just ended, because a request for the status can arrive before the next housekeeping.
+    fn freezes_at(&self, now: Time) -> Freezes {
+        self.freezes.after_housekeeping(self.housekeeping_at, now)
     }
 
     /// Whether housekeeping has nothing to do until `later`, unless a peer or a connection changes. The answer must not
@@ -411,7 +431,9 @@ impl<H: Host> Endpoint<H> {
         self.links.check_indexes();
         self.exit_if_refused();
         for id in self.links.overdue(now) {
-            if let Some(entry) = self.links.get(id).filter(|entry| entry.stage() == Stage::Fresh) {
+            if let Some(entry) = self.links.get(id).filter(|entry| entry.stage() == Stage::Fresh)
+                && !self.is_resuming(now)
+            {
                 self.rejected("hello", "overdue", entry.peer);
             }
             self.closed(driver, id, None);

@@ -3,6 +3,7 @@
 //! A violation reveals a wrong diagnosis, which would send an operator to a healthy machine.
 
 mod divergence;
+mod freezes;
 mod health;
 mod votes;
 
@@ -15,6 +16,7 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::{Fact, Refusal};
 
 use self::divergence::Divergence;
+use self::freezes::Freezes;
 use self::health::Health;
 use self::votes::Votes;
 use super::faults::Faults;
@@ -55,6 +57,7 @@ pub struct Blame {
     /// The last round that each server has finalized.
     finalized: LiteMap<PeerId, Round>,
     divergence: Divergence,
+    freezes: Freezes,
     votes: Votes,
     faults: Faults,
     cases: u64,
@@ -102,6 +105,9 @@ impl Property for Blame {
         // An audit would fill its memory with the rounds.
         if self.faults.simulated || seen.fact().is_none() {
             self.health.see(now, subject, seen);
+        }
+        if self.faults.simulated && !subject.liar {
+            self.freezes.see(now, subject, seen, &self.faults)?;
         }
         let is_hindered = self.faults.affected_within(subject.node, DAZED, now);
         if let Some(cause) = self.divergence.see(now, subject, seen)
@@ -213,6 +219,19 @@ mod tests {
         real.see("server-2", started()).expect("it starts");
         real.pass(SETTLED);
         real.fact("server-1", stalled("unsigned", "server-2")).expect("a real machine may be slow");
+    }
+
+    #[test]
+    fn only_a_node_that_was_frozen_blames_itself() {
+        let mut judge = judge(SETTLED);
+        judge.fact("server-1", stalled("resuming", "server-1")).expect_err("it has run all the time");
+        for over in [false, true] {
+            judge.pass(SETTLED);
+            judge.see("server-1", Seen::Hindered { over }).expect("a fault");
+            judge.see("server-1", Seen::Paused { over }).expect("a freeze");
+        }
+        judge.fact("server-1", stalled("no-quorum", "server-2")).expect_err("it cannot know yet");
+        judge.fact("server-1", stalled("resuming", "server-1")).expect("that is the cause");
     }
 
     #[test]

@@ -331,7 +331,12 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
         }
         // A verdict on evidence can close a link or admit a header after housekeeping has looked at them.
         if endpoint.config.attestation.gate.is_none() {
-            self.warnings.check_state(now, is_connected, no_participant_floor(self.floors()).is_some());
+            self.warnings.check_state(
+                endpoint,
+                now,
+                is_connected,
+                no_participant_floor(self.floors()).is_some(),
+            );
             let in_use = self.routing.as_ref().and_then(|routing| endpoint.uplinks.get(routing.in_use()?));
             let silence = now.since(client.header_at().max(endpoint.started));
             let delivers =
@@ -372,6 +377,9 @@ impl<H: Host> Handshake<H> for ClientDriver<H> {
             }
         });
         let is_direct = client.named_aggregator().is_some_and(|named| endpoint.links.is_linked(&named));
+        if endpoint.is_resuming(now) {
+            routing.excuse_loss();
+        }
         routing.update(now, &Vec::from_iter(relays), is_direct);
         if client.is_in_series() {
             return Vec::new();
@@ -477,7 +485,7 @@ impl<H: Host> Status<H> for ClientDriver<H> {
                 in_use: routing.in_use().and_then(|rank| endpoint.uplinks.get(rank)).map(|relay| relay.peer),
                 has_tried_aggregator: routing.has_tried_aggregator(now),
             }),
-            disconnected_for: self.warnings.disconnected_for(now),
+            disconnected_for: self.warnings.disconnected_for(endpoint, now),
             is_registered: client.is_enrolled(),
             is_refused: client.is_barred(),
             is_unpinned: self.is_unpinned,

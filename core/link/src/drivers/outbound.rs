@@ -62,7 +62,7 @@ pub(crate) fn check_state_of_search<H: Host>(
 /// Warns once per outage that the instance does not answer, and once about the role's unsafe setting.
 #[derive(Debug)]
 pub(crate) struct Warnings {
-    /// `None` while the node is connected.
+    /// By [`Endpoint::running_time`]. `None` while the node is connected.
     disconnected_at: Option<Time>,
     is_outage_logged: bool,
     is_setting_logged: bool,
@@ -73,8 +73,8 @@ impl Warnings {
         Self { disconnected_at: Some(now), is_outage_logged: false, is_setting_logged: false }
     }
 
-    pub(crate) fn disconnected_for(&self, now: Time) -> Duration {
-        self.disconnected_at.map_or(Duration::ZERO, |at| now.since(at))
+    pub(crate) fn disconnected_for<H: Host>(&self, endpoint: &Endpoint<H>, now: Time) -> Duration {
+        self.disconnected_at.map_or(Duration::ZERO, |at| endpoint.running_time(now).since(at))
     }
 
     /// The node counts as connected while the peer that it needs `answers` and it `is_enrolled`, which a reader always
@@ -86,6 +86,7 @@ impl Warnings {
         answers: bool,
         is_enrolled: bool,
     ) {
+        let now = endpoint.running_time(now);
         if answers && is_enrolled {
             (self.disconnected_at, self.is_outage_logged) = (None, false);
         } else if now.since(*self.disconnected_at.get_or_insert(now)) >= CONNECT_TIMEOUT
@@ -97,13 +98,19 @@ impl Warnings {
     }
 
     /// Asserts that housekeeping has noticed whether the node `is_connected` and `is_unsafe`.
-    pub(crate) fn check_state(&self, now: Time, is_connected: bool, is_unsafe: bool) {
+    pub(crate) fn check_state<H: Host>(
+        &self,
+        endpoint: &Endpoint<H>,
+        now: Time,
+        is_connected: bool,
+        is_unsafe: bool,
+    ) {
         assert_eq!(
             self.disconnected_at.is_none(),
             is_connected,
             "the start or the end of an outage was missed"
         );
-        let is_long = self.disconnected_for(now) >= CONNECT_TIMEOUT;
+        let is_long = self.disconnected_for(endpoint, now) >= CONNECT_TIMEOUT;
         assert_eq!(self.is_outage_logged, is_long, "a long outage was not logged, or a short one was");
         assert!(self.is_setting_logged || !is_unsafe, "an unsafe setting was not logged");
     }

@@ -126,7 +126,7 @@ impl<H: Host> Driver<H> for ReaderDriver<H> {
     fn check_state(&self, endpoint: &Endpoint<H>, now: Time) {
         let linked: BTreeSet<PeerId> = endpoint.links.linked().map(|(peer, _)| *peer).collect();
         self.runner.machine.check_state(&linked, &self.pins);
-        self.warnings.check_state(now, !linked.is_empty(), self.behind_start().is_some());
+        self.warnings.check_state(endpoint, now, !linked.is_empty(), self.behind_start().is_some());
         let [servers, aggregators] =
             [Role::Server, Role::Aggregator].map(|role| endpoint.links.peers(role).count());
         assert!(
@@ -174,7 +174,7 @@ impl<H: Host> Status<H> for ReaderDriver<H> {
             common: endpoint.common_view(progress, endpoint.links.peers(Role::Aggregator).next()),
             linked: endpoint.linked_listeners(),
             standbys: endpoint.links.peers(Role::Aggregator).skip(1).collect(),
-            disconnected_for: self.warnings.disconnected_for(now),
+            disconnected_for: self.warnings.disconnected_for(endpoint, now),
             log: self.runner.machine.tip().map(|(log, ..)| log),
             behind_start: self.behind_start(),
         }))

@@ -19,7 +19,7 @@ use super::inbox::{Inbox, LoopEvent, Mailbox};
 use super::last_seen::Remembered;
 use super::links::Links;
 use super::peers::RENEWAL_MIN;
-use super::{Endpoint, Listener, Stalls};
+use super::{Endpoint, Freezes, Listener, Stalls};
 use crate::config::descriptor::address_hints;
 use crate::config::tuning::count;
 use crate::config::{Config, Part, PeerAddress};
@@ -205,6 +205,7 @@ impl<H: Host> Startup<H> {
             stalls: Stalls { logged: Vec::new(), explained_at: now, unagreed_at: now },
             started: now,
             housekeeping_at: now,
+            freezes: Freezes::default(),
             active_until: now,
             announce_at: now,
             pull_from: now,

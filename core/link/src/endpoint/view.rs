@@ -44,6 +44,7 @@ impl<H: Host> Endpoint<H> {
             progress,
             aggregator,
             aggregator_just_linked: link.is_some_and(|link| self.host.now().since(link.entry.opened) < LATE),
+            is_resuming: self.is_resuming(self.host.now()),
             evidence: self.evidence_seen(),
             evidence_rejected_by: refusing(|reason, _| reason == Refusal::Attestation),
             refusing_aggregators: refusing(|_, role| role == Some(Role::Aggregator)),
@@ -67,7 +68,7 @@ impl<H: Host> Endpoint<H> {
         if !stalled || causes.iter().any(explains) {
             self.stalls.explained_at = now;
         }
-        if causes.iter().any(|cause| matches!(cause, Cause::NoQuorum { .. } | Cause::Election { .. })) {
+        if causes.iter().any(Cause::lacks_consensus) {
             self.stalls.unagreed_at = now;
         }
         if causes.is_empty() && stalled {
@@ -110,6 +111,7 @@ impl<H: Host> Endpoint<H> {
         view.warnings.extend(common.warnings);
         View {
             aggregator_just_linked: common.aggregator_just_linked,
+            is_resuming: common.is_resuming,
             evidence: common.evidence,
             unfit_for: common.evidence_rejected_by,
             refusing_aggregators: common.refusing_aggregators,

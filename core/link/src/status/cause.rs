@@ -37,6 +37,9 @@ pub(crate) fn diagnose(view: &NodeView) -> Vec<Cause> {
         NodeView::Reader(view) => reader::causes(view),
     };
     shared::attribute_to_evidence(view, &mut causes);
+    if view.common().is_resuming {
+        shared::attribute_to_freeze(&mut causes);
+    }
     causes
 }
 
@@ -195,11 +198,13 @@ pub enum Cause {
     Diverged(Round),
     /// Linked nodes have missed a round deadline that is too short to blame them for it.
     DeadlineTooShort,
+    /// This node was frozen or suspended a moment ago, which can explain the links or messages that it lacks.
+    Resuming { lacks_consensus: bool },
 }
 
 impl Cause {
     /// All names, in the order of the documentation.
-    pub const NAMES: [&'static str; 47] = [
+    pub const NAMES: [&'static str; 48] = [
         "not-in-committee",
         "no-quorum",
         "election",
@@ -247,6 +252,7 @@ impl Cause {
         "untrusted-roster",
         "diverged",
         "deadline-too-short",
+        "resuming",
     ];
 
     /// The stable name used in metrics, scripts and scenarios.
@@ -300,7 +306,16 @@ impl Cause {
             Self::UntrustedRoster(_) => "untrusted-roster",
             Self::Diverged(_) => "diverged",
             Self::DeadlineTooShort => "deadline-too-short",
+            Self::Resuming { .. } => "resuming",
         }
+    }
+
+    /// Whether it says that a server has no leader or no majority.
+    pub(crate) const fn lacks_consensus(&self) -> bool {
+        matches!(
+            self,
+            Self::NoQuorum { .. } | Self::Election { .. } | Self::Resuming { lacks_consensus: true }
+        )
     }
 
     /// The peers concerned.
@@ -350,6 +365,7 @@ impl Cause {
             | Self::UntrustedRoster(_)
             | Self::Diverged(_)
             | Self::DeadlineTooShort
+            | Self::Resuming { .. }
             | Self::NoHeader
             | Self::ConnectTimeout { .. }
             | Self::NoAggregatorKnown
@@ -421,6 +437,7 @@ mod tests {
             Cause::UntrustedRoster(round),
             Cause::Diverged(round),
             Cause::DeadlineTooShort,
+            Cause::Resuming { lacks_consensus: false },
         ]
     }
 

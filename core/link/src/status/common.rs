@@ -26,6 +26,8 @@ pub struct CommonView {
     pub aggregator: Option<PeerId>,
     /// Whether the link with the aggregator is too recent for any of its messages to be late.
     pub aggregator_just_linked: bool,
+    /// Whether this node was frozen or suspended so recently that its peers may not have reached it again.
+    pub is_resuming: bool,
     /// This node's attestation results for itself, then for servers.
     pub evidence: Vec<(PeerId, Result<Clearance, Rejection>)>,
     /// The peers that reject this node's attestation evidence.

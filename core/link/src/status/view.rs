@@ -59,6 +59,8 @@ pub struct View {
     pub aggregator: Option<PeerId>,
     /// Whether the link with the aggregator is too recent for any of its messages to be late.
     pub aggregator_just_linked: bool,
+    /// Whether this node was frozen or suspended so recently that its peers may not have reached it again.
+    pub is_resuming: bool,
     /// The first entry of a server's `ZIPNET_AGGREGATOR`.
     pub configured: Option<PeerId>,
     /// All entries of that variable, if there are several.
@@ -228,6 +230,7 @@ impl View {
             astray: None,
             aggregator: None,
             aggregator_just_linked: false,
+            is_resuming: false,
             configured: None,
             listed: Vec::new(),
             standbys: Vec::new(),

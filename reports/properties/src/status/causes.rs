@@ -14,7 +14,8 @@ use super::process::{Process, Stage};
 use super::{Matters, Reading, matters, same};
 
 /// The causes that are reported alone, or that replace others.
-const HIDING: [&str; 5] = ["catching-up", "diverged", "evidence-refused", "not-in-committee", "retired"];
+const HIDING: [&str; 6] =
+    ["catching-up", "diverged", "evidence-refused", "not-in-committee", "resuming", "retired"];
 /// The causes that only a lack of rounds shows.
 const OF_STALLS: [&str; 8] = [
     "aggregator-away",

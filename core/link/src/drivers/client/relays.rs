@@ -93,6 +93,11 @@ impl Routing {
         self.in_use = if self.has_choice { best } else { usable().next() };
     }
 
+    /// Keeps the next update from counting a lost link against the relay in use.
+    pub(super) const fn excuse_loss(&mut self) {
+        self.in_use = None;
+    }
+
     /// The relay that the client's envelopes take.
     pub(super) const fn in_use(&self) -> Option<usize> {
         self.in_use

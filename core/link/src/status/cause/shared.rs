@@ -1,4 +1,4 @@
-//! Diagnoses that several roles use: late rounds, connect timeouts, and links that fail because of attestation.
+//! Diagnoses that several roles use: late rounds, connect timeouts, freezes, and links that fail because of attestation.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -32,6 +32,34 @@ pub(super) fn too_few_envelopes(round: &RoundView, turnout: &Turnout, away: Vec<
 pub(super) fn timed_out(common: &CommonView, disconnected_for: Duration, answers: bool) -> Option<Cause> {
     (disconnected_for >= CONNECT_TIMEOUT)
         .then(|| Cause::ConnectTimeout { instance: common.instance.clone(), answers })
+}
+
+/// Replaces the causes that call a peer absent or late with `resuming`.
+pub(super) fn attribute_to_freeze(causes: &mut Vec<Cause>) {
+    let lacks_consensus = causes.iter().any(Cause::lacks_consensus);
+    if causes.extract_if(.., |cause| follows_from_silence(cause)).count() > 0 {
+        causes.insert(0, Cause::Resuming { lacks_consensus });
+    }
+}
+
+fn follows_from_silence(cause: &Cause) -> bool {
+    matches!(cause, Cause::Election { far } if !far.is_empty())
+        || matches!(
+            cause,
+            Cause::NoQuorum { .. }
+                | Cause::LinkCut { .. }
+                | Cause::BundlesMissing(_)
+                | Cause::AggregatorAway(_)
+                | Cause::Unsigned { .. }
+                | Cause::TooFewEnvelopes { .. }
+                | Cause::NoAggregate { .. }
+                | Cause::MissingPartial { .. }
+                | Cause::AggregateNotApplied { .. }
+                | Cause::NoRounds
+                | Cause::AggregatorUnreachable(_)
+                | Cause::NoUsableRelay(_)
+                | Cause::NotCountersigned { .. }
+        )
 }
 
 /// Adds `evidence-refused` where it applies, and removes its peers from the causes that would report them as down.

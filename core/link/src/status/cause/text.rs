@@ -122,6 +122,10 @@ impl fmt::Display for Cause {
                  compare its ZIPNET_ROUND_PERIOD with this server's, and check that ZIPNET_ROUND_DEADLINE \
                  leaves time for a round",
             ),
+            Self::Resuming { .. } => f.write_str(
+                "this node was frozen or suspended, and is waiting to hear from its peers again: if this \
+                 recurs, check the load and the power settings of its machine",
+            ),
             Self::DeadlineTooShort => f.write_str(
                 "rounds are abandoned, and this server's ZIPNET_ROUND_DEADLINE is below 1 s, which healthy nodes \
                  can miss: raise it on every server",

@@ -156,6 +156,19 @@ fn a_sentence_has_a_detail_only_if_it_applies() {
     }
 }
 
+#[test]
+fn a_resuming_node_calls_no_peer_absent_or_late() {
+    let resuming = |view| View { is_resuming: true, ..view };
+    assert_causes([
+        (resuming(healthy()), ""),
+        (resuming(unsigned(&[2])), "resuming"),
+        (resuming(waiting(Awaits::Aggregate)), "resuming"),
+        (resuming(View { linked: peers(&[]), finalized: STALLED, ..healthy() }), "resuming"),
+        (resuming(View { min_participants: 1, ..unsigned(&[2]) }), "resuming, no-anonymity"),
+        (resuming(View { aggregator: Some(peer(9)), ..lonely(Role::Client) }), "resuming"),
+    ]);
+}
+
 /// Each row lists the names of a view's causes, each followed by the numbers of its peers.
 #[track_caller]
 fn assert_causes<const N: usize>(table: [(View, &str); N]) {

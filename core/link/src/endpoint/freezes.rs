@@ -1,0 +1,58 @@
+//! Detects from late housekeeping that this node was frozen or suspended, so that it blames no peer for that time.
+
+use std::time::Duration;
+
+use zipnet_core::server::LATE;
+use zipnet_core::types::time::Time;
+
+use super::{BACKOFF_MAX, HELLO_TIMEOUT, HOUSEKEEPING};
+use crate::connection::transport::IDLE_TIMEOUT;
+
+/// Housekeeping may be this late on a machine that is only busy.
+const LATENESS_MAX: Duration = Duration::from_secs(2);
+/// Enough time for a dead link to time out, for its peer to dial again, and for the handshake.
+const RECOVERY_MAX: Duration = IDLE_TIMEOUT.saturating_add(BACKOFF_MAX).saturating_add(HELLO_TIMEOUT);
+
+const _: () = assert!(
+    HOUSEKEEPING.as_millis() + LATENESS_MAX.as_millis() < LATE.as_millis(),
+    "an unnoticed freeze is enough to make a round late"
+);
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Freezes {
+    /// The last housekeeping.
+    ran_at: Option<Time>,
+    /// For how long the node has certainly been frozen since its start.
+    pub(super) total: Duration,
+    /// Until then, a freeze can explain a missing link or message.
+    pub(super) recovered_at: Time,
+}
+
+impl Freezes {
+    /// The state if the housekeeping that is `due` runs `now`.
+    pub(super) fn after_housekeeping(mut self, due: Time, now: Time) -> Self {
+        let frozen = now.since(due.after(LATENESS_MAX));
+        if let Some(ran_at) = self.ran_at.replace(now).filter(|_| !frozen.is_zero()) {
+            // A short freeze breaks no link, so it must not hide a peer's fault for long.
+            let recovery = now.since(ran_at).saturating_mul(2).min(RECOVERY_MAX);
+            self.recovered_at = self.recovered_at.max(now.after(recovery));
+            self.total = self.total.saturating_add(frozen);
+        }
+        self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn recovery_grows_with_the_freeze_up_to_a_limit() {
+        let at = |seconds| Time(0).after(Duration::from_secs(seconds));
+        let started = Freezes::default().after_housekeeping(at(0), at(100));
+        for (now, total, recovered) in [(103, 0, 0), (104, 1, 112), (200, 97, 220)] {
+            let freezes = started.after_housekeeping(at(101), at(now));
+            assert_eq!((freezes.total.as_secs(), freezes.recovered_at), (total, at(recovered)));
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! Checks, for the `blame` property, what a node reports after it was frozen or suspended.
+
+use std::time::Duration;
+
+use litemap::LiteMap;
+use zipnet_core::types::time::Time;
+use zipnet_facts::Fact;
+
+use super::BLAMES;
+use super::health::SETTLED;
+use crate::faults::Faults;
+use crate::{Seen, Subject};
+
+/// A freeze of this length breaks all links of a node.
+const LONG: Duration = Duration::from_secs(15);
+/// How long a healthy peer may wait before it dials again.
+const REDIAL: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Default)]
+pub(super) struct Freezes {
+    /// Since when each frozen process has been frozen.
+    frozen: LiteMap<usize, Time>,
+    /// When each process last resumed after a long freeze.
+    resumed: LiteMap<usize, Time>,
+}
+
+impl Freezes {
+    pub(super) fn see(
+        &mut self,
+        now: Time,
+        subject: &Subject,
+        seen: Seen<'_>,
+        faults: &Faults,
+    ) -> Result<(), String> {
+        let (node, name) = (subject.node, &subject.name);
+        match seen {
+            Seen::Started(_) => {
+                self.frozen.remove(&node);
+                self.resumed.remove(&node);
+            }
+            Seen::Paused { over: false } => _ = self.frozen.insert(node, now),
+            Seen::Paused { over: true } => {
+                if self.frozen.remove(&node).is_some_and(|since| now.since(since) >= LONG) {
+                    self.resumed.insert(node, now);
+                }
+            }
+            Seen::Fact(Fact::Stalled { causes }) => {
+                let has_just_resumed = self.resumed.get(&node).is_some_and(|at| now.since(*at) < REDIAL);
+                let had_fault =
+                    faults.affected_within(node, SETTLED, now) || faults.drifted_until(node).is_some();
+                for cause in causes.iter().map(|stall| &*stall.cause) {
+                    if cause == "resuming" && !had_fault {
+                        return Err(format!(
+                            "{name} reports that it was frozen, but it has had no recent fault"
+                        ));
+                    }
+                    // A client declines a header for its contents, and not for a peer's silence.
+                    if has_just_resumed && BLAMES.contains(&cause) && cause != "declines" {
+                        return Err(format!(
+                            "{name} blames another node for {cause}, but was itself frozen until a moment ago"
+                        ));
+                    }
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
