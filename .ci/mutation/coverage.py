@@ -1,6 +1,7 @@
 """Checks which functions the suites enter, and how often they take each outcome of a decision with a guarantee."""
 
 import tomllib
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from . import ROOT, Failure, say
@@ -54,8 +55,8 @@ def places(lines: list[str]) -> list[Place]:
     return [Place(path, function) for path, *functions in rows for function in functions or [""]]
 
 
-def read_guarantees(text: str) -> tuple[list[Place], list[Place]]:
-    """The decisions, and the exceptions among their outcomes."""
+def read_guarantees(text: str) -> tuple[list[Place], list[Place], list[Place]]:
+    """The listed decisions, the exceptions among outcomes, and the modules whose other decisions do not count."""
     table = tomllib.loads(text)
     exceptions = []
     for entry in table.get("exception", []):
@@ -63,7 +64,8 @@ def read_guarantees(text: str) -> tuple[list[Place], list[Place]]:
             optional = "`function`, `code`, `whole` and `outcome`"
             raise Failure(f"an exception has `path` and `reason`, and may have {optional}: {entry}")
         exceptions.append(Place(**entry))
-    return places([line for lines in table["decisions"].values() for line in lines]), exceptions
+    exempt = [Place(f"{folder}/{name}.rs") for folder, names in table["exempt"].items() for name in names.split()]
+    return places([line for lines in table["decisions"].values() for line in lines]), exceptions, exempt
 
 
 def functions(sites: list[Site], runs: list[Run], exceptions: list[Place]) -> list[str]:
@@ -76,13 +78,16 @@ def functions(sites: list[Site], runs: list[Run], exceptions: list[Place]) -> li
     return errors + [f"needless exception in {UNSIMULATED.name}: {place}" for place in needless]
 
 
-def decisions(sites: list[Site], runs: list[Run], listed: list[Place], exceptions: list[Place]) -> list[str]:
+def decisions(
+    sites: list[Site], runs: list[Run], listed: list[Place], exceptions: list[Place], exempt: Sequence[Place] = ()
+) -> list[str]:
     """The errors about decisions. A run with a planted defect is meant to fail, so it does not count."""
     runs = [run for run in runs if not run.has_defect]
     branches = [outcome for outcome in outcomes_of(sites) if outcome.slot.outcome != "entered"]
     others, empty = compare(branches, listed)
-    unlisted = {outcome.number for outcome in others}
-    wanted = [outcome for outcome in branches if outcome.number not in unlisted]
+    exempt_files = {place.path for place in exempt}
+    skipped = {outcome.number for outcome in others if outcome.site.file in exempt_files}
+    wanted = [outcome for outcome in branches if outcome.number not in skipped]
     rare = [outcome for outcome in wanted if outcome.runs(runs) < RUNS_MIN]
     unexcused, needless = compare(rare, exceptions)
     say(
@@ -94,7 +99,7 @@ def decisions(sites: list[Site], runs: list[Run], listed: list[Place], exception
         f"{it.runs(runs)} of the runs"
         for it in unexcused
     ]
-    errors += [f"no decision is at {place}" for place in empty]
+    errors += [f"no decision is at {place}" for place in empty + compare(others, list(exempt))[1]]
     return errors + [f"needless exception in {GUARANTEES.name}: {place}" for place in needless]
 
 

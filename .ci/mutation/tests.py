@@ -224,7 +224,17 @@ class Coverage(Quiet):
         self.assertEqual(coverage.decisions(found, runs, listed, [exception]), [])
         self.assertEqual(coverage.decisions(found, [*runs, run(4, 2)], listed, []), [])
         self.assertIn("needless", coverage.decisions(found, [*runs, run(4, 2)], listed, [exception])[0])
-        self.assertIn("no decision", coverage.decisions(found, runs, [Place("core/a.rs", "renamed")], [])[0])
+        self.assertIn("no decision", coverage.decisions(found, runs, [Place("core/a.rs", "renamed")], [])[-1])
+
+    def test_a_module_counts_unless_it_is_exempt_by_name(self) -> None:
+        def errors(decisions: str, exempt: str) -> list[str]:
+            lists = coverage.read_guarantees(f"decisions.all = [{decisions}]\nexempt.core = '{exempt}'")
+            return coverage.decisions(sites_of("fn a() { if b {} } fn c() { if d {} }"), [], *lists)
+
+        self.assertEqual(len(errors("", "")), 4)
+        self.assertEqual(errors("", "a"), [])
+        self.assertEqual(errors("'core/a.rs a'", "a"), errors("", "")[:2])
+        self.assertEqual(errors("", "a gone"), ["no decision is at core/gone.rs"])
 
     def test_the_functions_that_no_run_enters_are_exactly_those_listed(self) -> None:
         errors = coverage.functions(
@@ -240,8 +250,8 @@ class Repository(Quiet):
         found = [site for name in names for site in sites.find(name, files[name])]
         build.number(found)
         score.harmless(score.mutants_of(found))
-        listed, exceptions = coverage.read_guarantees(coverage.GUARANTEES.read_text())
+        listed, exceptions, exempt = coverage.read_guarantees(coverage.GUARANTEES.read_text())
         outcomes = coverage.outcomes_of(found)
         branches = [outcome for outcome in outcomes if outcome.slot.outcome != "entered"]
-        self.assertEqual(coverage.compare(branches, listed + exceptions)[1], [])
+        self.assertEqual(coverage.compare(branches, listed + exceptions + exempt)[1], [])
         self.assertTrue(suites.sweeps_of(ROOT / ".ci/suites.sh", ROOT))
