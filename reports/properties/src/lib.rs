@@ -281,6 +281,8 @@ pub enum Seen<'a> {
         /// The longest latency, plus the retransmissions that one message in 10^8 exceeds.
         delay_max: Duration,
     },
+    /// Without a fault, a message from or to the node takes this much longer than the 99th percentile of the latency.
+    Delayed(Duration),
     /// The round that a server is about to report as opened is a repeat.
     OpensRepeat(Round),
     /// The full contents of a record that the node holds.
@@ -364,6 +366,7 @@ impl<'a> Seen<'a> {
             | Self::Paused { .. }
             | Self::Tampers { .. }
             | Self::Network { .. }
+            | Self::Delayed(_)
             | Self::Paces { .. }
             | Self::AllowsServers(_)
             | Self::AllowsClients(_)
@@ -420,7 +423,10 @@ impl<'a> Seen<'a> {
     fn is_for(self, follows_steps: bool) -> bool {
         follows_steps
             || matches!(self, Self::Step(Step::Allows(_) | Step::Installed(..)))
-            || !matches!(self, Self::Step(_) | Self::Traffic(_) | Self::Acknowledges { .. })
+            || !matches!(
+                self,
+                Self::Step(_) | Self::Traffic(_) | Self::Acknowledges { .. } | Self::Delayed(_)
+            )
     }
 
     /// The header and the entry of a coded envelope that a client's keyring has made.
@@ -467,7 +473,7 @@ pub trait Property: std::fmt::Debug + Send {
     /// A description of the violation, if the observation violates the property.
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String>;
 
-    /// Whether it needs [`Seen::Step`] and [`Seen::Acknowledges`].
+    /// Whether it needs [`Seen::Step`], [`Seen::Acknowledges`] and [`Seen::Delayed`].
     fn follows_steps(&self) -> bool {
         false
     }

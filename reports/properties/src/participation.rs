@@ -4,6 +4,7 @@
 //! module `attendance` lets a connected client miss no round at all, unless a fault affects it.
 
 mod attendance;
+mod delays;
 
 use std::collections::BTreeSet;
 use std::time::Duration;

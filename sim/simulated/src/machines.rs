@@ -92,6 +92,8 @@ pub(crate) struct Machines {
     pub(crate) paths: Paths,
     /// The nodes that count as faulty because of these paths.
     pub(crate) struck: BTreeSet<NodeId>,
+    /// The nodes that count as faulty because a link of theirs is backed up, and until when.
+    pub(crate) backed_up: BTreeMap<NodeId, Time>,
     pub(crate) last_request: u64,
     pub(crate) submissions: Submissions,
     /// Clients send only cover traffic.
@@ -140,8 +142,7 @@ impl Machines {
         // With the title, the same seed is not thorough in all scenarios of a suite, or in none.
         let looks = simulation.random("looks").fork(&scenario.title);
         // On such a network every node delays the others, even without a fault.
-        let slow = wires::model(scenario);
-        let slow = slow.bandwidth.is_some() || slow.latency.median() > Duration::from_millis(300);
+        let slow = wires::model(scenario).latency.median() > Duration::from_millis(300);
         collector.activity(|activity| *activity = Activity::new(&cast));
         for (node, member) in cast.all() {
             let mut host = simulation.host(&member.name, Address(first_address(&cast, node)), member.peer);
@@ -190,6 +191,7 @@ impl Machines {
             queried: 0,
             paths: Paths::default(),
             struck: BTreeSet::new(),
+            backed_up: BTreeMap::new(),
             last_request: 0,
             submissions: Submissions::default(),
             silent: false,

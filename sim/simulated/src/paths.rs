@@ -1,4 +1,4 @@
-//! Applies cut and degraded paths to the simulated network.
+//! Applies cut and degraded paths to the simulated network, and tells the properties which nodes are affected.
 
 use core::iter::successors;
 use core::time::Duration;
@@ -8,12 +8,16 @@ use zipnet_properties::Seen;
 use zipnet_scenarios_format::node::Role;
 use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_engine::site::wires::Paths;
-use zipnet_sim_world::network::{Model, Ways};
+use zipnet_sim_world::network::{Delay, Model, Ways};
 
 use crate::machines::Machines;
 
 /// Ends the count on a path that loses everything.
 const LOSSES_MAX: u32 = 64;
+
+/// A link is backed up if a message waits longer than this for its bandwidth. The engine polls at least this often, so
+/// the properties learn of a backlog before it has an effect.
+const QUEUED_MAX: Duration = Duration::from_millis(100);
 
 /// For each node, the peers with which its paths are cut or degraded.
 fn lacking(paths: &Paths) -> BTreeMap<NodeId, BTreeSet<NodeId>> {
@@ -59,6 +63,31 @@ impl Machines {
         let earlier = core::mem::replace(&mut self.paths, wanted);
         self.apply_cuts(earlier.clone());
         self.apply_models(&earlier);
+    }
+
+    /// Reports what the scenario's own loss and bandwidth have delayed since the last call.
+    pub(super) fn report_delays(&mut self) {
+        let now = self.simulation.now();
+        let backlog = |node, over| self.collector.hindered(node, now, "a backlog", over);
+        for Delay { ends, queued, excess } in self.simulation.network().take_delays() {
+            let nodes = ends.iter().filter_map(|end| NodeId::try_from(end.0).ok());
+            let nodes = nodes.filter(|node| *node < self.machines.len());
+            for node in nodes.clone().filter(|_| queued > QUEUED_MAX) {
+                let until = self.backed_up.entry(node).or_insert_with(|| {
+                    backlog(node, false);
+                    now
+                });
+                *until = now.after(queued).max(*until);
+            }
+            // A client's link concerns no other client, and no envelope passes between two servers.
+            let with = |role| nodes.clone().find(|node| self.cast.get(*node).role == role);
+            if !excess.is_zero()
+                && let Some(node) = with(Role::Client).or_else(|| with(Role::Aggregator))
+            {
+                self.collector.look(node, now, Seen::Delayed(excess));
+            }
+        }
+        self.backed_up.extract_if(.., |_, until| *until <= now).for_each(|(node, _)| backlog(node, true));
     }
 
     fn apply_cuts(&self, mut earlier: Paths) {

@@ -73,6 +73,7 @@ impl Site for Machines {
     }
 
     fn hear(&mut self) -> Result<Vec<Heard>, Stop> {
+        self.report_delays();
         for (client, receipt) in self.submissions.receipts() {
             self.collector.look(client, self.simulation.now(), receipt);
         }
@@ -272,6 +273,10 @@ impl Site for Machines {
     fn delay_signatures(&mut self, node: NodeId, records: u64, lasts: Duration) -> Result<(), Refusal> {
         self.sign_late(node, records, lasts);
         Ok(())
+    }
+
+    fn has_withheld(&self, node: NodeId) -> bool {
+        self.get(node).late.has_withheld()
     }
 
     fn verify_archive(&self, node: NodeId, pins: &[NodeId]) -> Result<u64, String> {
@@ -546,8 +551,7 @@ impl Site for Machines {
     }
 
     fn cannot_tell(&self, always: &Always) -> Option<&'static str> {
-        // Without messages there are fewer cases to check, which must not distinguish the two runs.
-        self.collector.cannot_tell(always.verb()).filter(|_| !self.silent)
+        self.collector.cannot_tell(always.verb())
     }
 
     fn more(&self) -> Option<String> {

@@ -17,6 +17,7 @@ use core::fmt;
 use core::future::poll_fn;
 use core::pin::Pin;
 use core::task::Poll;
+use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
@@ -41,6 +42,17 @@ pub use link::{SimConnection, SimLink, Tap};
 pub use model::{Bottleneck, Model, NetworkConfig, NetworkCounts, Ways};
 
 use state::{Effects, State};
+
+/// A message that waits for bandwidth or takes unusually long, on a link with the default model.
+#[derive(Clone, Copy, Debug)]
+pub struct Delay {
+    /// Its sender and its receiver.
+    pub ends: [NodeIndex; 2],
+    /// How long it takes until its last byte has left.
+    pub queued: Duration,
+    /// How much longer it takes in all than the 99th percentile of the latency.
+    pub excess: Duration,
+}
 
 /// A message that reached a node.
 #[derive(Clone, Debug)]
@@ -248,6 +260,12 @@ impl Network {
     #[must_use]
     pub fn drained_at(&self, node: NodeIndex) -> Time {
         self.lock().bandwidth.drained_at(node)
+    }
+
+    /// The delays of the messages that were sent since the last call.
+    #[must_use]
+    pub fn take_delays(&self) -> Vec<Delay> {
+        core::mem::take(&mut self.lock().delays)
     }
 
     /// Whether messages from one node cannot reach another.

@@ -1,7 +1,8 @@
 //! A connected client misses no round, from the first header that lists it.
 //!
 //! This holds while all nodes are honest, and no fault affects the client, a server or an aggregator. A fault at another
-//! client excuses nothing, and neither does a key change.
+//! client excuses nothing, and neither does a key change. Loss and limited bandwidth excuse a client only if they have
+//! delayed messages enough for its envelope to be late.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -18,6 +19,7 @@ use zipnet_facts::Fact;
 use zipnet_link::config::Part;
 
 use super::ROUNDS_LEFT_OUT;
+use super::delays::{Delays, HOPS};
 use crate::calm::SETTLED;
 use crate::faults::Faults;
 use crate::{Seen, Subject};
@@ -30,8 +32,10 @@ pub(super) struct Attendance {
     calm_from: Time,
     /// Whether a round was opened. Before that, nodes that start disturb nothing.
     has_rounds: bool,
-    /// The longest that a header and its envelope take over a relay, with retransmissions on one of the four hops.
+    /// The longest that a header and its envelope take over a relay without delays, with one more hop as a margin.
     round_trip_max: Duration,
+    /// The delays at aggregators, which concern every client.
+    delays: Delays,
     /// The shortest fold deadline of any aggregator. On a slower network, any envelope can be late.
     fold_deadline: Option<Duration>,
     /// The round that was checked last.
@@ -51,6 +55,7 @@ struct Client {
     missed: Option<(Round, Time)>,
     /// For how many first rounds it may be left out, because a fault has made it miss a repeat.
     left_out: u64,
+    delays: Delays,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -84,7 +89,8 @@ impl Attendance {
     ) -> Result<(), String> {
         let is_calm = now >= self.calm_from && !faults.affect_more_than_clients();
         match seen {
-            Seen::Network { latency, delay_max } => self.round_trip_max = delay_max + 4 * latency,
+            Seen::Network { latency, .. } => self.round_trip_max = latency * (u32::from(HOPS) + 1),
+            Seen::Delayed(delay) => self.delayed(now, subject, delay),
             Seen::Configured(config) => {
                 if let Part::Aggregator(part) = &config.part {
                     self.fold_deadline = self.fold_deadline.into_iter().chain([part.fold_deadline]).min();
@@ -127,6 +133,23 @@ impl Attendance {
         Ok(())
     }
 
+    /// Excuses the clients whose envelopes this delay can make late.
+    fn delayed(&mut self, now: Time, subject: &Subject, delay: Duration) {
+        let Some(deadline) = self.fold_deadline else { return };
+        let is_shared = subject.role != Role::Client;
+        if is_shared {
+            self.delays.add(now, delay, deadline);
+        } else {
+            self.clients.entry(subject.peer).or_default().delays.add(now, delay, deadline);
+        }
+        for (_, client) in self.clients.iter_mut().filter(|(peer, _)| is_shared || **peer == subject.peer) {
+            if self.round_trip_max + client.delays.worst_with(&self.delays, now) > deadline {
+                client.excuse();
+                client.calm_from = client.calm_from.max(now.after(delay + SETTLED));
+            }
+        }
+    }
+
     /// Whether this is a fault or an operator's action at a server or an aggregator, which may affect any client.
     const fn is_disturbance(&self, seen: Seen<'_>) -> bool {
         match seen {
@@ -167,7 +190,7 @@ impl Attendance {
             }
             Seen::Hindered { .. } => {
                 client.excuse();
-                client.calm_from = now.after(SETTLED);
+                client.calm_from = client.calm_from.max(now.after(SETTLED));
             }
             // A key change can cause these. They count at once, because a round that many clients miss is never unmasked.
             Seen::Fact(Fact::HeaderUntrusted {
@@ -270,6 +293,16 @@ mod tests {
         }
         let second = Duration::from_secs(1);
         assert!(!is_noticed("server-1", Seen::Network { latency: second, delay_max: second }));
+    }
+
+    #[test]
+    fn only_a_long_delay_on_its_path_excuses_a_client() {
+        let (short, long) = (Duration::from_millis(100), Duration::from_secs(9));
+        assert!(is_noticed("server-1", Seen::Network { latency: short, delay_max: long }));
+        assert!(is_noticed("client-2", Seen::Delayed(long)));
+        for node in ["client-1", "aggregator-1"] {
+            assert!(is_noticed(node, Seen::Delayed(short)) && !is_noticed(node, Seen::Delayed(long)));
+        }
     }
 
     #[test]

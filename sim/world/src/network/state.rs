@@ -16,6 +16,7 @@ use zipnet_node::kinds::{GOSSIP, Kinds, name};
 use zipnet_node::world::{Address, Channel, LinkError};
 use zipnet_scenarios_values::words::{Aspect, Concern};
 
+use super::Delay;
 use super::Delivery;
 use super::bandwidth::{Queues, Transfer};
 use super::model::{Model, NetworkConfig, NetworkCounts};
@@ -100,6 +101,7 @@ pub(super) struct State {
     /// What will happen, by time and then by the order of being scheduled.
     queue: BinaryHeap<Reverse<Entry>>,
     pub(super) bandwidth: Queues,
+    pub(super) delays: Vec<Delay>,
     /// The entries of the queue that depend on a bandwidth, by their number, each with the time from leaving to arrival.
     limited: BTreeMap<u64, (Transfer, Duration)>,
     /// Numbers for dials, connections and entries of the queue; rises with each.
@@ -266,6 +268,7 @@ impl State {
             connections: BTreeMap::new(),
             queue: BinaryHeap::new(),
             bandwidth: Queues::default(),
+            delays: Vec::new(),
             limited: BTreeMap::new(),
             numbers: 0,
             swapped: None,
@@ -940,6 +943,11 @@ impl State {
         action: Action,
         effects: &mut Effects,
     ) {
+        let queued = transfer.leaves.since(now());
+        let excess = (queued + delay).saturating_sub(self.config.model.latency.quantile(990));
+        if !(queued + excess).is_zero() && self.model(transfer.from, transfer.to) == self.config.model {
+            self.delays.push(Delay { ends: [transfer.from, transfer.to], queued, excess });
+        }
         let at = self.in_order(transfer.leaves.after(delay), &action);
         self.schedule(at, action, effects);
         self.limited.extend(transfer.bandwidth.map(|_| (self.numbers, (transfer, delay))));
