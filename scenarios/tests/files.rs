@@ -127,7 +127,7 @@ fn each_property_has_a_canary() {
     let canaries: Vec<_> =
         folder("canaries").iter().map(|path| load(path).canary.expect("a canary")).collect();
     assert!(canaries.len() >= 10);
-    for (property, name, _) in Property::ALL {
+    for (property, name, _) in Property::ALL.iter().filter(|(property, ..)| !property.is_optional()) {
         assert!(canaries.iter().any(|canary| canary.property == *property), "{name} has none");
     }
     let defects: BTreeSet<Guard> = canaries.iter().map(|canary| canary.defect).collect();

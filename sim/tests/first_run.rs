@@ -159,6 +159,7 @@ Summary \[.{6}\] 1 scenario: 1 passed
  {17}smallest anonymity set: \d+ clients?
  {17}\(of a round; a message that has waited can hide among fewer\)
  {17}seeds 0..4, \d+ rounds, up to \d+ nodes, default mode, build [0-9a-f]{16}
+ {17}properties without a case: [a-z-]+(,\s+[a-z-]+)*
  {17}every expectation held
 5 passed, 0 failed
 $",

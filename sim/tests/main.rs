@@ -1,10 +1,12 @@
 //! The integration tests of this package. They are one binary, so that shared code is compiled and linked once.
 
 mod background;
+mod cases;
 mod cli_surface;
 mod cli_sweep;
 mod consensus;
 mod delivery;
+mod effects;
 mod ending;
 mod engine_scenarios;
 mod explaining;

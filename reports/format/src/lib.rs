@@ -16,6 +16,7 @@ pub mod delivery;
 pub mod effect;
 pub(crate) mod exit;
 pub mod input;
+mod items;
 pub mod run;
 #[cfg(test)]
 mod sample;
@@ -23,13 +24,16 @@ mod scope;
 pub(crate) mod seconds;
 pub mod sweep;
 pub mod trace;
+mod unchecked;
 pub(crate) mod verdict;
 pub mod words;
 
 pub use clusters::{ClusterResult, FailedCheck, FailedRun, Trend};
 pub use exit::Exit;
+pub use items::{Item, Items};
 pub use run::{Checkpoint, Class, Counts, Failure, LineError, Related, RunResult, Step, StepOutcome};
 pub use scope::{Mode, Scope};
 pub use seconds::{Seconds, SecondsError};
 pub use sweep::{Build, Finding, Hunt, Line, Measured, Plan, ScenarioResult, Seen, SweepResult};
+pub use unchecked::Unchecked;
 pub use verdict::Verdict;

@@ -7,7 +7,7 @@ use std::io;
 use serde::{Deserialize, Serialize};
 
 use crate::delivery::{Delivery, Verdicts};
-use crate::{Exit, Seconds, Verdict, sweep};
+use crate::{Exit, Items, Seconds, Verdict, sweep};
 
 pub mod idle;
 
@@ -84,7 +84,8 @@ pub struct RunResult {
     /// Whether each `sometimes` expectation happened in this run, by its id.
     #[serde(default)]
     pub sometimes: BTreeMap<String, bool>,
-    /// The samples that this run adds to each `threshold` expectation, by its id. Durations are in milliseconds.
+    /// The samples that this run adds to each `threshold` expectation, by its id. Durations are in milliseconds. A gauge
+    /// with a lower bound also has its lowest value under `ID:lowest`.
     #[serde(default)]
     pub thresholds: BTreeMap<String, Vec<u64>>,
     /// The number of finalized rounds for each size of the anonymity set, counted in honest clients.
@@ -99,6 +100,15 @@ pub struct RunResult {
     /// How many cases each property has checked, by its name. A property that was waived is missing.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub checked: BTreeMap<String, u64>,
+    /// The properties that were switched off, by `judged_by` or because they are not guaranteed against an attack.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub waived: BTreeSet<String>,
+    /// Whether each action, loop, check and named property of the scenario had an effect or a case.
+    #[serde(default, skip_serializing_if = "Items::is_empty")]
+    pub items: Items,
+    /// Whether the scenario was strict.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub strict: bool,
     /// The steps in the order in which they were reached.
     #[serde(default)]
     pub steps: Vec<Step>,

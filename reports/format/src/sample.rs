@@ -45,6 +45,9 @@ pub(crate) fn run() -> RunResult {
         verdicts: Verdicts::default(),
         delivery: None,
         checked: [("agreement".into(), 9), ("durability".into(), 0)].into(),
+        waived: [].into(),
+        items: crate::Items::default(),
+        strict: false,
         steps: vec![Step {
             id: "swap[server-1]".into(),
             say: "Stop it.\nWait.".into(),

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::RunResult;
 use crate::words::counted;
+use crate::{RunResult, Unchecked};
 
 /// The flags of `zipnet-sim run` that change what the runs do, or how they are checked.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -84,6 +84,9 @@ pub struct Scope {
     pub rounds: u64,
     /// The most nodes in one run. Zero if the results do not say.
     pub nodes: u64,
+    /// The properties that were off or had no case. The search for a scenario's own planted defect does not count.
+    #[serde(skip_serializing_if = "Unchecked::is_empty")]
+    pub unchecked: Unchecked,
 }
 
 impl Scope {
@@ -93,6 +96,9 @@ impl Scope {
     /// The scope of these runs, each with its mode.
     pub fn of<'a>(runs: impl IntoIterator<Item = (&'a Mode, &'a RunResult)>) -> Self {
         let (mut scope, mut modes, mut seeds) = (Self::default(), BTreeSet::new(), BTreeSet::new());
+        let runs = Vec::from_iter(runs);
+        let ordinary = runs.iter().filter(|(mode, run)| mode.defect.is_some() || run.defect.is_none());
+        scope.unchecked = Unchecked::of(ordinary.map(|(_, run)| *run));
         for (mode, run) in runs {
             modes.insert(mode);
             seeds.insert(run.seed);

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::coverage::Coverage;
 use crate::run::{Counts, LineError};
-use crate::{ClusterResult, Exit, Mode, RunResult, Scope, Seconds, Verdict};
+use crate::{ClusterResult, Exit, Item, Mode, RunResult, Scope, Seconds, Verdict};
 
 /// The format version of all lines. It is raised when a field is removed or changes its meaning.
 pub(crate) const SCHEMA: u32 = zipnet_facts::formats::RESULTS.version;
@@ -102,6 +102,9 @@ pub struct ScenarioResult {
     /// What runs on real processes left out, because only a simulation controls it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_controlled: Vec<String>,
+    /// The items that had no effect or case in any run, but only cause a warning. The others are findings.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub without_effect: Vec<Item>,
     /// The failures of the scenario as a whole. The failure of a single run is in that run's line.
     #[serde(default)]
     pub findings: Vec<Finding>,

@@ -60,7 +60,8 @@ impl Property for Durability {
         match seen.fact() {
             Some(Fact::Opened { store, last_log, term }) => {
                 self.store.insert(peer, *store);
-                self.cases += u64::from(self.acknowledged.contains_key(&(peer, *store)));
+                let has_lost_disk = self.lost.iter().any(|(owner, _)| *owner == peer);
+                self.cases += u64::from(has_lost_disk || self.acknowledged.contains_key(&(peer, *store)));
                 if self.lost.contains(&(peer, *store)) {
                     return Err(format!(
                         "{} lost its disk and came back as the same store {:x}",

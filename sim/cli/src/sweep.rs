@@ -28,6 +28,7 @@ use crate::ui::streams::{Format, fail, shown, to_stderr};
 pub(crate) mod baselines;
 pub(crate) mod choice;
 pub(crate) mod determinism;
+mod injection;
 pub(crate) mod judge;
 pub(crate) mod memory;
 pub(crate) mod merge;

@@ -7,16 +7,16 @@
 //!
 //! - `procedure`: runs the steps in order
 //! - `act`, `condition`, `examine`: a step's actions, waits and checks
+//! - `effect`: whether these have had an effect
 //! - `ending`: the checks after the last step; `sometimes`: the situations that a run must reach
 //! - `select`: resolves node names and selectors
 //! - `fault`, `firing`, `workload`: background faults and traffic
 //! - `witness`: the state of the run, as the nodes report it; `idle`: what they do between rounds
-//! - `story`, `oversights`, `usage`: explain the cause of a failure
+//! - `usage`, `oversights`, `leftover`: what a procedure has left half done; `story`: the cause of a failure
 //! - [`site`]: the interface to the nodes, and what both backends share
 //! - [`generate`], [`strike`], [`swarm`]: procedures and faults that are drawn from the seed
 #![forbid(unsafe_code)]
 
-use core::iter;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,13 +24,14 @@ use litemap::LiteMap;
 use zipnet_core::machine::RequestId;
 use zipnet_core::types::time::Time;
 use zipnet_facts::ExitCode;
-use zipnet_reports_format::delivery::Delivery;
-use zipnet_reports_format::{Class, Counts, Failure, Related, RunResult, Seconds, Step, Verdict};
+use zipnet_reports_format::{
+    Class, Counts, Failure, Item, Items, Related, RunResult, Seconds, Step, Verdict,
+};
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::{self, Expectation, Resolved};
 use zipnet_scenarios_format::verbs::Check as Examined;
-use zipnet_scenarios_format::words::{Aspect, Concern, Metric, Property, Word as _};
+use zipnet_scenarios_format::words::{Aspect, Concern, Property, Word as _};
 use zipnet_sim_world::chance::{Chance, Stream};
 use zipnet_sim_world::random::Random;
 
@@ -40,6 +41,7 @@ use crate::site::{Breach, Heard, Outcome, Site, Stop};
 
 mod act;
 mod condition;
+mod effect;
 mod ending;
 mod evidence;
 mod examine;
@@ -47,14 +49,17 @@ mod fault;
 mod firing;
 pub mod generate;
 mod idle;
+mod leftover;
 mod oversights;
 mod procedure;
+mod properties;
 mod select;
 pub mod site;
 mod sometimes;
 mod story;
 pub mod strike;
 pub mod swarm;
+mod thresholds;
 mod usage;
 mod witness;
 mod workload;
@@ -64,10 +69,9 @@ pub use ending::NOTHING_LEFT_BEHIND;
 use fault::Faults;
 use idle::Idle;
 use story::Action;
+use thresholds::Samples;
+pub use thresholds::lowest_key;
 use witness::{Mark, Witness};
-
-/// How often metrics are compared with thresholds.
-const SAMPLE: Duration = Duration::from_millis(1_000);
 
 /// One run in 16 continues without faults after its procedure, which more than doubles its cost. Nearly all cases of the
 /// property `calm` come from such runs.
@@ -191,8 +195,13 @@ struct Run<'a, S> {
     acted: BTreeSet<NodeId>,
     /// The current node of a `for_each`.
     each: Option<NodeId>,
-    /// The node that a `do` chose last.
-    target: Option<NodeId>,
+    /// By deployment and role: the node that a `do` chose last.
+    targets: BTreeMap<(usize, Role), NodeId>,
+    /// The nodes that were selected since the last check began.
+    selected: BTreeSet<NodeId>,
+    /// The changes that have not taken effect yet, each with the action that made it.
+    unused: Vec<(effect::Change, Item)>,
+    history: effect::History,
     /// When each step began for the first time.
     begun: BTreeMap<String, Time>,
     /// The group of each server at the end of each step.
@@ -217,12 +226,13 @@ struct Run<'a, S> {
     /// By `sometimes` expectation: how often its situation had occurred when the current step began.
     occurred_before: BTreeMap<String, u64>,
     situations: BTreeSet<String>,
-    samples: LiteMap<Metric, u64>,
-    sampled_at: Time,
+    samples: Samples,
     steps: Vec<Step>,
     actions: Vec<Action>,
     machines: oversights::Machines,
     not_judged: Vec<NotJudged>,
+    /// Whether each thing that the scenario asks for has had an effect.
+    items: Items,
     /// What would have failed a strict scenario, by its kind.
     warnings: BTreeMap<String, String>,
     phase: Phase,
@@ -287,7 +297,10 @@ impl<'a, S: Site> Run<'a, S> {
             mark: Mark::default(),
             acted: BTreeSet::new(),
             each: None,
-            target: None,
+            targets: BTreeMap::new(),
+            selected: BTreeSet::new(),
+            unused: Vec::new(),
+            history: effect::History::new(scenario),
             begun: BTreeMap::new(),
             groups: BTreeMap::new(),
             logs: BTreeMap::new(),
@@ -302,11 +315,11 @@ impl<'a, S: Site> Run<'a, S> {
             sometimes: BTreeMap::new(),
             occurred_before: BTreeMap::new(),
             situations: BTreeSet::new(),
-            samples: LiteMap::new(),
-            sampled_at: Time::default(),
+            samples: Samples::default(),
             steps: Vec::new(),
             actions: Vec::new(),
             not_judged: Vec::new(),
+            items: Items::default(),
             warnings: BTreeMap::new(),
             phase: Phase::Procedure,
             lingers: S::LINGERS > Duration::ZERO
@@ -431,6 +444,7 @@ impl<'a, S: Site> Run<'a, S> {
             }
             let next = until.min(now.after(S::LOOK)).min(self.faults.due());
             self.site.sleep(next.since(now).max(Duration::from_millis(1))).await;
+            self.use_running_changes();
         }
     }
 
@@ -466,10 +480,7 @@ impl<'a, S: Site> Run<'a, S> {
         }
         self.drive_workloads();
         self.machines.watch_archives(now, |node| self.site.is_up(node));
-        if self.sampled_at.after(SAMPLE) <= now {
-            self.sampled_at = now;
-            self.sample();
-        }
+        self.sample_if_due();
         self.note_situations();
         Ok(())
     }
@@ -570,14 +581,7 @@ impl<'a, S: Site> Run<'a, S> {
 
     /// Reports what could not be checked in a run that otherwise passed.
     fn unseen(&mut self) -> Option<Found> {
-        for expect in &self.scenario.expects {
-            if let Expectation::Always(always) = &expect.what
-                && let Some(why) = self.site.cannot_tell(always)
-            {
-                let why = format!("{}: {why}", always.verb());
-                self.not_judged(&expect.id, &expect.say, expect.place.line, why);
-            }
-        }
+        self.note_hidden_properties();
         let first = self.not_judged.first()?;
         let all: Vec<_> = self.not_judged.iter().map(|one| format!("not judged: {}", one.why)).collect();
         let found = Found::new(Verdict::Inconclusive, &first.property, &first.sentence, all.join("\n"));
@@ -633,28 +637,6 @@ impl<'a, S: Site> Run<'a, S> {
         self.site.wire(self.wires.paths(self.faults.hindered()));
     }
 
-    /// Updates the maximum over all servers of each metric that has a threshold. Durations are in milliseconds.
-    fn sample(&mut self) {
-        for threshold in &self.scenario.thresholds {
-            let metric = threshold.metric;
-            for node in self.servers_up(0) {
-                let value = match metric {
-                    // These are known at the end.
-                    Metric::Anonymity | Metric::DeliveryMessages | Metric::DeliveryPpm => None,
-                    Metric::RoundDuration => {
-                        let longest = self.witness.of(node).longest_round;
-                        longest.and_then(|longest| u64::try_from(longest.as_millis()).ok())
-                    }
-                    Metric::RoundStalled => self.site.metric(node, metric.name()),
-                    _ => self.site.metric(node, metric.name()).map(|thousandths| thousandths / 1_000),
-                };
-                let Some(value) = value else { continue };
-                let greatest = self.samples.entry(metric).or_default();
-                *greatest = value.max(*greatest);
-            }
-        }
-    }
-
     /// Builds the result of the run.
     fn finish(&mut self, found: Option<Found>) -> RunResult {
         if !matches!(self.phase, Phase::Ending(_)) {
@@ -669,6 +651,9 @@ impl<'a, S: Site> Run<'a, S> {
             Phase::Lingering(counted) | Phase::Ending(counted) => counted.clone(),
         };
         let idle_sent = self.idle.report(&mut counts);
+        let outcome = self.site.outcome();
+        self.note_properties(&outcome);
+        let (thresholds, waived) = (self.threshold_values(&outcome), properties::waived(&outcome));
         let Outcome {
             live,
             chain,
@@ -680,19 +665,7 @@ impl<'a, S: Site> Run<'a, S> {
             checked,
             held_back,
             statuses,
-        } = self.site.outcome();
-        let thresholds = self.scenario.thresholds.iter().map(|threshold| {
-            let samples = match threshold.metric {
-                Metric::Anonymity => {
-                    let times = |rounds: u64| usize::try_from(rounds).unwrap_or(usize::MAX);
-                    crowds.iter().flat_map(|(crowd, rounds)| iter::repeat_n(*crowd, times(*rounds))).collect()
-                }
-                Metric::DeliveryMessages => delivery.iter().map(Delivery::counted).collect(),
-                Metric::DeliveryPpm => delivery.iter().filter_map(Delivery::per_million).collect(),
-                metric => self.samples.get(&metric).copied().into_iter().collect(),
-            };
-            (threshold.id.clone(), samples)
-        });
+        } = outcome;
         RunResult {
             scenario: String::new(),
             text: String::new(),
@@ -718,11 +691,14 @@ impl<'a, S: Site> Run<'a, S> {
             faults: self.faults.counts(),
             situations: self.situations.clone(),
             sometimes: self.sometimes.clone(),
-            thresholds: thresholds.collect(),
+            thresholds,
             crowds: crowds.into_iter().collect(),
             verdicts,
             delivery,
+            waived,
             checked,
+            items: core::mem::take(&mut self.items),
+            strict: self.scenario.strict.is_some(),
             steps: self.steps.clone(),
             draws: self.draws(),
             tuning: self.tuning(live),
@@ -732,7 +708,7 @@ impl<'a, S: Site> Run<'a, S> {
                 .left_out()
                 .into_iter()
                 .chain(self.unfollowed())
-                .chain(self.ignored_settings())
+                .chain(self.ignored_settings().map(|note| note.text))
                 .collect(),
             warnings: core::mem::take(&mut self.warnings),
             failure,

@@ -45,6 +45,9 @@ const NO_READERS: &str = "only a simulation has archives and resuming readers";
 pub trait Site {
     /// The longest polling interval.
     const LOOK: Duration;
+
+    /// Whether some properties cannot observe their cases here.
+    const HIDES_CASES: bool = false;
     /// How long some runs go on after the procedure.
     const LINGERS: Duration;
 
@@ -215,6 +218,11 @@ pub trait Site {
     /// Why that is not possible here.
     fn delay_signatures(&mut self, _: NodeId, _records: u64, _: Duration) -> Result<(), Refusal> {
         Err(Refusal("only a simulation can delay signatures".to_owned()))
+    }
+
+    /// Whether a server has withheld a signature since the last [`Site::delay_signatures`].
+    fn has_withheld(&self, _: NodeId) -> bool {
+        false
     }
 
     /// How many logs an archive holds, if a reader with these pins can read all of it offline.

@@ -58,7 +58,8 @@ pub(super) struct Known {
     published: BTreeMap<(u64, RequestId), Outcome>,
     /// The rounds that this node has seen open but not end, with their opening times.
     open: BTreeMap<Digest, Time>,
-    /// The longest round of this node.
+    /// The shortest and the longest round of this node.
+    pub(super) shortest_round: Option<Duration>,
     pub(super) longest_round: Option<Duration>,
 }
 
@@ -180,6 +181,7 @@ impl Witness {
             kept: VecDeque::new(),
             published: BTreeMap::new(),
             open: BTreeMap::new(),
+            shortest_round: None,
             longest_round: None,
         };
         Self { nodes: cast.all().map(known).collect(), ..Self::default() }
@@ -221,6 +223,11 @@ impl Witness {
     /// Whether a server has announced its retirement, or was declared dead.
     pub(super) fn is_retired(&self, node: NodeId) -> bool {
         self.left.contains_key(&self.of(node).peer)
+    }
+
+    /// The identities of all retired servers.
+    pub(super) fn retired(&self) -> impl Iterator<Item = PeerId> {
+        self.left.keys().copied()
     }
 
     /// Records that a disk was wiped.
@@ -419,6 +426,7 @@ impl Witness {
             | Fact::RoundApplied { end: RoundEnd { log, round, header, participants, .. } } => {
                 self.open.retain(|_, open| open != header);
                 if let Some(opened) = known.open.remove(header) {
+                    known.shortest_round = known.shortest_round.into_iter().chain([now.since(opened)]).min();
                     known.longest_round = known.longest_round.max(Some(now.since(opened)));
                 }
                 if !known.liar && self.finalized.insert((*log, *round)) {

@@ -32,6 +32,9 @@ impl Report {
                 "builds": scope.builds,
                 "rounds": scope.rounds,
                 "nodes": scope.nodes,
+                "properties_off": scope.unchecked.off,
+                "properties_without_case": scope.unchecked.without_case,
+                "without_effect": Vec::from_iter(scenario.without_effect.iter().map(ToString::to_string)),
             });
             if let Some((Some(defect), _)) = self.runs_of(scenario) {
                 annotations["defect"] = json!(defect);

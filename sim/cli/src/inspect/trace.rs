@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use zipnet_reports::events::Events;
 use zipnet_reports::trace::{Header, Trace};
-use zipnet_reports::{Exit, Failure, RunResult};
+use zipnet_reports::{Exit, Failure, Item, RunResult, Unchecked};
 use zipnet_sim_world::util::count;
 
 use crate::sweep::determinism;
@@ -70,6 +70,7 @@ pub(crate) fn show(flags: &ShowFlags) -> Result<Exit, Exit> {
     } else {
         introduce(&trace);
         trace.result.iter().for_each(conclude);
+        trace.result.iter().for_each(say_unchecked);
         let events = Events::read(&trace.events);
         let failure = trace.result.as_ref().and_then(|result| result.failure.as_ref());
         let end = failure.map_or(u64::MAX, |failure| failure.event);
@@ -80,6 +81,15 @@ pub(crate) fn show(flags: &ShowFlags) -> Result<Exit, Exit> {
         notable.into_iter().rev().for_each(|event| say_event(&events.words(event)));
     }
     Ok(exit(&trace))
+}
+
+/// Prints what a run's verdict does not cover. A run that failed has ended early, so only what was off matters.
+fn say_unchecked(result: &RunResult) {
+    let mut unchecked = Unchecked::of([result]);
+    let is_whole = result.failure.is_none();
+    unchecked.without_case.retain(|_| is_whole);
+    let items = result.items.without_effect().filter(|_| is_whole).map(|item| format!("no effect: {item}"));
+    unchecked.lines().chain(items).for_each(|line| to_stdout(&terminal::wrap("", &line)));
 }
 
 /// Prints where two runs diverge, and the causal chain in each.
@@ -147,7 +157,8 @@ fn diff_results(first: &Trace, second: &Trace, from: u64) -> Exit {
             reproduce: String::new(),
             ..it
         });
-        RunResult { scenario: String::new(), text: String::new(), failure, ..result.clone() }
+        let items = result.items.all().map(|item| Item { line: 0, ..item.clone() }).collect();
+        RunResult { scenario: String::new(), text: String::new(), failure, items, ..result.clone() }
     };
     let mut differences = compare::fields(&unnamed(one), &unnamed(other));
     let options = |header: &Header| (header.seed, header.defect.clone(), header.strike, header.swarm);

@@ -150,9 +150,9 @@ impl Broadcasts {
         Ok(())
     }
 
-    /// Whether anything was read.
-    pub(super) fn are_read(&self) -> bool {
-        !self.read.is_empty()
+    /// How many rounds were read.
+    pub(super) fn rounds_read(&self) -> u64 {
+        zipnet_sim_world::util::count(self.read.values().map(BTreeMap::len).sum())
     }
 }
 
@@ -208,7 +208,7 @@ mod tests {
         broadcasts.told(PROCESS, RequestId(0), 0, "client-1", Round(1));
         broadcasts.told(PROCESS, RequestId(1), 0, "client-1", Round(1));
         broadcasts.told(PROCESS, RequestId(9), 0, "client-1", Round(1));
-        assert!(!broadcasts.is_awaited() && broadcasts.are_read());
+        assert!(!broadcasts.is_awaited() && broadcasts.rounds_read() > 0);
         finish(&mut broadcasts, &[1]);
         broadcasts.judge(0).expect("every receipt is proven");
     }

@@ -33,6 +33,7 @@ const RETIRE_PATIENCE: Duration = Duration::from_secs(20);
 
 impl Site for Machines<'_> {
     const LOOK: Duration = Duration::from_millis(50);
+    const HIDES_CASES: bool = true;
     const LINGERS: Duration = Duration::ZERO;
 
     fn cast(&self) -> &Cast {
@@ -406,7 +407,7 @@ impl Site for Machines<'_> {
 
     fn cannot_tell(&self, always: &Always) -> Option<&'static str> {
         match always {
-            Always::Validity {} if self.broadcasts.are_read() => None,
+            Always::Validity {} if self.broadcasts.rounds_read() > 0 => None,
             Always::Validity {} => Some("no broadcast was read"),
             _ => self.properties.cannot_tell(always.verb()),
         }
@@ -430,7 +431,9 @@ impl Site for Machines<'_> {
     }
 
     fn outcome(&self) -> Outcome {
-        Outcome { live: true, checked: self.properties.cases(), events: self.lines, ..Outcome::default() }
+        let mut checked = self.properties.cases();
+        checked.insert(Always::Validity {}.verb().to_owned(), self.broadcasts.rounds_read());
+        Outcome { live: true, checked, events: self.lines, ..Outcome::default() }
     }
 }
 

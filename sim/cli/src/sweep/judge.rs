@@ -1,11 +1,13 @@
-//! Evaluates a scenario over all its runs: `sometimes` expectations, faults, thresholds, baselines and planted defects.
+//! Evaluates a scenario over all its runs: items without effect, `sometimes` expectations, faults, thresholds,
+//! baselines and planted defects.
 
 use zipnet_reports::baseline::{Landed, RUNS_MIN, timed};
 use zipnet_reports::coverage::Coverage;
 use zipnet_reports::words::{counted, counted_len};
-use zipnet_reports::{Exit, Finding, Measured, RunResult, Seen, Verdict};
+use zipnet_reports::{Exit, Finding, Item, Items, Measured, RunResult, Seen, Verdict};
 use zipnet_scenarios_format::scenario::Threshold;
 use zipnet_scenarios_format::words::{Stat, Word as _};
+use zipnet_sim_engine::lowest_key;
 use zipnet_sim_world::util::count;
 
 use super::baselines::CHANGE_SEPARATOR;
@@ -32,6 +34,8 @@ pub(crate) struct Judgement {
     pub(crate) exit: Exit,
     /// The failures that no single run shows.
     pub(crate) findings: Vec<Finding>,
+    /// The items without effect that only cause a warning.
+    pub(crate) without_effect: Vec<Item>,
     /// How often each `sometimes` happened.
     pub(crate) sometimes: Vec<Seen>,
     /// How often each fault fired.
@@ -47,9 +51,10 @@ pub(crate) fn judge(task: &Task, cut: Option<&str>) -> Judgement {
     judge_runs(task, (!task.is_finished()).then(|| cut.unwrap_or("the sweep ended early")))
 }
 
-/// Whether the checks over all seeds would pass if the scenario had no further run.
+/// Whether the checks over all seeds would pass if the scenario had no further run. Searches are not among them.
 pub(crate) fn passes_over_seeds(task: &Task) -> bool {
-    judge_runs(task, None).findings.is_empty()
+    let is_search = |property: &str| property == SATURATION || property.starts_with(DEFECT_IS_FOUND);
+    judge_runs(task, None).findings.iter().all(|finding| is_search(&finding.property))
 }
 
 /// Judges the runs so far; `cut` is why others are missing, if any are.
@@ -78,6 +83,12 @@ fn judge_runs(task: &Task, cut: Option<&str>) -> Judgement {
         findings.extend(thresholds.iter().filter_map(|measured| exceeded(measured, task.is_shard)));
         findings.extend(changed(&task.before, &results));
     }
+    let is_required = task.requires_effect && results.iter().any(|result| result.strict);
+    let items =
+        if unfinished || task.failed_seeds().next().is_some() { Items::default() } else { items(task) };
+    let (required, without_effect): (Vec<_>, _) =
+        items.without_effect().cloned().partition(|item| is_required && !item.precautionary);
+    findings.extend(required.iter().map(|item| ineffective(item, results.len())));
     if task.until_saturated && !unfinished {
         findings.extend(unsaturated(&results));
     }
@@ -100,7 +111,7 @@ fn judge_runs(task: &Task, cut: Option<&str>) -> Judgement {
     for finding in &findings {
         exit = exit.and(finding.exit());
     }
-    Judgement { exit, findings, sometimes, faults, thresholds, hunt }
+    Judgement { exit, findings, without_effect, sometimes, faults, thresholds, hunt }
 }
 
 /// A finding if fewer messages land than in the baseline, although no single scenario shows that.
@@ -124,6 +135,9 @@ pub(crate) fn has_passed(task: &Task, property: &str) -> bool {
         BASELINE => task.judged_over_seeds && task.mode.baseline,
         SATURATION => task.until_saturated,
         _ if property.starts_with(DEFECT_IS_FOUND) => task.hunt.is_some(),
+        _ if items(task).all().any(|item| item.id == property) => {
+            task.requires_effect && task.failed_seeds().next().is_none()
+        }
         _ => task.judged_over_seeds,
     };
     let is_whole = task.is_finished() && !task.is_shard && task.results().next().is_some();
@@ -140,6 +154,19 @@ pub(crate) fn skipped_checks(task: &Task) -> usize {
 /// A finding about the scenario as a whole, which has no line of its own.
 fn finding(verdict: Verdict, property: &str, sentence: &str, detail: String) -> Finding {
     Finding { verdict, property: property.to_owned(), sentence: sentence.to_owned(), line: 1, detail }
+}
+
+/// The items of all runs together. They are complete only if every run has reached its end.
+fn items(task: &Task) -> Items {
+    task.sweep.results().flat_map(|result| result.items.all()).cloned().collect()
+}
+
+/// The finding for a required item that had no effect in so many runs.
+fn ineffective(item: &Item, runs: usize) -> Finding {
+    let sentence = format!("`{}` must have an effect or a case.", item.what);
+    let why = item.why_not.as_deref().unwrap_or_default();
+    let detail = format!("It had none in {}: {why}", counted_len(runs, "seed"));
+    Finding { line: item.line, ..finding(Verdict::Inconclusive, &item.id, &sentence, detail) }
 }
 
 /// In how many runs something happened, and how often.
@@ -223,9 +250,19 @@ fn found_late(hunt: &Hunt) -> Option<Finding> {
 }
 
 fn measured(threshold: &Threshold, results: &[&RunResult]) -> Measured {
-    let mut samples: Vec<u64> =
-        results.iter().filter_map(|result| result.thresholds.get(&threshold.id)).flatten().copied().collect();
-    samples.sort_unstable();
+    let sorted = |key: &str| {
+        let values = results
+            .iter()
+            .filter_map(|result| result.thresholds.get(key).or_else(|| result.thresholds.get(&threshold.id)));
+        let mut values = Vec::from_iter(values.flatten().copied());
+        values.sort_unstable();
+        values
+    };
+    // A gauge's lowest values must meet the lower bound, and then its highest ones the upper bound.
+    let mut samples = sorted(&lowest_key(&threshold.id));
+    if threshold.max.is_some() && statistic(threshold.stat, &samples) >= threshold.min.map(bound) {
+        samples = sorted(&threshold.id);
+    }
     Measured {
         id: threshold.id.clone(),
         say: threshold.say.clone(),
@@ -298,7 +335,7 @@ mod tests {
 
     use super::*;
     use crate::sweep::Options;
-    use crate::sweep::choice::Choice;
+    use crate::sweep::choice::{Choice, Shard};
     use crate::sweep::process::{Broken, Job, Outcome};
     use crate::sweep::selection::Planted;
     use crate::sweep::tests::{canary, failed, options, plain, result, run_all, run_next};
@@ -421,6 +458,29 @@ mod tests {
             Exit::Inconclusive
         );
         assert_eq!(drive(scenario(), &options(), |job| fires(job.seed, job.seed / 19)).exit, Exit::Held);
+    }
+
+    #[test]
+    fn an_item_without_effect_fails_only_a_whole_strict_sweep() {
+        let judged = |options: &Options, strict, precautionary, effective_seed| {
+            let judgement = drive(plain(), options, |job| {
+                let why_not = (job.seed != effective_seed).then(|| "it was running".to_owned());
+                let item = Item { precautionary, ..Item::new("step", "do.start", 9, why_not) };
+                RunResult { strict, items: Items::from_iter([item]), ..result(job.seed, Verdict::Held) }
+            });
+            (judgement.exit, judgement.without_effect.len())
+        };
+        let (warned, never) = ((Exit::Held, 1), u64::MAX);
+        assert_eq!(judged(&options(), true, false, never), (Exit::Inconclusive, 0));
+        assert_eq!(judged(&options(), false, false, never), warned);
+        assert_eq!(judged(&options(), true, true, never), warned);
+        for whole in [options(), Options { event_budget: Some(1), ..options() }] {
+            assert_eq!(judged(&whole, true, false, 7), (Exit::Held, 0));
+        }
+        let shard = Options { shard: Shard { index: 0, count: 2 }, ..options() };
+        for part in [shard, Options { seeds: Choice::One(3), ..options() }] {
+            assert_eq!(judged(&part, true, false, 7), warned);
+        }
     }
 
     #[test]

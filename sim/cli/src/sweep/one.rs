@@ -127,12 +127,16 @@ pub(crate) fn run(flags: &Flags) -> Exit {
             return refusal.exit();
         }
     };
-    let (scenario, strike) = decided(&scenario, flags.seed, flags.extra);
-    let done = match &flags.live {
-        None => simulate(&scenario, flags),
-        Some(folder) => run_live(&scenario, flags, folder),
+    let (executed, strike) = decided(&scenario, flags.seed, flags.extra);
+    let mut done = match &flags.live {
+        None => simulate(&executed, flags),
+        Some(folder) => run_live(&executed, flags, folder),
     };
-    done.and_then(|ran| conclude(ran, strike, &text, flags))
+    if let (Ok(Ran { result: Some(result), .. }), Some(flag)) = (&mut done, flags.extra.flag()) {
+        result.strike = strike;
+        super::injection::note(flag, &scenario, &executed, result);
+    }
+    done.and_then(|ran| conclude(ran, &text, flags))
         .unwrap_or_else(|reason| fail(Exit::Internal, format!("failed to {reason}")))
 }
 
@@ -234,14 +238,13 @@ fn run_live(scenario: &Scenario, flags: &Flags, folder: &Path) -> Result<Ran, St
 }
 
 /// Adds what only this process knows, and prints the result, also if something beside it could not be written.
-fn conclude(ran: Ran, strike: Option<String>, text: &str, flags: &Flags) -> Result<Exit, String> {
+fn conclude(ran: Ran, text: &str, flags: &Flags) -> Result<Exit, String> {
     let Ran { result: Some(mut result), mut unwritten } = ran else { return Ok(Exit::Inconclusive) };
     // The engine knows a scenario and a seed; where they came from is known here.
     result.scenario = flags.scenario.display().to_string();
     result.text = about::digest(text.as_bytes());
     result.build = flags.build.clone().unwrap_or_else(|| about::build().short().to_owned());
     result.seed = flags.seed;
-    result.strike = strike;
     result.defect.clone_from(&flags.defect);
     if let Some(failure) = &mut result.failure {
         failure.file.clone_from(&result.scenario);

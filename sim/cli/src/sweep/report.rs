@@ -16,6 +16,7 @@ use zipnet_reports::{
     Build, ClusterResult, Exit, Finding, Hunt, Line, Plan, Report, RunResult, ScenarioResult, Scope, Seconds,
     Suite, SweepResult, Verdict,
 };
+use zipnet_sim_engine::NOTHING_LEFT_BEHIND;
 use zipnet_sim_world::util::count;
 
 use super::judge::{BASELINE, DEFECT_IS_FOUND, Judgement, judge, judge_together, skipped_checks};
@@ -318,7 +319,13 @@ impl<'o> Reporter<'o> {
     }
 
     fn outcome(&self) -> String {
+        let clusters = self.page.unexpected();
+        let is_unfinished = clusters.runs() > 0
+            && clusters.by_size().iter().all(|(alike, _)| alike.property == NOTHING_LEFT_BEHIND);
         match (self.has_write_error, self.verdict) {
+            (false, Exit::NotConverged) if is_unfinished => {
+                "no convergence: a procedure is unfinished".to_owned()
+            }
             (false, verdict) => verdict.to_string(),
             (true, Exit::Held) => UNWRITTEN.to_owned(),
             (true, verdict) => format!("{verdict}, and {UNWRITTEN}"),
@@ -370,9 +377,7 @@ impl<'o> Reporter<'o> {
             counts.next().map(|first| layout.labelled(Label::Summary(self.exit()), Some(elapsed), &first)),
         );
         let label = if self.shard_time.is_some() { "incomplete" } else { "stopped early" };
-        let warned = (self.warned > 0).then(|| {
-            format!("{} with warnings, which --strict makes failures", counted(self.warned, "scenario"))
-        });
+        let warned = (self.warned > 0).then(|| format!("{} with warnings", counted(self.warned, "scenario")));
         let stopped = cut.map(|reason| format!("{label}: {reason}"));
         let anonymity = self.smallest_set.as_ref().map(|(size, name)| match tally.scenarios {
             1 => describe_set(*size),
@@ -382,6 +387,7 @@ impl<'o> Reporter<'o> {
             counts
                 .chain(anonymity.into_iter().flat_map(|line| [line, SET_LIMIT.to_owned()]))
                 .chain([self.scope.to_string()])
+                .chain(self.scope.unchecked.lines())
                 .chain(self.covered.clone())
                 .chain(warned)
                 .chain(stopped)
@@ -425,7 +431,8 @@ impl<'o> Reporter<'o> {
             self.recap.push(first.clone());
         }
         let mut lines = [vec![first], self.details(task, &judgement, &sums, coverage)].concat();
-        let warnings = warnings::of(&Vec::from_iter(task.sweep.results()));
+        let mut warnings = warnings::of(&Vec::from_iter(task.sweep.results()));
+        warnings.extend(warnings::of_items(&judgement.without_effect));
         self.warned += u64::from(!warnings.is_empty());
         self.page.add_warnings(&task.scenario.path, &warnings);
         for warning in &warnings {
@@ -463,6 +470,7 @@ impl<'o> Reporter<'o> {
                 said: judgement.hunt.unwrap_or_default(),
             }),
             not_controlled: sums.not_controlled,
+            without_effect: judgement.without_effect,
             findings: judgement.findings,
         }));
         self.page.add(&line);
@@ -479,6 +487,7 @@ impl<'o> Reporter<'o> {
             prose.push(format!("{}, {time} {passed}, {cpu} of CPU time", counted_len(seeds(task), "seed")));
             prose.push(sums.to_string());
             prose.extend(smallest_set(task).map(|size| format!("{} {SET_LIMIT}", describe_set(size))));
+            prose.extend(scope(core::slice::from_ref(task)).unchecked.lines());
             prose.extend(sums.rates());
         }
         if self.options.unlink && !task.scenario.has_messages {

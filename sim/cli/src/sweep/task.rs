@@ -32,6 +32,8 @@ pub(crate) struct Task {
     pub(crate) hunt: Option<Hunt>,
     /// Whether what must happen in some seed is judged.
     pub(crate) judged_over_seeds: bool,
+    /// Whether a strict scenario fails for an item without effect. A shard leaves that to `merge`.
+    pub(crate) requires_effect: bool,
     /// Whether other shards have further runs of it.
     pub(crate) is_shard: bool,
     /// Whether it has to be saturated in the end.
@@ -138,6 +140,10 @@ impl Task {
         let waiting = if canary.is_some() { Schedule::default() } else { schedule(usual) };
         let until_saturated = options.until_saturated && canary.is_none();
         let judged_over_seeds = canary.is_none() && hunts && !matches!(options.seeds, Choice::One(_));
+        let requires_effect = scenario.canary.is_none()
+            && options.live.is_none()
+            && options.shard.count == 1
+            && !matches!(options.seeds, Choice::One(_));
         let before = options.baselines.as_ref().map_or(Before::Unasked, |baselines| {
             baselines
                 .find(&scenario.stored_names, &scenario.title)
@@ -157,6 +163,7 @@ impl Task {
             sweep: Sweep { remembered, waiting, ..Sweep::default() },
             hunt,
             judged_over_seeds,
+            requires_effect,
             is_shard: options.shard.count > 1,
             until_saturated,
             event_budget: options.event_budget,
@@ -294,15 +301,10 @@ impl Task {
 
     /// Whether further seeds are unlikely to change the scenario's result.
     fn has_seen_enough(&self) -> bool {
-        let Selected { sometimes, faults, .. } = &self.scenario;
-        let happened = |id| self.sweep.results().any(|result| result.sometimes.get(id) == Some(&true));
-        let struck = |id| self.sweep.results().any(|result| result.faults.get(id) > Some(&0));
-        let is_whole = !self.judged_over_seeds
-            || sometimes.iter().all(|demand| happened(&demand.id))
-                && faults.iter().all(|fault| struck(&fault.id));
         let held = self.sweep.results().filter(|result| result.verdict == Verdict::Held).count();
         let coverage = Coverage::of(self.sweep.results());
-        held < self.sweep.done.len() || is_whole && (coverage.saturated || coverage.seen == 0)
+        held < self.sweep.done.len()
+            || (coverage.saturated || coverage.seen == 0) && judge::passes_over_seeds(self)
     }
 
     fn job(&self, task: usize, part: Part, seed: u64, defect: Option<String>, repeat: bool) -> Job {

@@ -12,6 +12,7 @@ use crate::sweep::one;
 
 /// The fields in which two results differ, apart from measured times and the build.
 pub(super) fn fields(one: &RunResult, other: &RunResult) -> Vec<String> {
+    let is_same_build = one.build == other.build;
     let [one, other] = [one, other].map(|result| {
         let result =
             RunResult { cpu_s: Seconds::ZERO, wall_s: Seconds::ZERO, build: String::new(), ..result.clone() };
@@ -19,7 +20,10 @@ pub(super) fn fields(one: &RunResult, other: &RunResult) -> Vec<String> {
     });
     let names = [&one, &other].into_iter().filter_map(Value::as_object).flat_map(|fields| fields.keys());
     let names: BTreeSet<_> = names.filter(|name| one[name] != other[name]).cloned().collect();
-    names.into_iter().collect()
+    // 9ac9bf62 and earlier releases do not record these.
+    let is_comparable =
+        |name: &String| is_same_build || !["items", "strict", "waived"].contains(&name.as_str());
+    names.into_iter().filter(is_comparable).collect()
 }
 
 /// Differences between the recorded trace (`claims`) and its replay (`now`). A truncated trace is compared up to its end.

@@ -1,9 +1,9 @@
-//! The warnings of a scenario's runs, which a strict scenario would fail for.
+//! The warnings of a scenario's runs.
 
 use std::collections::BTreeMap;
 
-use zipnet_reports::RunResult;
 use zipnet_reports::words::counted_len;
+use zipnet_reports::{Item, RunResult};
 
 /// Each kind of warning once, in the words of the first run that has it.
 pub(super) fn of(results: &[&RunResult]) -> Vec<String> {
@@ -18,6 +18,18 @@ pub(super) fn of(results: &[&RunResult]) -> Vec<String> {
         format!("{kind}{}: {text}", if runs < results.len() { &some } else { "" })
     };
     kinds.into_iter().map(describe).collect()
+}
+
+/// One warning for all items that had no effect for the same reason.
+pub(super) fn of_items(items: &[Item]) -> impl Iterator<Item = String> {
+    let mut reasons: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for Item { id, what, line, why_not, .. } in items {
+        reasons
+            .entry(why_not.as_deref().unwrap_or_default())
+            .or_default()
+            .push(format!("`{what}` in {id} (line {line})"));
+    }
+    reasons.into_iter().map(|(why, places)| format!("no-effect: {}: {why}", places.join(", ")))
 }
 
 #[cfg(test)]

@@ -1,0 +1,62 @@
+//! The properties about which a verdict says nothing.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::RunResult;
+
+/// The properties that some runs have not checked, by name.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default)]
+pub struct Unchecked {
+    /// Those that were switched off in at least one run.
+    pub off: BTreeSet<String>,
+    /// The others that had no case in any run.
+    pub without_case: BTreeSet<String>,
+}
+
+impl Unchecked {
+    /// What these runs have not checked.
+    pub fn of<'a>(runs: impl IntoIterator<Item = &'a RunResult>) -> Self {
+        let (mut off, mut without_case, mut with_case) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        for run in runs {
+            off.extend(&run.waived);
+            for (name, cases) in &run.checked {
+                if *cases == 0 { &mut without_case } else { &mut with_case }.insert(name);
+            }
+        }
+        without_case.retain(|name| !with_case.contains(name) && !off.contains(name));
+        let [off, without_case] = [off, without_case].map(|names| names.into_iter().cloned().collect());
+        Self { off, without_case }
+    }
+
+    /// Whether every property had a case, as far as the results say.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.off.is_empty() && self.without_case.is_empty()
+    }
+
+    /// A line for each list that is not empty, such as `properties off: chain, model`.
+    pub fn lines(&self) -> impl Iterator<Item = String> {
+        let lists = [("off", &self.off), ("without a case", &self.without_case)];
+        lists.into_iter().filter(|(_, names)| !names.is_empty()).map(|(how, names)| {
+            format!("properties {how}: {}", Vec::from_iter(names.iter().map(String::as_str)).join(", "))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sample;
+
+    #[test]
+    fn a_case_in_one_run_is_enough() {
+        let checked = [("agreement".into(), 0), ("calm".into(), 0), ("durability".into(), 0)].into();
+        let other = RunResult { checked, waived: ["chain".into()].into(), ..sample::run() };
+        let lines = Vec::from_iter(Unchecked::of([&sample::run(), &other]).lines());
+        assert_eq!(lines, ["properties off: chain", "properties without a case: calm, durability"]);
+    }
+}
