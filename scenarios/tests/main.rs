@@ -3,3 +3,4 @@
 mod bad;
 mod effect;
 mod files;
+mod recommended;

@@ -36,8 +36,10 @@ mod argument;
 mod body;
 mod doc;
 mod floors;
+mod leaves;
 mod read;
 mod reader;
+mod recommended;
 #[cfg(test)]
 mod reference;
 mod runbook;

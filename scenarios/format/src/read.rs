@@ -23,6 +23,7 @@ use crate::words::{Deviation, Metric, Property, Stat, Word as _};
 
 mod deviations;
 mod effect;
+mod recommended;
 mod step;
 mod tables;
 mod timeline;
@@ -32,7 +33,7 @@ pub use effect::can_take_effect;
 use step::condition_fits;
 use tables::{act, calls, each, id, one, one_or_defaults, sentence};
 
-/// Reads a scenario, or returns all its errors in file order. Faults, deviations and workloads that cannot take effect are
+/// Reads a scenario, or returns all its errors in file order. Faults, deviations and selectors that cannot take effect are
 /// reported once the file has no other error.
 pub fn read(file: &str, text: &str) -> Result<Scenario, Vec<Diagnostic>> {
     let scenario = read_recorded(file, text)?;
@@ -77,6 +78,7 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
     let runbook = runbook(&mut body, deployments.as_ref().and_then(|all| all.first()));
     let hardened =
         one(&mut body, "hardened", |body| hardened(body, deployments.as_deref().unwrap_or_default()));
+    let recommended = one(&mut body, "recommended", recommended::Table::read);
     let network = one_or_defaults(&mut body, "network", network);
     let tuning = one(&mut body, "tuning", Tuning::read);
     let generated = one(&mut body, "generated", |body| {
@@ -84,6 +86,7 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
         let (actions, swarm) = (body.take("actions", None), body.take("swarm", Some("false")));
         let (mistakes, features) =
             (body.take("mistakes", Some("false")), body.take("features", Some("false")));
+        let recommended = body.take("recommended", Some("false"));
         let attacks = body.take("attacks", Some("false"))?;
         Some(Generated {
             place,
@@ -92,6 +95,7 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
             mistakes: mistakes?,
             features: features?,
             attacks,
+            recommended: recommended?,
         })
     });
 
@@ -148,7 +152,7 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
     schema?;
     let is_hardened = hardened.as_ref()?.is_some();
     let (operators, floors, exact_lists) = hardened?.unwrap_or_default();
-    let scenario = Scenario {
+    let mut scenario = Scenario {
         title: title?,
         prose: prose?,
         tags: tags?.unwrap_or_default(),
@@ -159,6 +163,7 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
         limits: limits?,
         deployments: deployments?,
         hardened: is_hardened,
+        recommended: None,
         operators,
         floors,
         exact_lists,
@@ -175,6 +180,9 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
         control: control?,
         strict: strict?,
     };
+    if let Some(table) = recommended? {
+        table.apply(&mut scenario, &mut Body::new(reader, root, 0..0));
+    }
     Some(scenario)
 }
 
@@ -245,7 +253,10 @@ fn strict(body: &mut Body<'_, '_, '_>) -> Option<Strict> {
     let leaves = body.take::<Option<Vec<_>>>("leaves", None);
     let causes = body.take::<Option<Vec<_>>>("causes", None);
     let ends_stalled = ends_stalled.map_or(Some(None), |reason| reason.map(Some))?;
-    Some(Strict { ends_stalled, leaves: leaves?.unwrap_or_default(), causes: causes?.unwrap_or_default() })
+    let place = body.value("leaves").map(|value| body.reader.place(value.span().start));
+    let mut strict = Strict { ends_stalled, causes: causes?.unwrap_or_default(), place, ..Strict::default() };
+    leaves?.into_iter().flatten().for_each(|leftover| strict.declare(leftover));
+    Some(strict)
 }
 
 fn runbook(body: &mut Body<'_, '_, '_>, main: Option<&Deployment>) -> Option<Option<String>> {

@@ -13,8 +13,10 @@ use crate::words::{Cause, Guard, Layout, Leftover, Metric, Property, Stat};
 
 pub use crate::argument::{Bootstrap, FaultId, Identity, Image, Latency, StepId};
 pub use crate::floors::{Floors, MinOperators, MinParticipants, MinServers};
+pub use crate::leaves::DeclaredLeftover;
 pub use crate::params::Params;
 pub use crate::reader::Place;
+pub use crate::recommended::Recommended;
 
 /// The version of the format, `schema = 1`.
 pub const FORMAT: u64 = zipnet_facts::formats::SCENARIO.version as u64;
@@ -48,6 +50,8 @@ pub struct Scenario {
     pub deployments: Vec<Deployment>,
     /// Whether every deployment has a descriptor, floors, named aggregators and allow-lists.
     pub hardened: bool,
+    /// If set, the scenario is hardened, and nodes also get the values that `zipnet init` writes. See [`Self::deployed`].
+    pub recommended: Option<Recommended>,
     /// How many initial servers each of the first operators of the main deployment has. Every other one has its own operator.
     pub operators: Vec<u64>,
     /// The floors in the original descriptor of the main deployment.
@@ -85,8 +89,12 @@ pub struct Scenario {
 pub struct Strict {
     /// Why the instance need not deliver a message at the end. With this, the end is not checked at all.
     pub ends_stalled: Option<String>,
-    /// What the procedure may leave behind.
+    /// What the procedure may leave behind on any node.
     pub leaves: Vec<Leftover>,
+    /// The entries of `leaves` that name nodes or are optional.
+    pub qualified_leaves: Vec<DeclaredLeftover>,
+    /// Where `leaves` is written, if it has entries.
+    pub place: Option<Place>,
     /// The stall causes that nodes may keep reporting.
     pub causes: Vec<Cause>,
 }
@@ -246,6 +254,8 @@ pub struct Generated {
     pub features: bool,
     /// Whether each party is dishonest in turn, in the hardened configuration with short-lived keys.
     pub attacks: bool,
+    /// Whether most seeds select the recommended configuration.
+    pub recommended: bool,
 }
 
 /// The behavior of links when no fault is active.
@@ -343,6 +353,8 @@ pub struct Step {
     pub with: Option<StepId>,
     /// If set, the step is skipped unless [`Scenario::hardened`] has this value.
     pub hardened: Option<bool>,
+    /// Whether its actions, loop and checks need not have an effect, as in every generated step.
+    pub may_do_nothing: bool,
     /// The actions, in order.
     pub acts: Vec<Placed<Do>>,
     /// The conditions to wait for afterwards, in order, each with its own timeout.

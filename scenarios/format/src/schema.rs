@@ -83,6 +83,7 @@ fn schema() -> Json {
                 ("min_participants", MinParticipants::shape().schema(), false),
                 ("exact_lists", bool::shape().schema(), false),
             ]),
+            "recommended": object(&[("keep", variable_names(), false), ("replace", bool::shape().schema(), false)]),
             "override": object(&[("layout", Layout::shape().schema(), true)]),
             "network": object(&[
                 ("latency", Shape::Latency.schema(), false),
@@ -99,6 +100,7 @@ fn schema() -> Json {
                 ("mistakes", bool::shape().schema(), false),
                 ("features", bool::shape().schema(), false),
                 ("attacks", bool::shape().schema(), false),
+                ("recommended", bool::shape().schema(), false),
             ]),
             "workload": entries(&[
                 ("during", list(reference("id")), false),
@@ -117,6 +119,7 @@ fn schema() -> Json {
                 ] }), false),
                 ("with", reference("id"), false),
                 ("hardened", bool::shape().schema(), false),
+                ("may_do_nothing", bool::shape().schema(), false),
                 ("do", one_or_several("step.do"), false),
                 ("until", one_or_several("step.until"), false),
                 ("check", one_or_several("step.check"), false),
@@ -141,11 +144,20 @@ fn schema() -> Json {
             "control": object(&[("guard", names::<Guard>(), true), ("nodes", nodes(), false)]),
             "strict": object(&[
                 ("ends_stalled", sentence(), false),
-                ("leaves", Vec::<Leftover>::shape().schema(), false),
+                ("leaves", leftovers(), false),
                 ("causes", json!({ "type": "array", "items": names::<Cause>(), "minItems": 1 }), false),
             ]),
         },
     })
+}
+
+fn leftovers() -> Json {
+    let table = object(&[
+        ("kind", names::<Leftover>(), true),
+        ("node", nodes(), false),
+        ("optional", bool::shape().schema(), false),
+    ]);
+    json!({ "type": "array", "items": { "anyOf": [Leftover::shape().schema(), table] }, "minItems": 1 })
 }
 
 fn object(fields: &[(&str, Json, bool)]) -> Json {
@@ -226,8 +238,6 @@ fn description(comment: &str) -> String {
 
 fn deployment(more: &[(&str, Json, bool)]) -> Json {
     let env = || Shape::Env.schema();
-    let variables = VARIABLES.iter().filter(|variable| !is_set_by_engine(variable));
-    let names: Vec<_> = variables.map(|variable| variable.name).collect();
     let mut fields = vec![
         ("servers", integer(1, 10_000), true),
         ("aggregators", integer(1, 10_000), true),
@@ -239,7 +249,7 @@ fn deployment(more: &[(&str, Json, bool)]) -> Json {
         ("relays", nodes(), false),
         ("image", Shape::Image.schema(), false),
         ("guests", nodes(), false),
-        ("measured", json!({ "type": "array", "items": { "enum": names }, "minItems": 1 }), false),
+        ("measured", variable_names(), false),
         ("first_voters", integer(1, 64), false),
         (
             "params",
@@ -260,6 +270,12 @@ fn deployment(more: &[(&str, Json, bool)]) -> Json {
     ];
     fields.extend(more.iter().cloned());
     object(&fields)
+}
+
+fn variable_names() -> Json {
+    let variables = VARIABLES.iter().filter(|variable| !is_set_by_engine(variable));
+    let names: Vec<_> = variables.map(|variable| variable.name).collect();
+    json!({ "type": "array", "items": { "enum": names }, "minItems": 1 })
 }
 
 fn env() -> Json {

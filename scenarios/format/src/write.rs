@@ -135,6 +135,13 @@ fn written(scenario: &Scenario) -> String {
         page.key("exact_lists", scenario.exact_lists.then(|| "true".to_owned()));
     }
 
+    if let Some(recommended) = &scenario.recommended {
+        page.table("[recommended]");
+        let keep = Vec::from_iter(recommended.keep.iter().map(ToString::to_string));
+        page.key("keep", keep.write().filter(|_| !keep.is_empty()));
+        page.key("replace", true.write());
+    }
+
     if scenario.layout.is_some() {
         page.table("[override]");
         page.key("layout", scenario.layout.write());
@@ -162,6 +169,7 @@ fn written(scenario: &Scenario) -> String {
         page.key("mistakes", generated.mistakes.write());
         page.key("features", generated.features.write());
         page.key("attacks", generated.attacks.write().filter(|_| generated.attacks));
+        page.key("recommended", generated.recommended.write().filter(|_| generated.recommended));
     }
 
     for workload in &scenario.workloads {
@@ -214,7 +222,7 @@ fn written(scenario: &Scenario) -> String {
     if let Some(strict) = &scenario.strict {
         page.table("[strict]");
         page.key("ends_stalled", strict.ends_stalled.write());
-        page.key("leaves", strict.leaves.write().filter(|_| !strict.leaves.is_empty()));
+        page.key("leaves", Some(strict.leftovers()).filter(|entries| !entries.is_empty()).write());
         page.key("causes", strict.causes.write().filter(|_| !strict.causes.is_empty()));
     }
     page.0
@@ -291,6 +299,7 @@ fn write_step(page: &mut Page, step: &Step) {
     }
     page.key("with", step.with.write());
     page.key("hardened", step.hardened.write());
+    page.key("may_do_nothing", step.may_do_nothing.then_some(true).write());
     let acts: Vec<_> = step.acts.iter().map(|act| act.verb.write()).collect();
     page.calls("do", &acts);
     let untils = step.untils.iter().map(|until| call(&until.condition, &[("within", until.within.write())]));

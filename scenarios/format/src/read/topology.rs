@@ -136,7 +136,7 @@ fn deployment(body: &mut Body<'_, '_, '_>, name: String) -> Option<Deployment> {
 fn gated(body: &mut Body<'_, '_, '_>, name: &str) -> Option<Option<Gated>> {
     let image = body.take::<Option<Image>>("image", None);
     body.value("guests");
-    let measured = measured(body);
+    let measured = variable_names(body, "measured");
     let Some(image) = image? else {
         if let Some(measured) = body.value("measured") {
             let expected = "`image` together with `measured`: the image that measures these variables";
@@ -160,9 +160,9 @@ fn gated(body: &mut Body<'_, '_, '_>, name: &str) -> Option<Option<Gated>> {
     Some(Some(Gated { image, guests, measured: measured? }))
 }
 
-/// The variables that `measured` names.
-fn measured(body: &mut Body<'_, '_, '_>) -> Option<Vec<&'static str>> {
-    let Some(value) = body.value("measured") else { return Some(Vec::new()) };
+/// The variables that a key lists.
+pub(super) fn variable_names(body: &mut Body<'_, '_, '_>, key: &'static str) -> Option<Vec<&'static str>> {
+    let Some(value) = body.value(key) else { return Some(Vec::new()) };
     let known = || VARIABLES.iter().filter(|variable| !is_set_by_engine(variable)).map(|it| it.name);
     let mut names = Vec::new();
     for written in Vec::<String>::read(body.reader, value)? {

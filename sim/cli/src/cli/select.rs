@@ -28,7 +28,12 @@ pub(super) struct SelectFlags {
     /// unambiguous suffix of its name such as cold-start. The suite faults includes the canaries without their defects.
     #[arg(long, value_name = "NAME", num_args = 0..=1, default_missing_value = "runbooks")]
     builtin: Vec<String>,
-    /// Use the hardened configuration: a descriptor, floors, named aggregators and allow-lists.
+    /// Use the settings that `zipnet init` writes, and the message forms of real clients.
+    ///
+    /// They replace weaker settings in a file's topology. Other commands take the PATH recommended:FILE.
+    #[arg(long)]
+    recommended: bool,
+    /// Use only a descriptor, low floors, named aggregators and allow-lists.
     ///
     /// Other commands take the PATH hardened:FILE.
     #[arg(long)]
@@ -122,8 +127,13 @@ pub(super) fn select(flags: &SelectFlags) -> Result<Vec<Selected>, Exit> {
             paths.extend(canaries_without_defects());
         }
     }
-    let variant =
-        Variant { strict: flags.strict, hardened: flags.hardened, layout: flags.layout, no_defect: false };
+    let variant = Variant {
+        strict: flags.strict,
+        recommended: flags.recommended,
+        hardened: flags.hardened,
+        layout: flags.layout,
+        no_defect: false,
+    };
     paths.iter_mut().for_each(|path| *path = variant.path(path));
     let all = selection::read(&paths).map_err(|refusals| {
         let mut exit = Exit::Held;

@@ -1,4 +1,4 @@
-//! Variants of a scenario file, selected by prefixes of its path: `strict:hardened:coded:FILE`.
+//! Variants of a scenario file, selected by prefixes of its path: `strict:recommended:coded:FILE`.
 //!
 //! Results and commands name a run by this path, and workers and traces get the variant's text.
 
@@ -8,6 +8,7 @@ use zipnet_scenarios_format::words::{Layout, Word as _};
 
 const STRICT: &str = "strict";
 const NO_DEFECT: &str = "no-defect";
+const RECOMMENDED: &str = "recommended";
 const HARDENED: &str = "hardened";
 const HARDENED_TABLE: &str = "[hardened]";
 
@@ -15,6 +16,7 @@ const HARDENED_TABLE: &str = "[hardened]";
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Variant {
     pub(crate) strict: bool,
+    pub(crate) recommended: bool,
     pub(crate) hardened: bool,
     pub(crate) layout: Option<Layout>,
     /// A canary runs like any other scenario, and its defect is never planted.
@@ -28,6 +30,7 @@ impl Variant {
         while let Some((prefix, rest)) = path.to_str().and_then(|text| text.split_once(':')) {
             match Layout::parse(prefix) {
                 Some(layout) => variant.layout = variant.layout.or(Some(layout)),
+                None if prefix == RECOMMENDED => variant.recommended = true,
                 None if prefix == HARDENED => variant.hardened = true,
                 None if prefix == STRICT => variant.strict = true,
                 None if prefix == NO_DEFECT => variant.no_defect = true,
@@ -43,6 +46,7 @@ impl Variant {
         let (own, plain) = Self::split(path);
         let both = Self {
             strict: self.strict || own.strict,
+            recommended: self.recommended || own.recommended,
             hardened: self.hardened || own.hardened,
             layout: self.layout.or(own.layout),
             no_defect: self.no_defect || own.no_defect,
@@ -56,15 +60,16 @@ impl Variant {
 
     /// The variant's names, each followed by the separator. `strict` only adds checks, so it is not among them.
     pub(crate) fn prefix(self, separator: char) -> String {
-        let names = self.hardened.then_some(HARDENED).into_iter().chain(self.layout.map(Layout::name));
-        let names = names.chain(self.no_defect.then_some(NO_DEFECT));
+        let names =
+            self.recommended.then_some(RECOMMENDED).into_iter().chain(self.hardened.then_some(HARDENED));
+        let names = names.chain(self.layout.map(Layout::name)).chain(self.no_defect.then_some(NO_DEFECT));
         names.map(|name| format!("{name}{separator}")).collect()
     }
 
     /// The flags that select it.
     pub(crate) fn flags(self) -> impl Iterator<Item = String> {
         let layout = self.layout.map(|layout| format!("--layout {layout}"));
-        let switches = [(self.strict, STRICT), (self.hardened, HARDENED)];
+        let switches = [(self.strict, STRICT), (self.recommended, RECOMMENDED), (self.hardened, HARDENED)];
         switches.into_iter().filter(|(is_set, _)| *is_set).map(|(_, name)| format!("--{name}")).chain(layout)
     }
 
@@ -72,6 +77,12 @@ impl Variant {
     pub(crate) fn text(self, mut text: String) -> String {
         if self.strict && zipnet_scenarios_format::read("", &text).is_ok_and(|it| it.strict.is_none()) {
             text = format!("{text}\n[{STRICT}]\n");
+        }
+        if self.recommended
+            && zipnet_scenarios_format::read_recorded("", &text)
+                .is_ok_and(|scenario| scenario.recommended.is_none())
+        {
+            text = format!("{text}\n[{RECOMMENDED}]\nreplace = true\n");
         }
         if self.hardened && !text.lines().any(|line| line.trim_start().starts_with(HARDENED_TABLE)) {
             text = format!("{text}\n{HARDENED_TABLE}\n");
@@ -90,8 +101,13 @@ impl Variant {
 mod tests {
     use super::*;
 
-    const CODED: Variant =
-        Variant { strict: false, hardened: false, layout: Some(Layout::Coded), no_defect: false };
+    const CODED: Variant = Variant {
+        strict: false,
+        recommended: false,
+        hardened: false,
+        layout: Some(Layout::Coded),
+        no_defect: false,
+    };
 
     #[test]
     fn prefixes_combine_in_one_order() {
@@ -100,6 +116,7 @@ mod tests {
             ("slots:hardened:a.toml", "hardened:coded:a.toml"),
             ("hardened:strict:a.toml", "strict:hardened:coded:a.toml"),
             ("no-defect:hardened:a.toml", "hardened:coded:no-defect:a.toml"),
+            ("recommended:strict:a.toml", "strict:recommended:coded:a.toml"),
             ("coded:builtin:a", "coded:builtin:a"),
         ] {
             assert_eq!(CODED.path(Path::new(given)), Path::new(expected));

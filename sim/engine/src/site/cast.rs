@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::Variable;
-use zipnet_facts::variable::{BOOTSTRAP, Holds, RELAY_OF, RELAYS};
+use zipnet_facts::variable::{BOOTSTRAP, Holds, Policy, RELAY_OF, RELAYS, Reload, Scope};
 use zipnet_properties::Subject;
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::env::SECRET_PREFIX;
@@ -69,7 +69,7 @@ pub struct Member {
 /// The bootstrap peers of a process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Hint {
-    /// Those in its variables, or else the first server of the deployment.
+    /// Those in its variables, or else the first server of the deployment, or all founders of a recommended one.
     Default,
     /// No bootstrap peers.
     Nobody,
@@ -84,7 +84,9 @@ impl Cast {
         let secrets = secrets.in_all_branches();
         let mut members = Vec::new();
         let mut images = Images::default();
-        for (home, deployment) in scenario.deployments.iter().enumerate() {
+        let deployments =
+            Vec::from_iter(scenario.deployments.iter().map(|written| scenario.deployed(written)));
+        for (home, deployment) in deployments.iter().enumerate() {
             for role in Role::ALL {
                 for number in 1..=deployment.count(role) {
                     let prefix = if home == 0 { String::new() } else { format!("{}-", deployment.name) };
@@ -111,8 +113,7 @@ impl Cast {
                 }
             }
         }
-        let mut cast =
-            Self { members, deployments: scenario.deployments.clone(), secrets, images, hardening: None };
+        let mut cast = Self { members, deployments, secrets, images, hardening: None };
         cast.connect_relays();
         if scenario.hardened {
             cast.harden(scenario);
@@ -308,6 +309,11 @@ impl Cast {
         Some(self.named(text).into_iter().map(|node| self.peer(node)).collect())
     }
 
+    /// The nodes that a variable names for the next process of a node.
+    pub(crate) fn given_list(&self, node: NodeId, variable: &str) -> Vec<NodeId> {
+        self.settings(node).get(variable).map_or_else(Vec::new, |text| self.named(text))
+    }
+
     /// Whether the latest process of a node is a relay, by the topology or by a step.
     pub(crate) fn runs_as_relay(&self, node: NodeId) -> bool {
         self.get(node).role == Role::Aggregator && self.listed_in(node, RELAY_OF).is_some()
@@ -316,7 +322,10 @@ impl Cast {
     /// Whether a variable of a node has another value than the one with which its process started.
     pub(crate) fn has_unread_settings(&self, node: NodeId) -> bool {
         let Member { env, started_with, .. } = self.get(node);
-        let mut names = env.keys().filter(|name| **name != zipnet_facts::variable::RUST_LOG);
+        let mut names = env.keys().filter(|name| {
+            let policy = Policy::of(name);
+            policy.scope != Scope::Local && policy.reload != Reload::NextStart
+        });
         names.any(|name| Effective::of(env, name) != Effective::of(started_with, name))
     }
 
@@ -410,7 +419,10 @@ impl Cast {
 
     fn default_bootstrap(&self, node: NodeId) -> Vec<NodeId> {
         let first = self.of_role(self.get(node).home, Role::Server).next();
-        first.filter(|first| *first != node).into_iter().collect()
+        if first == Some(node) {
+            return Vec::new();
+        }
+        self.recommended_bootstrap(node).unwrap_or_else(|| first.into_iter().collect())
     }
 
     /// The nodes that a text of a variable names.

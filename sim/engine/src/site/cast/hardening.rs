@@ -1,4 +1,4 @@
-//! Generates the settings of the nodes in a hardened scenario, as `zipnet init` would: a descriptor, floors, named
+//! Generates the settings of the nodes in a hardened or recommended scenario: a descriptor, floors, named
 //! aggregators and allow-lists. It extends [`Cast`], the table of a scenario's nodes, and signs the operators' statements.
 //!
 //! Each server that an instance starts with has its own operator, unless `operators` says otherwise. Until a step
@@ -16,7 +16,7 @@ use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::types::instance::Instance;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
-    AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, DESCRIPTOR, INSTANCE, MAX_ABSENT, MIN_PARTICIPANTS,
+    AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, DESCRIPTOR, INSTANCE, MAX_ABSENT, MIN_PARTICIPANTS, Policy,
     SERVERS, UNIVERSE,
 };
 use zipnet_node::descriptor::Descriptor;
@@ -25,7 +25,7 @@ use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::Floors;
 use zipnet_sim_world::util::identity_of;
 
-use super::{Cast, NodeId, instance_of, peer_of};
+use super::{Cast, Member, NodeId, instance_of, peer_of};
 use crate::site::Refusal;
 
 /// The participant floor, unless the scenario sets one on its servers.
@@ -46,8 +46,11 @@ pub(super) struct Hardening {
     terms: LiteMap<NodeId, BTreeMap<u64, Term>>,
     /// The last record of each ended log, which later statements name.
     ended_logs: BTreeMap<LogId, (Round, Digest)>,
-    /// The identities that the allow-lists start with: each node's own, and a spare for its next `identity = "fresh"`.
-    prepared: Vec<(Role, PeerId)>,
+    /// The identities that the allow-lists start with, each with its node. A second one is a spare for the node's next
+    /// `identity = "fresh"`.
+    prepared: Vec<(NodeId, PeerId)>,
+    /// Whether lists, bootstrap peers and the descriptor are exactly those that `zipnet init` writes.
+    is_recommended: bool,
     /// The client allow-lists that steps have replaced, by the node that has the file.
     lists: LiteMap<NodeId, BTreeSet<PeerId>>,
     /// The same for the server allow-lists.
@@ -75,8 +78,12 @@ struct Revision {
 impl Cast {
     /// Gives every node the hardened settings that the scenario leaves open.
     pub(super) fn harden(&mut self, scenario: &Scenario) {
-        let mut hardening =
-            Hardening { floors: scenario.floors, exact_lists: scenario.exact_lists, ..Hardening::default() };
+        let mut hardening = Hardening {
+            is_recommended: scenario.recommended.is_some(),
+            floors: scenario.deployed_floors(),
+            exact_lists: scenario.exact_lists,
+            ..Hardening::default()
+        };
         for (home, deployment) in scenario.deployments.iter().enumerate() {
             for numbers in scenario.servers_by_operator(deployment) {
                 let servers =
@@ -94,20 +101,31 @@ impl Cast {
             }
             let counts_absent =
                 deployment.env_of(Role::Server).get(MAX_ABSENT).is_some_and(|it| !it.is_empty());
-            if scenario.exact_lists || member.role == Role::Client && counts_absent {
+            if hardening.is_recommended {
+                let is_listed = match member.role {
+                    Role::Client => scenario.lists_client(deployment, member.number),
+                    Role::Server | Role::Aggregator => founds,
+                };
+                hardening.prepared.extend(is_listed.then_some((node, member.peer)));
+            } else if scenario.exact_lists || member.role == Role::Client && counts_absent {
                 // A spare identity would count as an absent client.
                 let is_member = self.starts(node) && !self.reads(node);
-                hardening.prepared.extend(is_member.then_some((member.role, member.peer)));
+                hardening.prepared.extend(is_member.then_some((node, member.peer)));
             } else if !self.reads(node) {
                 let spare = peer_of(&self.fresh_secret(node, 1));
-                hardening.prepared.extend([(member.role, member.peer), (member.role, spare)]);
+                hardening.prepared.extend([(node, member.peer), (node, spare)]);
             }
         }
         for node in 0..self.len() {
             let aggregators =
                 self.of_role(self.get(node).home, Role::Aggregator).filter(|it| !self.is_relay(*it));
-            let aggregators = Vec::from_iter(aggregators.map(|it| self.name(it))).join(",");
-            let member = self.get_mut(node);
+            let named = aggregators
+                .filter(|other| !hardening.is_recommended || hardening.founders.contains_key(other));
+            let aggregators = Vec::from_iter(named.map(|it| self.name(it))).join(",");
+            let (reads, member) = (self.reads(node), self.get_mut(node));
+            if reads && hardening.is_recommended {
+                member.env.retain(|name, _| !Policy::of(name).is_for_publishing);
+            }
             match member.role {
                 Role::Server => {
                     member.env.entry(AGGREGATOR).or_insert(aggregators);
@@ -125,10 +143,29 @@ impl Cast {
         self.hardening.is_some()
     }
 
+    fn is_recommended(&self) -> bool {
+        self.hardening.as_ref().is_some_and(|hardening| hardening.is_recommended)
+    }
+
+    /// The other servers that a node's instance was founded with. `None` outside the recommended configuration.
+    pub(super) fn recommended_bootstrap(&self, node: NodeId) -> Option<Vec<NodeId>> {
+        let servers = self.founders(self.get(node).home, Role::Server).map(|(server, _)| server);
+        self.is_recommended().then(|| servers.filter(|server| *server != node).collect())
+    }
+
+    /// The peers of a role on a node's first allow-list. Instances share their lists, unless they are recommended ones.
+    fn first_list(&self, node: NodeId, role: Role) -> BTreeSet<PeerId> {
+        let is_listed = |other: &Member| {
+            other.role == role && (!self.is_recommended() || other.home == self.get(node).home)
+        };
+        let prepared = self.hardening.iter().flat_map(|hardening| &hardening.prepared);
+        prepared.filter(|(other, _)| is_listed(self.get(*other))).map(|(_, peer)| *peer).collect()
+    }
+
     /// The default of `ZIPNET_ALLOWED_SERVERS`.
     pub(super) fn list_servers(&self, node: NodeId, env: &mut BTreeMap<String, String>) {
         if let Some(hardening) = &self.hardening {
-            let original = || hardening.identities(Role::Server).collect();
+            let original = || self.first_list(node, Role::Server);
             let listed = hardening.server_lists.get(&node).cloned().unwrap_or_else(original);
             let listed = Vec::from_iter(listed.iter().map(PeerId::to_string));
             env.entry(ALLOWED_SERVERS.to_owned()).or_insert_with(|| listed.join(","));
@@ -147,13 +184,10 @@ impl Cast {
         // A node that moves to another instance takes that one's descriptor.
         let is_joined = |deployment| env.get(INSTANCE) == Some(&instance_of(deployment));
         let home = self.deployments.iter().position(is_joined).unwrap_or(self.get(node).home);
-        let mut revision = hardening.revisions.get(&node).cloned().unwrap_or_default();
-        if home == 0 {
-            revision.floors = revision.floors.or(hardening.floors);
-        }
+        let revision = hardening.revisions.get(&node).cloned().unwrap_or_default();
         let mut files = vec![(DESCRIPTOR, self.descriptor(home, &revision, params, address).text())];
         if self.get(node).role != Role::Client {
-            let original = || hardening.identities(Role::Client).collect();
+            let original = || self.first_list(node, Role::Client);
             files.push((
                 ALLOWED_CLIENTS,
                 list_text(&hardening.lists.get(&node).cloned().unwrap_or_else(original)),
@@ -178,41 +212,67 @@ impl Cast {
                 .unwrap_or_else(|| self.statement(operator, 1, &servers, address))
         };
         let statements: Vec<_> = self.first_statements(home).map(statement).collect();
-        let small = |floor: u64| u32::try_from(floor).ok();
-        let (operators, servers) =
-            (statements.len() as u64, self.founders(home, Role::Server).count() as u64);
-        // A swarm may have drawn fewer operators than the file has.
-        let min_operators =
-            small(floors.operators.map_or(operators / 2 + 1, |floor| floor.get().min(operators)));
-        let min_servers = small(floors.servers.map_or(servers / 2 + 1, |floor| floor.get()));
-        let min_participants = floors.participants.and_then(|floor| small(floor.get()));
+        let [min_operators, min_servers, min_participants] = self.floors_in(home, *floors);
         let instance = Instance::new(&instance_of(deployment)).expect("a hardened instance has a valid name");
         let env = deployment.env_of(Role::Server);
         let universe = env.get(UNIVERSE).or_else(|| Variable::named(UNIVERSE)?.default());
         Descriptor {
-            operators: Operators::new(instance, statements, min_operators, &Strict)
+            operators: Operators::new(instance, statements, Some(min_operators), &Strict)
                 .expect("each operator signed once"),
             universe: universe.unwrap_or_default().to_owned(),
             params,
-            min_participants: min_participants
-                .or_else(|| env.get(MIN_PARTICIPANTS)?.parse().ok())
-                .unwrap_or(FLOOR),
-            min_servers: min_servers.filter(|floor| *floor > 0),
+            min_participants,
+            min_servers: Some(min_servers).filter(|floor| *floor > 0),
             attestation: None,
             archives: Vec::new(),
         }
     }
 
-    /// Gives a node a descriptor with these floors and the newest statements.
-    pub(crate) fn set_descriptor(&mut self, node: NodeId, floors: Floors) -> Result<(), Refusal> {
+    /// The operator, server and participant floors in the descriptor that a node was given last.
+    pub(crate) fn descriptor_floors(&self, node: NodeId) -> Option<[u32; 3]> {
+        let revision = self.hardening.as_ref()?.revisions.get(&node);
+        Some(
+            self.floors_in(self.get(node).home, revision.map(|revision| revision.floors).unwrap_or_default()),
+        )
+    }
+
+    /// These floors, with a deployment's original ones in place of those that are omitted. 0 stands for none.
+    fn floors_in(&self, home: usize, floors: Floors) -> [u32; 3] {
+        let original = self.hardening.as_ref().filter(|_| home == 0).map(|hardening| hardening.floors);
+        let floors = floors.or(original.unwrap_or_default());
+        let small = |floor: u64| u32::try_from(floor).ok();
+        let (operators, servers) =
+            (self.first_statements(home).count() as u64, self.founders(home, Role::Server).count() as u64);
+        // A swarm may have drawn fewer operators than the file has.
+        let min_operators =
+            small(floors.operators.map_or(operators / 2 + 1, |floor| floor.get().min(operators)));
+        let majority = (!self.is_recommended()).then_some(servers / 2 + 1);
+        let min_servers = floors.servers.map(|floor| floor.get()).or(majority).and_then(small);
+        let min_participants = floors.participants.and_then(|floor| small(floor.get()));
+        let of_servers = || self.deployments[home].env_of(Role::Server).get(MIN_PARTICIPANTS)?.parse().ok();
+        [
+            min_operators.unwrap_or(1),
+            min_servers.unwrap_or(0),
+            min_participants.or_else(of_servers).unwrap_or(FLOOR),
+        ]
+    }
+
+    /// Gives a node a descriptor with these floors and the newest statements. Returns whether it had another.
+    pub(crate) fn set_descriptor(&mut self, node: NodeId, floors: Floors) -> Result<bool, Refusal> {
         let operators = self.first_statements(self.get(node).home).count() as u64;
         if floors.operators.is_some_and(|floor| floor.get() > operators) {
             return Err(Refusal(format!("`min_operators` is above {operators}, the number of operators")));
         }
+        let text = |cast: &Self| {
+            cast.files(node, &BTreeMap::new(), crate::site::round_params(cast.deployment(node)), &|_| {
+                String::new()
+            })
+        };
+        let before = text(self);
         if let Some(hardening) = &mut self.hardening {
             hardening.revisions.insert(node, Revision { floors, statements: hardening.newest.clone() });
         }
-        Ok(())
+        Ok(text(self) != before)
     }
 
     /// Sets the aggregators whose addresses an operator's later statements give.
@@ -225,7 +285,7 @@ impl Cast {
     pub(crate) fn allow_list(&self, node: NodeId, role: Role) -> Option<BTreeSet<PeerId>> {
         let in_file = |lists: fn(&Hardening) -> &LiteMap<NodeId, BTreeSet<PeerId>>| {
             let hardening = self.hardening.as_ref()?;
-            Some(lists(hardening).get(&node).cloned().unwrap_or_else(|| hardening.identities(role).collect()))
+            Some(lists(hardening).get(&node).cloned().unwrap_or_else(|| self.first_list(node, role)))
         };
         match (self.get(node).role, role) {
             (Role::Server, Role::Server) => {
@@ -388,13 +448,43 @@ impl Cast {
     }
 }
 
-impl Hardening {
-    fn identities(&self, role: Role) -> impl Iterator<Item = PeerId> {
-        self.prepared.iter().filter(move |(of, _)| *of == role).map(|(_, peer)| *peer)
-    }
-}
-
 /// The file of an allow-list.
 pub fn list_text(clients: &BTreeSet<PeerId>) -> String {
     clients.iter().map(|client| format!("{client}\n")).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use zipnet_facts::variable::SEND_DELAY;
+    use zipnet_sim_world::random::Random;
+
+    use super::*;
+
+    const TWO_INSTANCES: &str = r#"
+        schema = 1
+        title = "t"
+        prose = "p"
+        step = [{ id = "a", say = "s", check.same-log = {} }]
+        instance = [{ name = "v2", servers = 3, aggregators = 1, clients = 2 }]
+        [topology]
+        servers = 4
+        aggregators = 2
+        clients = 3
+        readers = "client-3"
+        down = ["server-4", "aggregator-2", "client-2"]
+        [recommended]
+    "#;
+
+    #[test]
+    fn recommended_lists_are_exact() {
+        let cast = Cast::new(&zipnet_scenarios_format::read("", TWO_INSTANCES).unwrap(), Random::new(1));
+        let peers = |names| BTreeSet::from_iter(cast.named(names).into_iter().map(|node| cast.peer(node)));
+        let settings = |name| cast.settings(cast.named(name)[0]);
+        assert_eq!(cast.first_list(0, Role::Server), peers("server-1,server-2,server-3"));
+        assert_eq!(cast.first_list(0, Role::Client), peers("client-1,client-2"));
+        assert_eq!(settings("server-1")[AGGREGATOR], "aggregator-1");
+        assert!(
+            settings("client-1").contains_key(SEND_DELAY) && !settings("client-3").contains_key(SEND_DELAY)
+        );
+    }
 }

@@ -1,0 +1,53 @@
+//! Reads `[recommended]`, and refuses what contradicts it.
+
+use std::collections::BTreeSet;
+
+use zipnet_facts::variable::MIN_PARTICIPANTS;
+
+use super::topology::variable_names;
+use crate::body::Body;
+use crate::diagnostic::Kind;
+use crate::node::Role;
+use crate::scenario::Scenario;
+
+/// The table as it is written.
+pub(super) struct Table {
+    keep: Vec<&'static str>,
+    /// Whether weaker values are replaced. Otherwise they are errors.
+    replace: bool,
+}
+
+impl Table {
+    pub(super) fn read(body: &mut Body<'_, '_, '_>) -> Option<Self> {
+        let (keep, replace) = (variable_names(body, "keep"), body.take("replace", Some("false")));
+        Some(Self { keep: keep?, replace: replace? })
+    }
+
+    /// Selects the configuration. `root` is the whole file.
+    pub(super) fn apply(&self, scenario: &mut Scenario, root: &mut Body<'_, '_, '_>) {
+        let (span, asks_for_compact) = (root.key_span("recommended"), scenario.network.compact_records);
+        scenario.recommend(&self.keep);
+        if let Some(few) =
+            scenario.deployments.iter().map(|deployment| scenario.listed(deployment)).find(|count| *count < 2)
+        {
+            let expected = "at least 2 listed clients in each recommended instance";
+            root.reader.error(Kind::ImpossibleTopology, root.key_span("topology"), expected, few.to_string());
+        }
+        if self.replace {
+            return;
+        }
+        let mut weaker =
+            BTreeSet::from_iter((scenario.deployed_floors() != scenario.floors).then_some(MIN_PARTICIPANTS));
+        for deployment in &scenario.deployments {
+            weaker.extend(Role::ALL.into_iter().flat_map(|role| scenario.replaced(deployment, role)));
+        }
+        for name in weaker {
+            let found = format!("a weaker {name}; remove it, or name it in `keep`");
+            root.reader.error(Kind::Unreachable, span.clone(), "the recommended settings", found);
+        }
+        let written = root.value("network").and_then(|network| network.get_ref().get("compact_records"));
+        if let Some(value) = written.filter(|_| !asks_for_compact) {
+            root.reader.error(Kind::Unreachable, value.span(), "true, because of `[recommended]`", "false");
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! Tests how the recommended settings combine with a scenario's own.
+
+use zipnet_scenarios::node::Role;
+use zipnet_scenarios::{Diagnostic, Kind, Scenario, read};
+
+fn scenario(topology: &str, keys: &str) -> Result<Scenario, Vec<Diagnostic>> {
+    let text = format!(
+        "schema = 1\ntitle = 't'\nprose = 'p'\nstep = [{{ id = 'a', say = 's', check.same-log = {{}} }}]\n\
+         [topology]\nservers = 3\naggregators = 1\nclients = 10\n{topology}\n[recommended]\n{keys}"
+    );
+    read("a.toml", &text)
+}
+
+fn value(topology: &str, keys: &str, role: Role, name: &str) -> Option<String> {
+    let written = scenario(topology, keys).unwrap().to_toml();
+    let scenario = read("written.toml", &written).unwrap();
+    assert!(scenario.hardened && scenario.network.compact_records);
+    scenario.deployed(scenario.main()).env_of(role).get(name).map(str::to_owned)
+}
+
+#[test]
+fn a_weaker_value_is_refused_replaced_or_kept() {
+    for (role, name, weaker, recommended) in [
+        (Role::Server, "ZIPNET_MIN_PARTICIPANTS", "4", Some("5")),
+        (Role::Server, "ZIPNET_MAX_ABSENT", "3", Some("20%")),
+        (Role::Server, "ZIPNET_MAX_ABSENT", "", Some("20%")),
+        (Role::Server, "ZIPNET_MIN_SERVERS", "2", None),
+        (Role::Server, "ZIPNET_ALLOWED_SERVERS", "", None),
+        (Role::Client, "ZIPNET_KEY_LIFETIME", "1h", Some("15m")),
+        (Role::Client, "ZIPNET_SEND_DELAY", "0", Some("3")),
+    ] {
+        let env = format!("env.{name} = '{weaker}'");
+        assert!(scenario(&env, "").unwrap_err()[0].found.contains(name), "{env}");
+        assert_eq!(value(&env, "replace = true", role, name).as_deref(), recommended);
+        assert_eq!(value(&env, &format!("keep = ['{name}']"), role, name).as_deref(), Some(weaker));
+    }
+}
+
+#[test]
+fn a_stricter_value_stays() {
+    for (name, own) in
+        [("ZIPNET_MIN_PARTICIPANTS", "6"), ("ZIPNET_MAX_ABSENT", "1"), ("ZIPNET_KEY_LIFETIME", "2m")]
+    {
+        assert_eq!(value(&format!("env.{name} = '{own}'"), "", Role::Server, name).as_deref(), Some(own));
+    }
+}
+
+#[test]
+fn the_floor_follows_the_list() {
+    for (topology, keys, floor) in [
+        ("down = ['client-1', 'client-2']", "", "5"),
+        ("down = ['client-1', 'client-2']", "[hardened]\nexact_lists = true", "4"),
+        ("readers = ['client-1', 'client-2']", "", "4"),
+        ("env.ZIPNET_MAX_ABSENT = '7'", "keep = ['ZIPNET_MAX_ABSENT']", "3"),
+    ] {
+        assert_eq!(value(topology, keys, Role::Client, "ZIPNET_MIN_PARTICIPANTS").as_deref(), Some(floor));
+    }
+}
+
+#[test]
+fn contradictions_are_refused() {
+    for (tables, kind) in [
+        ("[hardened]\nmin_participants = 2", Kind::Unreachable),
+        ("[network]\ncompact_records = false", Kind::Unreachable),
+        ("readers = 'client:all'", Kind::ImpossibleTopology),
+    ] {
+        assert_eq!(scenario(tables, "").unwrap_err()[0].kind, kind, "{tables}");
+    }
+}
