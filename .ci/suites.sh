@@ -9,8 +9,8 @@ sweep() { "$simulator" run "${@:2}" --junit "out/$1.xml"; }
 stage_sweeps() {
   local sample=(--check-determinism 0.02)
   "$simulator" doctor
-  sweep short-runbooks scenarios/runbooks --seeds 3 "${sample[@]}"
-  sweep short-variants {hardened,coded}:scenarios/runbooks --seed 0 "${sample[@]}"
+  sweep short-recommended {,coded:}scenarios/runbooks --recommended --seed 0 "${sample[@]}"
+  sweep short-runbooks scenarios/runbooks --seeds 2 "${sample[@]}"
   sweep short-regressions scenarios/regressions --seeds 8 --event-budget 40000 "${sample[@]}"
   sweep short-misuse --builtin misuse --control --seeds 5 --event-budget 30000 "${sample[@]}"
   sweep short-faults scenarios/faults --seeds 6 --event-budget 60000 "${sample[@]}"
@@ -21,7 +21,7 @@ stage_sweeps() {
 stage_runbooks() {
   # What is made twice is also compared with a run in which no client writes.
   sweep runbooks scenarios/runbooks --seeds 10 --check-determinism 0.2
-  sweep hardened scenarios/runbooks --hardened --seeds 3
+  sweep recommended {,coded:}scenarios/runbooks --recommended --seeds 1..3
   sweep coded scenarios/runbooks --layout coded --seeds 3
 }
 

@@ -30,6 +30,7 @@ COMMANDS = {
     "admit": r"zipnet-tdx manifest sign|install .* release-manifest\.json",
     "publish": r"zipnet publish",
     "publish-statement": r"zipnet descriptor publish ",
+    "allow-clients": r"updated allowed-clients",
     "allow-servers": r"updated allowed-servers",
     "set-env ZIPNET_RELAY_OF": r"zipnet deployment add \S+ relay",
     "set-env ZIPNET_COMMITTEE_SECRET": r"cp \S+ \$conf\.committee-secret",
