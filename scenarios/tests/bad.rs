@@ -225,9 +225,6 @@ fn each_slip_is_named_where_it_stands() {
             .reports(Kind::UnknownWord, (37, 12))
             .says("a role or a list of nodes", "`servers`")
             .suggests("server"),
-        Edit("clients = 24", "clients = 24\ndown = \"server:all\"")
-            .reports(Kind::Unreachable, (38, 12))
-            .says("no step before this one starts any", "`server`"),
         Edit(
             "within = \"60s\" }\n\n[[step]]\nid = \"swap\"",
             "within = \"3 parsecs\" }\n\n[[step]]\nid = \"swap\"",

@@ -1,4 +1,4 @@
-//! Tests that a fault, deviation or workload is refused exactly if it cannot take effect.
+//! Tests that a fault, deviation or selector is refused exactly if it cannot take effect.
 
 use zipnet_scenarios::{Kind, read, read_recorded};
 
@@ -76,7 +76,6 @@ fn a_deviation_needs_its_role_its_layout_and_its_accomplices() {
         ("", "aggregator-1", "withhold-records", ""),
         ("", "server-1", "reflect-evidence", "`image`"),
         (guests, "server-1", "reflect-evidence", ""),
-        ("", "server-4", "say-nothing", "a node that runs"),
     ] {
         assert_needs(&scenario(topology, &[&lie(node, deviation)], ""), needed);
     }
@@ -85,35 +84,16 @@ fn a_deviation_needs_its_role_its_layout_and_its_accomplices() {
 }
 
 #[test]
-fn an_action_needs_a_node_that_it_can_affect_while_it_lasts() {
-    let (silent, honest) = (lie("server-1", "say-nothing"), lie("server:all", "honest"));
-    let (stop, wait) = ("stop = { node = \"server-1\" }", "wait = { for = \"1s\" }");
-    let (full, sound) =
-        ("disk = { node = 'server-1', state = 'full' }", "disk = { node = 'server:all', state = 'sound' }");
-    let table: &[(&[&str], &str)] = &[
-        (&[&silent, &honest], "while it lasts"),
-        (&[&silent, wait, &honest], ""),
-        (&[stop, &silent], "a node that runs"),
-        (&[stop, &silent, "start = { node = \"server:all\" }"], ""),
-        (&["partition = { node = \"server-1\" }", "heal = {}"], ""),
-        (&[full, sound], "while it lasts"),
-        (&[full, wait, sound], ""),
-        (&["delay-signatures = { node = \"server-1\", for = \"0s\" }"], "above zero"),
-        (&["partition = { node = \"server-1\", from = \"server-1\" }"], "another node"),
-        (&["partition = { node = \"server-1\", from = \"server-4\" }"], "another node"),
-        (&["pause = { node = \"server-1\", for = \"0s\" }"], "above zero"),
-        (&[stop, "pause = { node = \"server-1\", for = \"1s\" }"], "a node that runs"),
-        (&["crash = { node = \"server-4\" }"], "has been started"),
-        (&[stop, "crash = { node = \"server-1\" }"], ""),
-        (&["damage = { node = \"client-1\", how = \"bit-rot\" }"], "databases"),
-        (&[stop, "change-address = { node = \"server-1\" }"], ""),
-        (&["change-address = { node = \"server-4\" }"], "has been started"),
-        (&["change-address = { node = \"client-1\" }"], "has an address"),
-        (&["disk = { node = \"server-4\", state = \"full\" }"], "a node that runs"),
-        (&["serve = { node = \"client-3\", state = \"down\" }"], "`archives`"),
-    ];
-    for (acts, needed) in table {
-        assert_needs(&scenario("", acts, ""), needed);
+fn an_action_must_suit_its_node() {
+    for (act, needed) in [
+        ("delay-signatures = { node = 'server-1', for = '0s' }", "above zero"),
+        ("pause = { node = 'server-1', for = '0s' }", "above zero"),
+        ("damage = { node = 'client-1', how = 'bit-rot' }", "databases"),
+        ("change-address = { node = 'server-1' }", ""),
+        ("change-address = { node = 'client-1' }", "has an address"),
+        ("serve = { node = 'client-3', state = 'down' }", "`archives`"),
+    ] {
+        assert_needs(&scenario("", &[act], ""), needed);
     }
 }
 
@@ -146,20 +126,16 @@ fn a_fault_needs_a_running_target_some_time_and_a_strength() {
 }
 
 #[test]
-fn a_strict_scenarios_workload_needs_a_running_client_that_writes_and_some_time() {
-    for (step, node, needed) in [
-        ("act", "client:all", ""),
-        ("act", "client-3", "a client that writes"),
-        ("look", "client:all", "time passes"),
-        ("only-hardened", "client:all", "skipped"),
-        ("last", "client-1", "the target runs"),
-    ] {
-        let workload = format!(
-            "[[workload]]\nid = 'w'\nsay = 's'\nduring = ['{step}']\ndo.publish = {{ node = '{node}', permille = 1 }}"
-        );
-        let text = scenario("", &["stop = { node = 'client-1' }"], &workload);
-        assert_needs(&text, "");
-        assert_needs(&format!("{text}\n[strict]"), needed);
+fn a_topology_takes_no_random_selector() {
+    assert_needs(&scenario("archives = 'client:any'", &[], ""), "names or `:all`");
+    assert_needs(&scenario("image = 'v1'\nguests = 'server:leader'", &[], ""), "names or `:all`");
+}
+
+#[test]
+fn only_a_plan_to_add_needs_no_server() {
+    for (step, is_read) in [("add", true), ("remove", false)] {
+        let check = format!("check.plan = {{ node = 'server-2', step = '{step}', rounds = 'go-on' }}");
+        assert_eq!(read("t", &scenario("", &[], &check)).is_ok(), is_read, "{step}");
     }
 }
 

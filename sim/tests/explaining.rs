@@ -172,7 +172,7 @@ until.rounds-finalized = { count = 2, within = "20s" }"#,
     let said = first_lines(&folder.exits(&format!("{RUN} --traces ."), 1).out);
     assert_says(&folder.exits("show a-seed-0.trace", 0).out, "server-2 exited here");
     assert_says(&said, "the disk of server-2 was never repaired");
-    assert_says(&said, r#"disk server-3 state="sound" (no effect on server-3)"#);
+    assert_says(&said, r#"disk server-3 state="sound" (no effect: the disk of server-3"#);
     folder.exits("shrink a.toml --seed 0 --jobs 1 --out shrunk.toml", 0);
     assert_says(&folder.read("shrunk.toml"), r#"state = "sound""#);
 }

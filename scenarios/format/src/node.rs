@@ -11,7 +11,7 @@ pub enum Which {
     Number(u32),
     /// Every one: for `start` those that are down, for `set-env` and `upgrade` all, for everything else those that are up.
     All,
-    /// One that is up, drawn from the seed.
+    /// One that is up, or for `start` down, drawn from the seed.
     Any,
     /// The current node of a `for_each`.
     Each,
@@ -21,7 +21,7 @@ pub enum Which {
     Leader,
     /// A server that is up and does not lead, drawn from the seed.
     Follower,
-    /// The node that the latest `any`, `leader` or `follower` of a step's `do` chose.
+    /// The node of this role that the latest `any`, `leader` or `follower` of a step's `do` chose.
     Target,
 }
 

@@ -105,6 +105,13 @@ impl<'t> Reader<'t> {
         start..start + self.text[start..].find([' ', '=', '.', '\r', '\n']).unwrap_or(1)
     }
 
+    /// The span of the first string with exactly this text.
+    pub(crate) fn string_at(&self, text: &str) -> Range<usize> {
+        let starts =
+            ['"', '\''].into_iter().filter_map(|quote| self.text.find(&format!("{quote}{text}{quote}")));
+        starts.min().map_or(0..0, |start| start..start + text.len() + 2)
+    }
+
     /// Records an error. Reading continues, so that all errors in a file are found in one pass.
     pub(crate) fn error(
         &mut self,

@@ -172,10 +172,7 @@ pub fn tables() -> Vec<PlaceTable> {
     let within = row::<Span>("within", "How long to wait for the condition.", Some(UNTIL_WITHIN));
     let after = row::<Option<StepId>>(
         "after",
-        "The step at whose end the timeout starts, by default the last one. If that step is skipped, the \
-         condition is not checked.\n\n\
-         Later steps run during the wait. If a `for_each` repeats the step, each iteration starts the wait \
-         again.",
+        "The step at whose end the timeout starts, by default the last one.",
         None,
     );
     let during = row::<Option<StepId>>(

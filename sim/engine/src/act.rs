@@ -1,6 +1,7 @@
 //! Executes the actions in a step's `do`: starting, stopping and reconfiguring nodes, and sending operator commands.
 
 use core::time::Duration;
+use std::collections::BTreeSet;
 
 use zipnet_core::types::time::Time;
 use zipnet_facts::ExitCode;
@@ -10,8 +11,11 @@ use zipnet_scenarios_format::node::{NodeRef, Nodes, Role, Which};
 use zipnet_scenarios_format::scenario::{Bootstrap, Floors, Identity, Image};
 use zipnet_scenarios_format::value::Span;
 use zipnet_scenarios_format::verbs::Do;
-use zipnet_scenarios_format::words::{Aspect, Disk, DiskFate, Platform, Reason, Signal, State, Word as _};
+use zipnet_scenarios_format::words::{
+    Aspect, Deviation, Disk, DiskFate, Platform, Reason, Signal, State, Word as _,
+};
 
+use super::effect::{Down, Effect, Use};
 use super::fault::{ARMED_MAX, Faults, READER_ARMED, READER_ARMED_MAX};
 use super::select::Purpose;
 use super::{End, Going, Request, Run};
@@ -31,18 +35,24 @@ const RETIRE_WAIT: Duration = Duration::from_secs(60);
 const START_WAIT: Duration = Duration::from_secs(10);
 
 impl<S: Site> Run<'_, S> {
-    /// Executes one action, and returns when it is complete.
-    pub(super) async fn act(&mut self, act: &Do, line: u32) -> Going {
+    /// Executes one action, and returns its effect when it is complete.
+    pub(super) async fn act(&mut self, act: &Do, line: u32) -> Going<Effect> {
+        // The effect on each node, for the actions that go through theirs one by one.
+        let mut effects = Vec::new();
         match act {
             Do::Start { node, identity, state, env, bootstrap } => {
                 self.start_nodes(node, identity, *state, env, bootstrap, line).await
             }
             Do::Stop { node, signal, within } => {
                 let nodes = self.choose(node, Purpose::Act).await?;
-                self.stop(&nodes, *signal, *within, line).await
+                let how = if *signal == Signal::Kill { Down::Killed } else { Down::Stopped };
+                let effect = self.effect_of_stop(&nodes, how);
+                self.stop(&nodes, *signal, *within, line).await?;
+                Ok(effect)
             }
             Do::Crash { node, disk } => {
                 let nodes = self.choose(node, Purpose::Act).await?;
+                let effect = self.effect_of_stop(&nodes, Down::Crashed);
                 for node in &nodes {
                     self.acted.insert(*node);
                     self.let_go(*node)?;
@@ -52,7 +62,7 @@ impl<S: Site> Run<'_, S> {
                 for node in nodes {
                     self.crash(node, *disk)?;
                 }
-                Ok(())
+                Ok(effect)
             }
             Do::Restart { node, signal, down, within } => {
                 let nodes = self.choose(node, Purpose::Act).await?;
@@ -61,10 +71,11 @@ impl<S: Site> Run<'_, S> {
                 for node in nodes {
                     self.start_again(node)?;
                 }
-                Ok(())
+                Ok(Effect::Had)
             }
             Do::TryStart { node, env, r#for, signal, within } => {
                 let nodes = self.choose(node, Purpose::Start).await?;
+                let effect = self.effect_of_start(&nodes, !env.0.is_empty());
                 let hints =
                     Vec::from_iter(nodes.iter().filter_map(|it| Some((*it, self.hints.get(it)?.clone()))));
                 self.try_start(&nodes, env)?;
@@ -73,11 +84,15 @@ impl<S: Site> Run<'_, S> {
                 self.on_trial.clear();
                 self.hints.extend(hints);
                 nodes.iter().for_each(|node| self.site.cast_mut().end_trial(*node));
-                Ok(())
+                Ok(effect)
             }
-            Do::Wait { r#for } => self.pass_for(r#for.get().duration()).await,
+            Do::Wait { r#for } => {
+                self.pass_for(r#for.get().duration()).await?;
+                Ok(Effect::had_if(r#for.get().millis() > 0, "it lasted no time").precautionary())
+            }
             Do::Pause { node, r#for } | Do::Suspend { node, r#for } => {
                 let nodes = self.choose(node, Purpose::Act).await?;
+                let effect = self.effect_if_up(&nodes);
                 for node in &nodes {
                     self.let_go(*node)?;
                     self.cover(act.verb(), *node);
@@ -91,34 +106,38 @@ impl<S: Site> Run<'_, S> {
                 }
                 self.pass_for(r#for.get().duration()).await?;
                 nodes.into_iter().for_each(|node| self.site.resume(node));
-                Ok(())
+                Ok(effect)
             }
             Do::SetEnv { node, env } => {
                 for node in self.choose(node, Purpose::Install).await? {
+                    effects.push(self.effect_of_env(node, env));
                     self.set_env(node, env);
                 }
-                Ok(())
+                Ok(Effect::any(effects))
             }
             Do::Wipe { node } => {
                 for node in self.choose(node, Purpose::Install).await? {
                     self.require_down(node, "be wiped", line)?;
-                    self.wipe_by_step(node)?;
+                    effects.push(self.wipe_by_step(node)?);
                 }
-                Ok(())
+                Ok(Effect::any(effects))
             }
             Do::ChangeAddress { node } => {
                 for node in self.choose(node, Purpose::Install).await? {
                     self.require_down(node, "change its address", line)?;
+                    effects.push(self.effect_of_move(node));
                     self.site.change_address(node).map_err(|why| self.impossible(act.verb(), line, why))?;
                 }
-                Ok(())
+                Ok(Effect::any(effects))
             }
-            Do::Retire { node, dead, refused } => self.retire(node, *dead, *refused, line).await,
+            Do::Retire { node, dead, refused } => {
+                self.retire(node, *dead, *refused, line).await.map(|()| Effect::Had)
+            }
             Do::Suspect { node, by } => {
                 let (node, by) =
                     (self.choose_one(node, Purpose::Look).await?, self.choose_one(by, Purpose::Act).await?);
                 match self.request_retirement(node, Some(by), true).await? {
-                    Retired::Agreed => Ok(()),
+                    Retired::Agreed => Ok(Effect::Had),
                     Retired::Refused { text, .. } | Retired::NotAsked(text) => {
                         Err(self.failed(Verdict::NotConverged, line, text))
                     }
@@ -126,10 +145,11 @@ impl<S: Site> Run<'_, S> {
             }
             Do::Approve { node, aggregator, refused } => {
                 let servers = self.choose(node, Purpose::Act).await?;
-                let aggregator = self.choose_one(aggregator, Purpose::Look).await?;
+                let aggregator = self.choose_one(aggregator, Purpose::Act).await?;
                 let order = Order::Approve(self.site.cast().peer(aggregator));
                 for server in servers {
                     if *refused != Some(true) {
+                        effects.push(self.effect_of_approval(server, aggregator));
                         self.order(server, &order, line).await?;
                         self.machines.approvals.insert(server, aggregator);
                     } else if self.site.cast().images.refusal(server, &order.path()).is_none() {
@@ -139,19 +159,19 @@ impl<S: Site> Run<'_, S> {
                         return Err(self.failed_on(Verdict::Violated, line, Some(server), detail));
                     }
                 }
-                Ok(())
+                Ok(if *refused == Some(true) { Effect::Had } else { Effect::any(effects) })
             }
             Do::Refuse { node, client, withdraw } => {
                 let servers = self.choose(node, Purpose::Act).await?;
-                let clients = self.choose(client, Purpose::Look).await?;
-                self.track_refusals(&servers, &clients, *withdraw);
+                let clients = self.choose(client, Purpose::Act).await?;
+                let effect = self.track_refusals(&servers, &clients, *withdraw);
                 for server in servers {
                     for client in &clients {
                         let client = self.site.cast().peer(*client);
                         self.order(server, &Order::Refuse { client, withdraw: *withdraw }, line).await?;
                     }
                 }
-                Ok(())
+                Ok(effect)
             }
             Do::PublishStatement { .. }
             | Do::SetDescriptor { .. }
@@ -165,24 +185,25 @@ impl<S: Site> Run<'_, S> {
             }
             Do::PublishStatement { operator, servers, except, aggregators } => {
                 let operator = self.choose_one(operator, Purpose::Install).await?;
-                if !self.site.cast().has_operator(operator) {
-                    let why = format!(
-                        "{} is not the first server of an operator in the descriptor",
-                        self.name(operator)
-                    );
-                    return Err(self.impossible(act.verb(), line, Refusal(why)));
-                }
+                self.require_operator(operator, act, line)?;
                 let servers = self.choose_listed(servers.as_ref()).await?;
                 if let Some(aggregators) = aggregators {
                     let aggregators = self.choose(aggregators, Purpose::Install).await?;
                     self.site.cast_mut().name_aggregators(operator, &aggregators);
                 }
                 if except.is_none() {
-                    return self.publish_statement(operator, &servers, line).await;
+                    let effect = if aggregators.is_some() {
+                        Effect::Had
+                    } else {
+                        self.effect_of_statement(operator, &servers)
+                    };
+                    self.publish_statement(operator, &servers, line).await?;
+                    return Ok(effect);
                 }
                 let except = self.choose_listed(except.as_ref()).await?;
                 let signed = self.site.equivocate(operator, &servers, &except);
-                signed.map_err(|refusal| self.impossible(act.verb(), line, refusal))
+                signed.map_err(|refusal| self.impossible(act.verb(), line, refusal))?;
+                Ok(Effect::Had)
             }
             Do::SetDescriptor { node, min_operators, min_servers, min_participants } => {
                 let floors = Floors {
@@ -192,60 +213,71 @@ impl<S: Site> Run<'_, S> {
                 };
                 for node in self.choose(node, Purpose::Install).await? {
                     let given = self.site.cast_mut().set_descriptor(node, floors);
-                    given.map_err(|why| self.impossible(act.verb(), line, why))?;
+                    let is_new = given.map_err(|why| self.impossible(act.verb(), line, why))?;
+                    effects.push(self.effect_of_descriptor(node, is_new));
                 }
-                Ok(())
+                Ok(Effect::any(effects))
             }
-            Do::EndLogs { from } => {
+            Do::EndLogs { from, operators } => {
+                let named = self.choose_listed(operators.as_ref()).await?;
+                named.iter().try_for_each(|operator| self.require_operator(*operator, act, line))?;
                 let from = self.choose_one(from, Purpose::Install).await?;
                 let mut ends =
                     self.site.positions(from).map_err(|why| self.impossible(act.verb(), line, why))?;
                 // The last log is the live one.
                 ends.pop();
-                for (operator, servers) in self.site.cast_mut().end_logs(from, &ends) {
+                let mut statements = self.site.cast_mut().end_logs(from, &ends);
+                statements.retain(|(operator, _)| operators.is_none() || named.contains(operator));
+                for (operator, servers) in statements {
                     self.publish_statement(operator, &servers, line).await?;
                 }
-                Ok(())
+                Ok(Effect::had_if(!ends.is_empty(), format!("{} knew of only one log", self.name(from))))
             }
             Do::Serve { node, state } => {
                 for node in self.choose(node, Purpose::Install).await? {
+                    effects.push(self.effect_of_state(node, "web server", [state.name(), "sound"], None));
                     self.site.serve(node, *state).map_err(|why| self.impossible(act.verb(), line, why))?;
                     self.machines.hostings.insert(node, *state);
                 }
-                Ok(())
+                Ok(Effect::any(effects))
             }
             Do::Corrupt { node, what } => {
                 for node in self.choose(node, Purpose::Install).await? {
-                    if !self
+                    let damaged = self
                         .site
                         .corrupt(node, *what)
-                        .map_err(|why| self.impossible(act.verb(), line, why))?
-                    {
-                        self.remark(&format!("no effect: {} has stored too little", self.name(node)));
-                    }
+                        .map_err(|why| self.impossible(act.verb(), line, why))?;
+                    effects
+                        .push(Effect::had_if(damaged, format!("{} had stored too little", self.name(node))));
                 }
-                Ok(())
+                Ok(Effect::any(effects))
             }
             Do::DelaySignatures { node, r#for, records } => {
                 let node = self.choose_one(node, Purpose::Act).await?;
                 let delayed = self.site.delay_signatures(node, records.get().get(), r#for.get().duration());
-                delayed.map_err(|why| self.impossible(act.verb(), line, why))
+                delayed.map_err(|why| self.impossible(act.verb(), line, why))?;
+                self.replace(node, "signatures");
+                Ok(Effect::awaiting(Use::Withholding, node, "signatures"))
             }
             Do::AllowClients { node, clients } => {
                 let clients = self.choose_listed(clients.as_ref()).await?;
                 for node in self.choose(node, Purpose::Install).await? {
+                    let before = self.site.cast().allow_list(node, Role::Client).unwrap_or_default();
                     let list = self.site.cast_mut().allow_clients(node, &clients);
+                    effects.push(self.effect_of_list(node, Role::Client, &before, &list));
                     self.site.allow_clients(node, list).map_err(|stop| self.stopped(stop))?;
                 }
-                Ok(())
+                Ok(Effect::any(effects))
             }
             Do::AllowServers { node, servers } => {
                 let servers = self.choose_listed(Some(servers)).await?;
                 for node in self.choose(node, Purpose::Install).await? {
+                    let before = self.site.cast().allow_list(node, Role::Server).unwrap_or_default();
                     let list = self.site.cast_mut().allow_servers(node, &servers);
+                    effects.push(self.effect_of_list(node, Role::Server, &before, &list));
                     self.site.allow_servers(node, list).map_err(|stop| self.stopped(stop))?;
                 }
-                Ok(())
+                Ok(Effect::any(effects))
             }
             Do::Publish { node, payload, deadline, withdraw_after, expires_at_suspension } => {
                 let message = Submission {
@@ -257,13 +289,17 @@ impl<S: Site> Run<'_, S> {
                 for node in self.choose(node, Purpose::Act).await? {
                     self.publish(node, &message, line).await?;
                 }
-                Ok(())
+                Ok(Effect::Had)
             }
             Do::TransferLeadership { to } => {
                 let leader =
                     self.choose_one(&NodeRef::new(Role::Server, Which::Leader), Purpose::Look).await?;
                 let to = self.choose_optional(to.as_ref()).await?;
-                self.order(leader, &Order::Transfer(to.map(|to| self.site.cast().peer(to))), line).await
+                self.order(leader, &Order::Transfer(to.map(|to| self.site.cast().peer(to))), line).await?;
+                Ok(Effect::had_if(
+                    to != Some(leader),
+                    format!("{} was already the leader", self.name(leader)),
+                ))
             }
             Do::Partition { node, from, one_way } => {
                 let some = self.choose(node, Purpose::Install).await?;
@@ -272,14 +308,20 @@ impl<S: Site> Run<'_, S> {
                     Some(from) => Some(self.choose(from, Purpose::Install).await?),
                     None => None,
                 };
+                let before = BTreeSet::from_iter(self.wires.partitions());
                 self.wires.partition(&some, from.as_deref(), *one_way);
+                effects.push(Effect::Missing("no link between its two sides was left to cut".to_owned()));
+                let cut = self.wires.partitions().filter(|path| !before.contains(path));
+                effects.extend(cut.map(|(from, to)| Effect::awaiting(Use::Link(to), from, "links")));
                 self.rewire();
-                Ok(())
+                Ok(Effect::any(effects))
             }
             Do::Heal {} => {
+                let cut = BTreeSet::from_iter(self.wires.partitions().map(|(from, _)| from));
+                cut.iter().for_each(|node| self.replace(*node, "links"));
                 self.wires.heal();
                 self.rewire();
-                Ok(())
+                Ok(Effect::had_if(!cut.is_empty(), "no step had left a partition").precautionary())
             }
             Do::Upgrade {
                 node,
@@ -313,30 +355,42 @@ impl<S: Site> Run<'_, S> {
                 for node in self.choose(node, Purpose::Install).await? {
                     let changed = self.site.change_disk(node, *state);
                     changed.map_err(|refusal| self.impossible(act.verb(), line, refusal))?;
-                    if self.machines.disks.insert(node, *state).unwrap_or(Disk::Sound) == *state {
-                        self.remark(&format!("no effect on {}", self.name(node)));
-                    }
+                    self.machines.disks.insert(node, *state);
+                    effects.push(self.effect_of_state(
+                        node,
+                        "disk",
+                        [state.name(), Disk::Sound.name()],
+                        Some(Use::Running),
+                    ));
                 }
-                Ok(())
+                Ok(Effect::any(effects))
             }
             Do::Damage { node, how, pages } => {
                 for node in self.choose(node, Purpose::Install).await? {
                     let damaged = self.site.damage(node, *how, pages.get().get());
                     damaged.map_err(|refusal| self.impossible(act.verb(), line, refusal))?;
+                    effects.push(if self.history.with_state.contains(&node) {
+                        Effect::awaiting(Use::Running, node, "database")
+                    } else {
+                        Effect::Missing(format!("the disk of {} was empty", self.name(node)))
+                    });
                     self.damaged.insert(node);
                 }
-                Ok(())
+                Ok(Effect::any(effects))
             }
             Do::Admit { node, images, number } => {
                 let nodes = self.choose(node, Purpose::Install).await?;
                 self.machines.give_manifest(images, &nodes);
                 let (images, number) = (images.clone(), number.map(|number| number.get()));
-                self.change(&nodes, PlatformChange::Admit { images, number }, act, line).await
+                let effect = self.effect_of_manifest(&nodes, &images, number);
+                self.change(&nodes, PlatformChange::Admit { images, number }, act, line).await?;
+                Ok(effect)
             }
             Do::Platform { node, state } => {
                 let nodes = self.choose(node, Purpose::Install).await?;
                 for node in &nodes {
                     let before = self.machines.platforms.insert(*node, *state);
+                    effects.push(self.effect_of_platform(*node, *state));
                     self.site.cast_mut().images.set_platform(*node, *state);
                     // The quote service fails and recovers while a guest is running.
                     if *state != Platform::Silent
@@ -345,33 +399,64 @@ impl<S: Site> Run<'_, S> {
                         self.machines.unbooted.insert(*node, act.verb());
                     }
                 }
-                self.change(&nodes, PlatformChange::State(*state), act, line).await
+                self.change(&nodes, PlatformChange::State(*state), act, line).await?;
+                Ok(Effect::any(effects))
             }
             Do::Revoke { node } => {
                 let nodes = self.choose(node, Purpose::Install).await?;
-                self.change(&nodes, PlatformChange::Revoke, act, line).await
+                self.history.collateral += 1;
+                for node in &nodes {
+                    effects.push(self.effect_of_state(
+                        *node,
+                        "key",
+                        ["revoked", "valid"],
+                        Some(Use::Collateral),
+                    ));
+                }
+                self.change(&nodes, PlatformChange::Revoke, act, line).await?;
+                Ok(Effect::any(effects))
             }
             Do::FetchCollateral { node } => {
                 let nodes = self.choose(node, Purpose::Install).await?;
                 let day = self.machines.day;
                 self.machines.collateral.extend(nodes.iter().map(|node| (*node, day)));
-                self.change(&nodes, PlatformChange::FetchCollateral, act, line).await
+                self.change(&nodes, PlatformChange::FetchCollateral, act, line).await?;
+                Ok(self.effect_of_fetch(&nodes))
             }
-            Do::RaiseBar { update } => self.change(&[], PlatformChange::RaiseBar(*update), act, line).await,
+            Do::RaiseBar { update } => {
+                self.history.collateral += 1;
+                self.change(&[], PlatformChange::RaiseBar(*update), act, line).await?;
+                Ok(Effect::any(
+                    (0..self.site.cast().len())
+                        .map(|node| Effect::awaiting(Use::Collateral, node, "patch level")),
+                ))
+            }
             Do::SkipDays { count } => {
                 self.machines.day += count.get().get();
-                self.change(&[], PlatformChange::SkipDays(count.get().get()), act, line).await
+                self.history.collateral += 1;
+                self.change(&[], PlatformChange::SkipDays(count.get().get()), act, line).await?;
+                Ok(Effect::Had)
             }
             Do::Lie { node, deviation } => {
                 for property in deviation.overrules() {
                     self.site.waive(property.name());
                 }
                 for node in self.choose(node, Purpose::Act).await? {
+                    // A key stays leaked, whatever its node does afterwards.
+                    let has_leaked =
+                        *deviation == Deviation::LeakIdentityKey && self.witness.of(node).process() > 0;
+                    let awaits = (!has_leaked).then_some(Use::Running);
+                    effects.push(self.effect_of_state(
+                        node,
+                        "behavior",
+                        [deviation.name(), "honest"],
+                        awaits,
+                    ));
                     let lies = self.site.deviate(node, *deviation);
                     let lies = lies.map_err(|refusal| self.impossible(act.verb(), line, refusal))?;
                     self.witness.lies(node, lies);
                 }
-                Ok(())
+                Ok(Effect::any(effects))
             }
         }
     }
@@ -383,6 +468,15 @@ impl<S: Site> Run<'_, S> {
             return Err(self.failed_on(Verdict::NotConverged, line, Some(node), detail));
         }
         Ok(())
+    }
+
+    /// Ends the run unless an operator is named after this node.
+    fn require_operator(&self, node: NodeId, act: &Do, line: u32) -> Going {
+        if self.site.cast().has_operator(node) {
+            return Ok(());
+        }
+        let why = format!("{} is not the first server of an operator in the descriptor", self.name(node));
+        Err(self.impossible(act.verb(), line, Refusal(why)))
     }
 
     /// The nodes, up or down, of an argument that may be left out.
@@ -401,14 +495,19 @@ impl<S: Site> Run<'_, S> {
         image: Option<&Image>,
         act: &Do,
         line: u32,
-    ) -> Going {
+    ) -> Going<Effect> {
         if image.is_some() && nodes.iter().all(|node| self.site.cast().image(*node).is_none()) {
             return Err(self.impossible(act.verb(), line, Refusal::no_guest()));
         }
+        let mut effects = Vec::new();
         for node in nodes {
             let built = self.site.cast_mut().images.install(*node, image, upgrade);
             let binary = built.as_ref().map_or(upgrade, |(_, binary)| *binary);
             self.machines.binaries.insert(*node, binary);
+            let described = (upgrade != Upgrade::PATCH).then(|| format!("{upgrade:?}"));
+            effects.push(
+                self.effect_of_binary(*node, built.as_ref().map(|(image, _)| image.0.clone()).or(described)),
+            );
             let installed = self.site.install(*node, &binary);
             installed.map_err(|refusal| self.impossible(act.verb(), line, refusal))?;
             self.machines.unbooted.insert(*node, act.verb());
@@ -420,7 +519,7 @@ impl<S: Site> Run<'_, S> {
             self.machines.images.insert(*node, built.clone());
             self.change(&[*node], PlatformChange::Boot(built), act, line).await?;
         }
-        Ok(())
+        Ok(Effect::any(effects))
     }
 
     /// Changes the TDX platform or the attestation policy of nodes.
@@ -437,7 +536,8 @@ impl<S: Site> Run<'_, S> {
         env: &Env,
         bootstrap: &Bootstrap,
         line: u32,
-    ) -> Going {
+    ) -> Going<Effect> {
+        let is_for_all = nodes.0.iter().all(|node| node.which == Which::All);
         let nodes = self.choose(nodes, Purpose::Start).await?;
         let hint = match bootstrap {
             Bootstrap::Default => Hint::Default,
@@ -445,12 +545,18 @@ impl<S: Site> Run<'_, S> {
             Bootstrap::Nodes(nodes) => Hint::Nodes(self.choose(nodes, Purpose::Look).await?),
         };
         self.acted.extend(&nodes);
+        for node in &nodes {
+            self.let_go(*node)?;
+        }
+        let is_same_node = *identity == Identity::Same && state == State::Keep && hint == Hint::Default;
+        let has_arguments = !is_same_node || !env.0.is_empty();
+        let effect = match self.effect_of_start(&nodes, has_arguments) {
+            Effect::Had if is_same_node => self.effect_of_rotation(&nodes, env),
+            effect if is_for_all && !has_arguments => effect.precautionary(),
+            effect => effect,
+        };
         for node in nodes {
-            self.let_go(node)?;
             if self.site.is_up(node) {
-                if *identity != Identity::Same || state != State::Keep || !env.0.is_empty() {
-                    self.remark(&format!("no effect: {} was already running", self.name(node)));
-                }
                 continue;
             }
             match identity {
@@ -463,13 +569,15 @@ impl<S: Site> Run<'_, S> {
             }
             match state {
                 State::Keep => {}
-                State::Empty => self.wipe_by_step(node)?,
+                State::Empty => _ = self.wipe_by_step(node)?,
                 State::Format1 => self.migrate(line)?,
             }
+            // These variables replace those of an earlier `set-env`.
+            _ = self.effect_of_env(node, env);
             self.set_env(node, env);
             self.start(node, &hint)?;
         }
-        Ok(())
+        Ok(effect)
     }
 
     /// Starts nodes with variables that they do not keep.
@@ -497,10 +605,13 @@ impl<S: Site> Run<'_, S> {
         self.take_in()?;
         self.hints.insert(node, hint.clone());
         self.machines.unbooted.remove(&node);
+        self.machines.floors.insert(node, self.site.cast().descriptor_floors(node));
         let started = self.site.start(node, hint);
         let started = started.map_err(|refusal| self.impossible("start", self.line(), refusal))?;
         let peer = self.site.cast().peer(node);
         self.witness.started(node, peer, started);
+        self.history.with_state.insert(node);
+        self.use_changes(|_, changed, awaits| (changed, awaits) == (node, Use::Start));
         Ok(())
     }
 
@@ -563,24 +674,31 @@ impl<S: Site> Run<'_, S> {
         Ok(())
     }
 
-    fn track_refusals(&mut self, servers: &[NodeId], clients: &[NodeId], withdraw: bool) {
-        for client in clients {
-            let pairs = servers.iter().map(|server| (*client, *server));
-            if !withdraw {
-                self.machines.refusals.extend(pairs);
-            } else if pairs.filter(|pair| self.machines.refusals.remove(pair)).count() == 0 {
-                self.remark(&format!("no effect: {} was not refused", self.name(*client)));
+    fn track_refusals(&mut self, servers: &[NodeId], clients: &[NodeId], withdraw: bool) -> Effect {
+        let pairs = clients.iter().flat_map(|client| servers.iter().map(|server| (*client, *server)));
+        Effect::any(pairs.map(|pair| {
+            let (client, server) = (self.site.cast().name(pair.0), self.site.cast().name(pair.1));
+            if withdraw {
+                Effect::had_if(self.machines.refusals.remove(&pair), format!("{client} was not refused"))
+                    .precautionary()
+            } else {
+                // A refusal names an identity, which the client may have replaced.
+                let is_new = self.machines.refusals.insert(pair)
+                    || self.site.cast().get(pair.0).former_peers.len() > 1;
+                Effect::had_if(is_new, format!("{server} had already refused {client}"))
             }
-        }
+        }))
     }
 
-    fn wipe_by_step(&mut self, node: NodeId) -> Going {
+    fn wipe_by_step(&mut self, node: NodeId) -> Going<Effect> {
         let members = self.servers_up(0).into_iter().find_map(|up| self.witness.of(up).members.as_ref());
         let lost = members.and_then(|members| self.lost_votes(&members.voters).find(|other| *other != node));
         if let Some(other) = lost.filter(|_| self.site.cast().get(node).role == Role::Server) {
             self.remark(&format!("before {} had regained its vote", self.name(other)));
         }
-        self.wipe(node)
+        let effect = self.effect_of_wipe(node);
+        self.wipe(node)?;
+        Ok(effect)
     }
 
     async fn publish_statement(&mut self, operator: NodeId, servers: &[NodeId], line: u32) -> Going {
@@ -612,6 +730,7 @@ impl<S: Site> Run<'_, S> {
         self.site.empty_disk(node).map_err(|stop| self.stopped(stop))?;
         self.witness.disk_lost(node);
         self.damaged.remove(&node);
+        self.history.with_state.remove(&node);
         self.machines.disks.remove(&node);
         self.machines.refusals.retain(|(_, server)| *server != node);
         Ok(())
@@ -722,7 +841,7 @@ impl<S: Site> Run<'_, S> {
 
     /// Asks for a retirement as an operator does.
     async fn retire(&mut self, node: &NodeRef, dead: bool, refused: Option<Reason>, line: u32) -> Going {
-        let target = self.choose_one(node, Purpose::Look).await?;
+        let target = self.choose_one(node, Purpose::Act).await?;
         let cast = self.site.cast();
         let (home, peer) = (cast.get(target).home, cast.peer(target));
         let mark = self.witness.mark(self.now());

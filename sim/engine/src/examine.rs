@@ -314,7 +314,7 @@ impl<S: Site> Run<'_, S> {
     /// A metric summed over its labels; lengths of time in whole seconds.
     fn metric(&self, node: NodeId, metric: Metric) -> Option<u64> {
         match metric {
-            Metric::Anonymity | Metric::DeliveryMessages | Metric::DeliveryPpm => None,
+            _ if !crate::thresholds::roles(metric).contains(&self.site.cast().get(node).role) => None,
             Metric::RoundDuration => self.witness.of(node).longest_round.map(|longest| longest.as_secs()),
             _ => self.site.metric(node, metric.name()).map(|thousandths| thousandths / 1_000),
         }

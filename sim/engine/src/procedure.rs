@@ -1,11 +1,12 @@
 //! Runs the steps of a scenario in order, including `for_each` groups, and tracks `eventually` expectations.
 
 use zipnet_facts::ExitCode;
-use zipnet_reports_format::{Class, Seconds, Step, StepOutcome, Verdict};
+use zipnet_reports_format::{Class, Item, Seconds, Step, StepOutcome, Verdict};
 use zipnet_scenarios_format::scenario::{self, Expectation, ForEach, Placed, StepId, Until};
 use zipnet_scenarios_format::verbs::{Check as Examined, Condition, Do};
 
 use super::condition::Wait;
+use super::effect::{Effect, Use, item_of};
 use super::evidence::{EARLY, EARLY_EVIDENCE};
 use super::{End, Found, Going, Mark, Pending, Run};
 use crate::site::cast::NodeId;
@@ -21,6 +22,7 @@ impl<S: Site> Run<'_, S> {
     /// Runs all steps.
     pub(super) async fn procedure(&mut self) -> Going {
         let steps = &self.scenario.steps;
+        self.expect_workloads();
         let mut next = 0;
         while let Some(step) = steps.get(next) {
             let Some(for_each) = &step.for_each else {
@@ -33,7 +35,12 @@ impl<S: Site> Run<'_, S> {
                 .skip(next + 1)
                 .take_while(|other| other.with.as_ref().is_some_and(|with| with.0 == step.id));
             let end = next + 1 + body.count();
-            for node in self.turns(for_each) {
+            let turns = self.turns(for_each);
+            if steps[next..end].iter().any(|step| self.scenario.executes(step)) {
+                let effect = self.effect_of_loop(&steps[next..end], &turns);
+                self.note_effect(step, Item::new(&step.id, "for_each", step.place.line, None), effect);
+            }
+            for node in turns {
                 self.each = Some(node);
                 for step in next..end {
                     self.carry_out_step(step).await?;
@@ -43,6 +50,18 @@ impl<S: Site> Run<'_, S> {
             next = end;
         }
         self.step = None;
+        // The final checks report the running nodes that still need a restart.
+        self.use_changes(|site, node, awaits| {
+            matches!(awaits, Use::Start | Use::Running) && site.is_up(node)
+        });
+        for expect in &self.scenario.expects {
+            if let Expectation::Eventually { condition, after: Some(StepId(after)), .. } = &expect.what {
+                let why_not = (!self.begun.contains_key(after))
+                    .then(|| format!("it was never checked, because the step {after} did not run"));
+                let what = format!("eventually.{}", condition.verb());
+                self.items.note(Item::new(&expect.id, &what, expect.place.line, why_not));
+            }
+        }
         if let Some(first) = steps.first().filter(|_| !steps.iter().any(|step| self.scenario.executes(step)))
         {
             let why = "every step is skipped because of its `hardened`".to_owned();
@@ -130,14 +149,19 @@ impl<S: Site> Run<'_, S> {
             let mark = if is_for_rounds { last.ended.clone() } else { last.began.clone() };
             let wait = self.begin_wait(&until.condition, mark).await?;
             self.wait_until(step, until, &wait).await?;
+            self.use_running_changes();
             waits.push(wait);
         }
         self.judge_outcomes(step, &waits);
-        for check in &step.checks {
+        for (index, check) in step.checks.iter().enumerate() {
+            self.selected.clear();
             self.verb = check.verb.verb();
             self.look()?;
             match self.examine(&check.verb).await? {
-                Judged::Holds => {}
+                Judged::Holds => {
+                    let item = item_of(step, &step.checks, index, |check| format!("check.{}", check.verb()));
+                    self.note_effect(step, item, self.effect_of_check(&check.verb, &self.selected));
+                }
                 Judged::Fails { node, how } => {
                     let detail = format!("{}: {how}", check.verb.verb());
                     return Err(self.failed_on(Verdict::Violated, check.place.line, node, detail));
@@ -170,7 +194,17 @@ impl<S: Site> Run<'_, S> {
             }
             self.verb = act.verb.verb();
             self.record_act(&act.verb);
-            self.act(&act.verb, act.place.line).await?;
+            let effect = self.act(&act.verb, act.place.line).await?;
+            if let Effect::Missing(why) | Effect::Needless(why) = &effect
+                && changes(act)
+            {
+                self.remark(&format!("no effect: {why}"));
+            }
+            self.note_effect(
+                step,
+                item_of(step, &step.acts, index, |act| format!("do.{}", act.verb())),
+                effect,
+            );
             if changes(act) {
                 last.ended = self.mark_now()?;
             }

@@ -2,10 +2,11 @@
 
 use core::time::Duration;
 
-use zipnet_reports_format::Verdict;
+use zipnet_reports_format::{Item, Verdict};
 use zipnet_scenarios_format::node::{NodeRef, Nodes, Role, Which};
 use zipnet_sim_world::chance::Occasion;
 
+use super::effect::Effect;
 use super::{End, Going, Run};
 use crate::site::Site;
 use crate::site::cast::NodeId;
@@ -16,7 +17,7 @@ const LEADER_WAIT: Duration = Duration::from_secs(10);
 /// What the nodes are selected for, which determines the meaning of `:all`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// Starting them: `:all` selects the nodes that are down.
+    /// Starting them: `:all`, `:any` and `:rest` select among the nodes that are down.
     Start,
     /// Reconfiguring them: `:all` selects every node.
     Install,
@@ -46,12 +47,18 @@ impl<S: Site> Run<'_, S> {
                 }
             }
         }
+        self.selected.extend(&chosen);
         Ok(chosen)
     }
 
     /// The one node that a reference means.
     pub(super) async fn choose_one(&mut self, reference: &NodeRef, purpose: Purpose) -> Going<NodeId> {
         let chosen = self.choose_by(reference, purpose).await?;
+        if let ([first, _, ..], Some(step)) = (&chosen[..], self.current_step()) {
+            let why = format!("`{}` takes one node, so it applied only to {}", self.verb, self.name(*first));
+            let item = Item::new(&step.id, &reference.to_string(), step.place.line, None);
+            self.note_effect(step, item, Effect::Missing(why));
+        }
         chosen.first().copied().ok_or_else(|| self.nobody(reference))
     }
 
@@ -60,21 +67,18 @@ impl<S: Site> Run<'_, S> {
         let chosen = match reference.which {
             Which::Number(_) => self.site.cast().find(reference).into_iter().collect(),
             Which::Each => self.each.into_iter().collect(),
-            Which::Target => self.target.into_iter().collect(),
-            Which::All => {
-                let all: Vec<_> = self.site.cast().of_role(home, reference.role).collect();
-                match purpose {
-                    // It is not an error if no node is down.
-                    Purpose::Start => {
-                        return Ok(all.into_iter().filter(|node| !self.site.is_up(*node)).collect());
-                    }
-                    Purpose::Install => all,
-                    Purpose::Act | Purpose::Look => {
-                        all.into_iter().filter(|node| self.site.is_up(*node)).collect()
-                    }
+            Which::Target => self.target(reference).into_iter().collect(),
+            Which::All | Which::Any | Which::Rest if purpose == Purpose::Start => {
+                let mut down = self.site.cast().matching(reference);
+                down.retain(|node| !self.site.is_up(*node) && self.excluded(reference) != Some(*node));
+                // A start that finds no stopped node has no effect, which is not an error.
+                if reference.which != Which::Any || down.is_empty() {
+                    return Ok(down);
                 }
+                self.step_stream().decide(|step| self.pick(step, &down)).into_iter().collect()
             }
-            Which::Rest => self.candidates(reference),
+            Which::All if purpose == Purpose::Install => self.site.cast().matching(reference),
+            Which::All | Which::Rest => self.candidates(reference),
             Which::Leader => self.wait_for_leader(home).await?.into_iter().collect(),
             Which::Any | Which::Follower => {
                 if reference.which == Which::Follower {
@@ -92,7 +96,7 @@ impl<S: Site> Run<'_, S> {
             Which::Number(_) | Which::All | Which::Each | Which::Rest | Which::Target => false,
         };
         if marks {
-            self.target = chosen.first().copied();
+            self.targets.insert((home, reference.role), chosen[0]);
         }
         Ok(chosen)
     }
@@ -104,14 +108,24 @@ impl<S: Site> Run<'_, S> {
             Which::All | Which::Any => (None, None),
             Which::Number(_) => (Some(self.site.cast().find(reference)), None),
             Which::Each => (Some(self.each), None),
-            Which::Target => (Some(self.target), None),
+            Which::Target => (Some(self.target(reference)), None),
             Which::Leader => (Some(self.leader(home)), None),
             Which::Follower => (None, self.leader(home)),
-            Which::Rest => (None, self.each.or(self.target)),
+            Which::Rest => (None, self.excluded(reference)),
         };
         let mut up = self.up(home, reference.role);
         up.retain(|node| only.is_none_or(|only| only == Some(*node)) && without != Some(*node));
         up
+    }
+
+    fn target(&self, reference: &NodeRef) -> Option<NodeId> {
+        self.targets.get(&(self.site.cast().home(reference), reference.role)).copied()
+    }
+
+    /// The node that a `:rest` leaves out.
+    fn excluded(&self, reference: &NodeRef) -> Option<NodeId> {
+        let each = self.each.filter(|node| self.site.cast().get(*node).role == reference.role);
+        each.or_else(|| self.target(reference)).filter(|_| reference.which == Which::Rest)
     }
 
     /// One of these nodes, which have the same role and deployment.
@@ -136,6 +150,10 @@ impl<S: Site> Run<'_, S> {
     }
 
     fn nobody(&self, reference: &NodeRef) -> End {
-        self.failed(Verdict::NotConverged, self.line(), format!("no node matches {reference} at this point"))
+        let mut detail = format!("no node matches {reference} at this point");
+        if reference.which == Which::Target {
+            detail += &format!(", because no action has chosen a {} with a selector", reference.role);
+        }
+        self.failed(Verdict::NotConverged, self.line(), detail)
     }
 }

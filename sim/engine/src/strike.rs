@@ -171,6 +171,7 @@ pub fn crashed(whole: &Scenario, case: &Case, operation: u64, fate: DiskFate) ->
             for_each: None,
             with: None,
             hardened: None,
+            may_do_nothing: true,
             acts: vec![wait],
             untils: Vec::new(),
             checks: Vec::new(),

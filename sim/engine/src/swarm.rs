@@ -9,7 +9,7 @@
 use zipnet_scenarios_format::env::Setting;
 use zipnet_scenarios_format::node::{NodeRef, Role, Which};
 use zipnet_scenarios_format::scenario::{
-    Deployment, Expectation, Fault, ForEach, Latency, Placed, Step, StepId,
+    DeclaredLeftover, Deployment, Expectation, Fault, ForEach, Latency, Placed, Step, StepId,
 };
 use zipnet_scenarios_format::tuning::{MESSAGE_OVERHEAD, MESSAGE_OVERHEAD_MIN};
 use zipnet_scenarios_format::value::{Draw, Drawn, Int, Span};
@@ -92,7 +92,7 @@ fn in_any_size(scenario: &Scenario, seed: u64) -> Scenario {
     if let Some(strict) = scenario.strict.as_mut().filter(|_| is_crowded)
         && !strict.leaves.contains(&Leftover::LostMessages)
     {
-        strict.leaves.push(Leftover::LostMessages);
+        strict.declare(DeclaredLeftover::optional(Leftover::LostMessages));
     }
     for until in scenario.steps.iter_mut().flat_map(|step| &mut step.untils) {
         if let Condition::Registered { servers: counted, clients } = &mut until.condition {
@@ -297,6 +297,7 @@ fn healed(storm: &mut Step) -> Step {
         place: storm.place,
         for_each: None,
         hardened: storm.hardened,
+        may_do_nothing: storm.may_do_nothing,
         with: storm.for_each.as_ref().map(|_| StepId(storm.id.clone())).or_else(|| storm.with.clone()),
         acts: storm.untils.is_empty().then(|| wait(storm, 1_000)).into_iter().collect(),
         untils: core::mem::take(&mut storm.untils),

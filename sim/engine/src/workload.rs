@@ -3,7 +3,9 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
+use zipnet_reports_format::Item;
 use zipnet_scenarios_format::node::{NodeRef, Role, Which};
+use zipnet_scenarios_format::scenario::Workload;
 use zipnet_scenarios_format::verbs::WorkloadDo;
 use zipnet_scenarios_format::words::{Aspect, Concern};
 use zipnet_sim_world::random::Random;
@@ -13,6 +15,16 @@ use crate::site::cast::NodeId;
 use crate::site::{Site, Submission};
 
 impl<S: Site> Run<'_, S> {
+    /// Notes that no workload has had an effect yet.
+    pub(super) fn expect_workloads(&mut self) {
+        for workload in &self.scenario.workloads {
+            self.items.note(item(
+                workload,
+                Some("no round opened in its steps while one of its clients could write"),
+            ));
+        }
+    }
+
     /// For each round other than a repeat that has opened since the last look, hands payloads to some clients of its deployment.
     pub(super) fn drive_workloads(&mut self) {
         let opened = self.witness.opened_from(self.answered);
@@ -52,7 +64,15 @@ impl<S: Site> Run<'_, S> {
                     for client in &self.writers(&workload.id, reference) {
                         let subject = format!("{} {}", workload.id, self.name(*client));
                         self.chance.stream(Concern::Workload, &subject).decide(|round| {
-                            let Some(len) = round.choose(Aspect::Bytes, draw) else { return };
+                            let len = round.choose(Aspect::Bytes, draw);
+                            if step.is_some() && self.site.is_up(*client) && !self.site.cast().reads(*client)
+                            {
+                                // A few short runs may draw no message by chance.
+                                let why_not =
+                                    len.is_none().then_some("its `permille` was too low for any message");
+                                self.items.note(Item { precautionary: share > 0, ..item(workload, why_not) });
+                            }
+                            let Some(len) = len else { return };
                             let longest = self.site.payload_bytes(*client);
                             let mut payload = vec![0; usize::try_from(len).unwrap_or(longest).min(longest)];
                             round.fill(&mut payload);
@@ -87,4 +107,8 @@ impl<S: Site> Run<'_, S> {
             _ => cast.of_role(cast.home(reference), Role::Client).collect(),
         }
     }
+}
+
+fn item(workload: &Workload, why_not: Option<&str>) -> Item {
+    Item::new(&workload.id, "do.publish", workload.place.line, why_not.map(str::to_owned))
 }

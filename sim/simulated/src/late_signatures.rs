@@ -30,6 +30,12 @@ struct Delay {
     records: BTreeSet<Digest>,
 }
 
+impl LateSignatures {
+    pub(super) fn has_withheld(&self) -> bool {
+        !lock(&self.0).records.is_empty()
+    }
+}
+
 impl Machines {
     /// Withholds the server's signatures of its next records until the time is over.
     pub(super) fn sign_late(&self, node: NodeId, records_max: u64, lasts: Duration) {

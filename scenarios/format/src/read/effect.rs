@@ -1,20 +1,18 @@
-//! Finds the faults, deviations and workloads that take effect in no run. A scenario with one would pass without having tested it.
+//! Finds the faults and selectors that cannot take effect, and the actions that do not suit their nodes. The engine
+//! finds everything else that has no effect.
 //!
 //! An action on several nodes is accepted if it can affect one of them.
 
 use super::deviations;
-use super::timeline::{Phase, candidates, executed, includes, phases};
+use super::timeline::{Phase, candidates, executed, phases};
 use crate::diagnostic::Kind;
-use crate::node::{NodeRef, Nodes, Role, Which};
+use crate::node::{NodeRef, Role, Which};
 use crate::reader::Reader;
-use crate::scenario::{Fault, Scenario, StepId, Workload};
+use crate::scenario::{Deployment, Fault, Scenario, StepId};
 use crate::value::{Span, Spread};
-use crate::verbs::{Do, FaultDo, WorkloadDo};
-use crate::words::{Deviation, Disk};
+use crate::verbs::{Do, FaultDo};
 
-const RUNNING: &str = "a node that runs while it lasts";
-
-/// Reports every fault, workload and action that cannot take effect.
+/// Reports every fault, selector and action that cannot take effect.
 pub(super) fn check(reader: &mut Reader<'_>, scenario: &Scenario) {
     for fault in &scenario.faults {
         if let Some(needed) = fault_lacks(scenario, fault) {
@@ -22,10 +20,19 @@ pub(super) fn check(reader: &mut Reader<'_>, scenario: &Scenario) {
             reader.error(Kind::Unreachable, reader.word_at(fault.place), needed, found);
         }
     }
-    for workload in scenario.workloads.iter().filter(|_| scenario.strict.is_some()) {
-        if let Some(needed) = workload_lacks(scenario, workload) {
-            let found = format!("the workload {}, which can publish nothing", workload.id);
-            reader.error(Kind::Unreachable, reader.word_at(workload.place), needed, found);
+    for deployment in &scenario.deployments {
+        let Deployment { down, readers, resuming, archives, relays, gated, .. } = deployment;
+        let lists = [down, readers, resuming, archives, relays]
+            .into_iter()
+            .chain(gated.iter().map(|gated| &gated.guests));
+        for node in lists.flatten().filter(|node| !matches!(node.which, Which::Number(_) | Which::All)) {
+            let (span, expected) = (reader.string_at(&node.to_string()), "names or `:all` in a topology");
+            reader.error(
+                Kind::Unreachable,
+                span,
+                expected,
+                format!("`{node}`, which matches no node before the run"),
+            );
         }
     }
     for act in executed(scenario).flat_map(|step| &step.acts) {
@@ -56,18 +63,6 @@ fn fault_lacks(scenario: &Scenario, fault: &Fault) -> Option<&'static str> {
     during_lacks(scenario, &fault.during, candidates(scenario, target)).or_else(|| argument_lacks(&fault.act))
 }
 
-/// The same for a workload.
-fn workload_lacks(scenario: &Scenario, workload: &Workload) -> Option<&'static str> {
-    let WorkloadDo::Publish { node: nodes, .. } = &workload.act;
-    let all = nodes.0.iter().flat_map(|reference| candidates(scenario, reference));
-    let writers =
-        Vec::from_iter(all.filter(|(node, number)| !scenario.deployment(node).reads(node.role, *number)));
-    if writers.is_empty() {
-        return Some("a client that writes");
-    }
-    during_lacks(scenario, &workload.during, writers.into_iter())
-}
-
 /// What is missing for one of these nodes to run while time passes in these steps, or in any if none is named.
 fn during_lacks(
     scenario: &Scenario,
@@ -78,7 +73,7 @@ fn during_lacks(
     if !executed(scenario).any(|step| is_during(&step.id)) {
         return Some("a step in `during` that is not skipped because of its `hardened`");
     }
-    // Faults and workloads end with the last step, which may be a generated one.
+    // Faults end with the last step, which may be a generated one.
     let is_generated = during.is_empty() && scenario.generated.is_some();
     let is_on = |phase: &Phase<'_>| phase.step.map_or(is_generated, |step| is_during(&step.id));
     let runs = |node| phases(scenario, &node).iter().any(|phase| is_on(phase) && phase.is_active());
@@ -113,15 +108,12 @@ fn argument_lacks(act: &FaultDo) -> Option<&'static str> {
     }
 }
 
-/// The nodes of an action, if it injects a fault.
+/// The nodes of an action, if it does not suit every node or duration.
 fn affected(act: &Do) -> Option<&[NodeRef]> {
     match act {
         Do::Lie { node, .. }
-        | Do::Crash { node, .. }
         | Do::Pause { node, .. }
         | Do::Suspend { node, .. }
-        | Do::Partition { node, .. }
-        | Do::Disk { node, .. }
         | Do::Damage { node, .. }
         | Do::Serve { node, .. }
         | Do::Platform { node, .. }
@@ -146,50 +138,19 @@ fn act_lacks<'a>(scenario: &Scenario, act: &'a Do) -> Option<(&'a [NodeRef], &'s
 /// The same for one of its nodes.
 fn node_lacks(scenario: &Scenario, act: &Do, node: &(NodeRef, u32)) -> Option<&'static str> {
     let (deployment, role, number) = (scenario.deployment(&node.0), node.0.role, node.1);
-    let all = phases(scenario, node);
-    let now = all.iter().position(|phase| phase.act.is_some_and(|other| core::ptr::eq(other, act)))?;
-    let has_run = all[..=now].iter().any(|phase| phase.runs);
-    let replaces = |later: &Do| {
-        later.verb() == act.verb() && affected(later).is_some_and(|nodes| includes(nodes, &node.0))
-    };
-    let runs_until_replaced =
-        || all[now + 1..].iter().take_while(|phase| !phase.act.is_some_and(replaces)).any(Phase::is_active);
-    let (is_effective, needed) = match act {
-        Do::Lie { deviation: Deviation::Honest, .. } => return None,
-        Do::Lie { deviation, .. } => {
-            // A key stays leaked, whatever its node does afterwards.
-            let acts = runs_until_replaced() || has_run && *deviation == Deviation::LeakIdentityKey;
-            deviations::lacks(scenario, *deviation, node).map_or((acts, RUNNING), |needed| (false, needed))
+    match act {
+        Do::Lie { deviation, .. } => deviations::lacks(scenario, *deviation, node),
+        Do::Pause { r#for, .. } | Do::Suspend { r#for, .. } | Do::DelaySignatures { r#for, .. } => {
+            (r#for.0.greatest().millis() == 0).then_some("a `for` above zero")
         }
-        Do::Pause { r#for, .. } | Do::Suspend { r#for, .. } | Do::DelaySignatures { r#for, .. }
-            if r#for.0.greatest().millis() == 0 =>
-        {
-            (false, "a `for` above zero")
-        }
-        Do::Pause { .. } | Do::Suspend { .. } => (all[now].runs, RUNNING),
-        Do::Partition { from: Some(from), .. } if !has_other_running(scenario, from, &node.0) => {
-            (false, "another node that runs in `from`")
-        }
-        Do::Disk { state, .. } if *state != Disk::Sound => (runs_until_replaced(), RUNNING),
         Do::ChangeAddress { .. } if role == Role::Client => {
-            (false, "a server or an aggregator, which has an address")
+            Some("a server or an aggregator, which has an address")
         }
-        Do::Damage { .. } if role == Role::Client => {
-            (false, "a server or an aggregator, which has databases")
+        Do::Damage { .. } if role == Role::Client => Some("a server or an aggregator, which has databases"),
+        Do::Serve { .. } if !deployment.is_archive(role, number) => Some("one of the `archives`"),
+        Do::Platform { .. } | Do::Revoke { .. } if deployment.image(role, number).is_none() => {
+            Some("one of the `guests`")
         }
-        Do::Crash { .. } | Do::Damage { .. } | Do::ChangeAddress { .. } => {
-            (has_run, "a node that has been started")
-        }
-        Do::Serve { .. } => (deployment.is_archive(role, number), "one of the `archives`"),
-        Do::Platform { .. } | Do::Revoke { .. } => {
-            (deployment.image(role, number).is_some(), "one of the `guests`")
-        }
-        _ => (all.iter().any(|phase| phase.runs), "a node that is started"),
-    };
-    (!is_effective).then_some(needed)
-}
-
-fn has_other_running(scenario: &Scenario, nodes: &Nodes, node: &NodeRef) -> bool {
-    let mut all = nodes.0.iter().flat_map(|reference| candidates(scenario, reference));
-    all.any(|other| other.0 != *node && phases(scenario, &other).iter().any(|phase| phase.runs))
+        _ => None,
+    }
 }

@@ -12,21 +12,19 @@ use crate::reader::{Place, Reader, Value};
 use crate::scenario::{ForEach, Image, Step, StepId, Until};
 use crate::value::{Int, Span};
 use crate::verbs::{Check, Condition, Do, UNTIL_WITHIN, read_call};
+use crate::words::Plan;
 
 /// What is known about the steps read so far.
 #[derive(Default)]
 struct Before {
     /// The `for_each` whose group is open, with the role of its turns if that could be read.
     group: Option<(String, Option<Role>)>,
-    /// Whether any step started a node.
-    started: bool,
 }
 
 pub(super) fn steps(body: &mut Body<'_, '_, '_>) -> Option<Vec<Step>> {
     let mut before = Before::default();
     let found = body.key("step").is_some();
-    let down: Vec<NodeRef> = down_at_first(body);
-    let steps = each(body, "step", |body, place| step(body, place, &mut before, &down));
+    let steps = each(body, "step", |body, place| step(body, place, &mut before));
     body.reader.each = None;
     if !found {
         body.reader.error(Kind::Missing, 0..0, "at least one `[[step]]`", "nothing");
@@ -35,22 +33,14 @@ pub(super) fn steps(body: &mut Body<'_, '_, '_>) -> Option<Vec<Step>> {
     steps
 }
 
-/// The nodes of the main deployment that `down` names.
-fn down_at_first(body: &mut Body<'_, '_, '_>) -> Vec<NodeRef> {
-    let Some(down) = body.value("topology").and_then(|topology| topology.get_ref().get("down")) else {
-        return Vec::new();
-    };
-    calls(Some(down)).into_iter().filter_map(|value| NodeRef::parse(value.get_ref().as_str()?, [])).collect()
-}
-
-fn step(body: &mut Body<'_, '_, '_>, place: Place, before: &mut Before, down: &[NodeRef]) -> Option<Step> {
+fn step(body: &mut Body<'_, '_, '_>, place: Place, before: &mut Before) -> Option<Step> {
     let id = id(body);
     let say = sentence(body, "say");
     body.reader.each = None;
     body.reader.each_unknown = false;
     let for_each = match body.value("for_each") {
         None => Some(None),
-        Some(value) => for_each(body.reader, value, before, down).map(Some),
+        Some(value) => for_each(body.reader, value).map(Some),
     };
     let with = match body.value("with") {
         None => Some(None),
@@ -76,6 +66,7 @@ fn step(body: &mut Body<'_, '_, '_>, place: Place, before: &mut Before, down: &[
     }
 
     let hardened = body.take::<Option<bool>>("hardened", None);
+    let may_do_nothing = body.take("may_do_nothing", Some("false"));
     let acts = placed(body, "do", "step.do", act_fits);
     let untils: Vec<Option<Until>> = calls(body.value("until"))
         .into_iter()
@@ -88,9 +79,6 @@ fn step(body: &mut Body<'_, '_, '_>, place: Place, before: &mut Before, down: &[
         .collect();
     let untils: Option<Vec<Until>> = untils.into_iter().collect();
     let checks = placed(body, "check", "step.check", check_fits);
-    // After a mistake in `do`, any node may be up.
-    before.started |=
-        acts.as_ref().is_none_or(|acts| acts.iter().any(|act| matches!(act.verb, Do::Start { .. })));
     if body.key("do").is_none() && body.key("until").is_none() && body.key("check").is_none() {
         body.reader.error(Kind::Missing, body.span(), "`do`, `until` or `check`", "a step that does nothing");
     }
@@ -103,18 +91,14 @@ fn step(body: &mut Body<'_, '_, '_>, place: Place, before: &mut Before, down: &[
         for_each: for_each?,
         with: with?,
         hardened: hardened?,
+        may_do_nothing: may_do_nothing?,
         acts: acts?,
         untils: untils?,
         checks: checks?,
     })
 }
 
-fn for_each(
-    reader: &mut Reader<'_>,
-    value: &Value<'_>,
-    before: &Before,
-    down: &[NodeRef],
-) -> Option<ForEach> {
+fn for_each(reader: &mut Reader<'_>, value: &Value<'_>) -> Option<ForEach> {
     if value.get_ref().is_array() {
         let nodes = Vec::<NodeRef>::read(reader, value)?;
         let role = nodes.first().map(|node| node.role);
@@ -135,19 +119,6 @@ fn for_each(
         reader.unknown(Kind::UnknownWord, value.span(), "a role or a list of nodes", &written, known);
         return None;
     };
-    let count = reader.sizes.get("").map_or(0, |sizes| sizes.of(role));
-    let absent = |number| {
-        down.iter().any(|node| {
-            node.role == role && (node.which == Which::All || node.which == Which::Number(number))
-        })
-    };
-    if !before.started && (1..=count).all(absent) {
-        let expected = format!(
-            "a role with a node that is up; every {role} is `down`, and no step before this one starts any"
-        );
-        reader.error(Kind::Unreachable, value.span(), expected, format!("`{written}`"));
-        return None;
-    }
     Some(ForEach::Role(role))
 }
 
@@ -248,6 +219,12 @@ fn check_fits(reader: &mut Reader<'_>, call: &Value<'_>, check: &Check) {
             }
         }
         Check::Metric { equals, at_least, .. } => metric_fits(reader, call, *equals, *at_least),
+        Check::Plan { step, .. }
+            if *step != Plan::Add
+                && call.get_ref().get("plan").is_some_and(|plan| plan.get_ref().get("server").is_none()) =>
+        {
+            asks_for_nothing(reader, call, "`server`, the node that the change affects");
+        }
         Check::ExitCode { .. }
         | Check::AnnouncedDeparture { .. }
         | Check::NoRoundFinalized { .. }
@@ -341,7 +318,7 @@ fn act_fits(reader: &mut Reader<'_>, call: &Value<'_>, act: &Do) {
         Do::TransferLeadership { to } => expect_role(Role::Server, to.as_slice()),
         Do::Corrupt { node, .. } => expect_role(Role::Client, &node.0),
         Do::DelaySignatures { node, .. } => expect_role(Role::Server, slice::from_ref(node)),
-        Do::EndLogs { from } => expect_role(Role::Client, slice::from_ref(from)),
+        Do::EndLogs { from, .. } => expect_role(Role::Client, slice::from_ref(from)),
         Do::Publish { node, .. } | Do::Serve { node, .. } => expect_role(Role::Client, &node.0),
         Do::Start { .. }
         | Do::Stop { .. }

@@ -9,9 +9,9 @@ pub(super) struct Phase<'a> {
     /// `None` after the written steps.
     pub(super) step: Option<&'a Step>,
     /// `None` for the waits and checks that follow a step's actions.
-    pub(super) act: Option<&'a Do>,
+    act: Option<&'a Do>,
     /// Whether the node can be running.
-    pub(super) runs: bool,
+    runs: bool,
 }
 
 impl Phase<'_> {
@@ -61,7 +61,7 @@ pub(super) fn phases<'a>(scenario: &'a Scenario, (node, number): &(NodeRef, u32)
 }
 
 /// Whether these references select a running node in every run.
-pub(super) fn includes(references: &[NodeRef], node: &NodeRef) -> bool {
+fn includes(references: &[NodeRef], node: &NodeRef) -> bool {
     references.iter().any(|it| is_like(it, node) && [Which::All, node.which].contains(&it.which))
 }
 

@@ -16,7 +16,7 @@ use crate::words::{
 verbs! {
     /// What a step does. Several actions form a list and run in order.
     Do {
-        /// Starts nodes that are down, without waiting for them to be ready. It has no effect on a running node.
+        /// Starts nodes that are down, without waiting for them to be ready.
         ///
         /// ```toml
         /// do.start = { node = "server-3", identity = "fresh", state = "empty" }
@@ -37,7 +37,8 @@ verbs! {
             /// A list of nodes overrides their ZIPNET_BOOTSTRAP, and "none" unsets it. Either choice also applies to
             /// restarts, but not to a later `start`. With "default", a node uses the ZIPNET_BOOTSTRAP that the scenario
             /// has set for it, or else `server-1` of its instance, unless it is that server or a hardened client. A
-            /// hardened client always dials the addresses in its descriptor.
+            /// hardened client always dials the addresses in its descriptor. In the recommended configuration, all
+            /// initial servers take the place of `server-1`.
             bootstrap: Bootstrap = "'default'",
         }
         /// Stops nodes with a signal and waits until they exit. They stay down until a step starts them.
@@ -93,8 +94,6 @@ verbs! {
             within: Span = "'5s'",
         }
         /// Starts nodes, and stops them again after a while. They may refuse to run, and exit with code 65, 77 or 78.
-        ///
-        /// It also stops a named node that was already running.
         ///
         /// ```toml
         /// do.try-start = { node = "server-3", env = { ZIPNET_COMMITTEE_SECRET = "secret:wrong" }, for = "10s" }
@@ -281,7 +280,7 @@ verbs! {
             /// The participant floor.
             min_participants: Option<MinParticipants>,
         }
-        /// Makes every operator publish a statement that tells readers where the earlier logs end. It needs the
+        /// Makes operators publish statements that tell readers where the earlier logs end. It needs the
         /// hardened configuration.
         ///
         /// ```toml
@@ -291,6 +290,10 @@ verbs! {
             /// The archive or resuming reader that knows their last records. It must have saved a position in the new
             /// log.
             from: NodeRef,
+            /// The operators, each named by its first server. If omitted, all of them.
+            ///
+            /// The others declare the same ends in their next statements.
+            operators: Option<Nodes>,
         }
         /// Changes how the web servers of archives answer.
         ///
@@ -305,8 +308,7 @@ verbs! {
             /// How they answer from now on.
             state: Hosting,
         }
-        /// Damages an archive's record or a resuming reader's saved position. It has no effect on a node that has
-        /// stored too little.
+        /// Damages an archive's record or a resuming reader's saved position.
         ///
         /// ```toml
         /// do.corrupt = { node = "client-4", what = "record" }
@@ -320,8 +322,7 @@ verbs! {
             /// What happens to their files.
             what: Corruption,
         }
-        /// Makes a server hold back its signatures of records, and returns at once. It has no effect while the server
-        /// is the leader.
+        /// Makes a follower hold back its signatures of records, and returns at once.
         ///
         /// A reader waits five seconds for the missing signature of such a record, and then delivers the record as
         /// provisional. This requires signatures from a majority of the record's roster, and from a majority of the
@@ -395,7 +396,7 @@ verbs! {
         TransferLeadership = "transfer-leadership" {
             /// The next leader. If omitted, the leader chooses.
             ///
-            /// It must be a voter that is connected to the current leader. Naming the current leader has no effect.
+            /// It must be a voter that is connected to the current leader.
             to: Option<NodeRef>,
         }
         /// Drops the traffic between two sets of nodes, until a `heal`.
@@ -519,7 +520,7 @@ verbs! {
             /// The guests, up or down.
             node: Nodes = "'server:all'",
             /// The manifest's number, by default the next one. A number that was used before offers that earlier
-            /// manifest, and `images` is ignored.
+            /// manifest, whose `images` must be given.
             ///
             /// The run's first manifest has the number 1. A node that has already seen a higher number rejects the
             /// manifest: a running node keeps its current one, and a starting node exits with code 78.

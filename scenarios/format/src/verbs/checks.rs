@@ -157,10 +157,10 @@ verbs! {
             node: Nodes,
             /// The planned change.
             step: Plan,
-            /// The node that the change affects. For "add", it is required but has no effect.
+            /// The node that the change affects. It may be omitted only for "add".
             ///
             /// If `step` is "stop", it may also be the aggregator.
-            server: NodeRef,
+            server: NodeRef = "'server-1'",
             /// The expected prediction.
             rounds: Foretold,
         }
