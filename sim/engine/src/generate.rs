@@ -6,6 +6,8 @@
 //! the end all nodes are up, every vote counts, and rounds go on.
 //!
 //! `overlap` starts an action before the previous one has settled, and `restarts` follows a change with a restart.
+//! `moment` places an action within a round, `sets` draws new lists and the nodes that act, and `recovery` follows a change
+//! of the committee with a failure.
 //!
 //! Steps are generated as scenario text, so that they read like a written procedure and are validated like one.
 
@@ -14,10 +16,11 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use litemap::LiteMap;
-use zipnet_facts::variable::{MAX_ABSENT, REQUIRE_COUNTERSIGNATURES};
+use zipnet_facts::variable::REQUIRE_COUNTERSIGNATURES;
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::node::Role;
-use zipnet_scenarios_format::scenario::{Place, Step};
+use zipnet_scenarios_format::scenario::{DeclaredLeftover, Place, Step};
+use zipnet_scenarios_format::words::Leftover;
 use zipnet_sim_world::random::Random;
 
 use crate::swarm;
@@ -30,14 +33,19 @@ mod hardened;
 mod layout;
 mod maintenance;
 mod mistakes;
+mod moment;
 mod moving;
 mod overlap;
 mod readers;
+mod recommended;
+mod recovery;
 mod restarts;
+mod sets;
 mod suspension;
 
-use features::{Features, PINNED};
+use features::Features;
 use hardened::Operators;
+use recommended::Floor;
 
 /// The minimum committee size after an action: with two servers, one outage halts progress.
 const SERVERS_MIN: usize = 3;
@@ -68,11 +76,14 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
     let mut random = Random::new(seed).fork("generated");
     let actions = generated.actions.0.draw(&mut |bound| random.below(bound)).get();
     let mut whole = scenario.clone();
+    let is_pinned = scenario.seeds.contains(&seed);
+    if generated.recommended && !is_pinned {
+        recommended::draw(&mut whole, random.fork("recommended"));
+    }
     let turns =
         if generated.attacks { attacks::draw(&mut whole, random.fork("attacks")) } else { Vec::new() };
     let features =
         if generated.features { Features::draw(&mut whole, seed, &random) } else { Features::default() };
-    let is_pinned = scenario.seeds.contains(&seed);
     let mut committee = Committee { features, turns, is_pinned, ..Committee::new(&whole, random) };
     if generated.attacks && committee.random.permille(100) {
         committee.step(
@@ -85,6 +96,10 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
         // The last action is always a mistake, so that every procedure has one.
         if generated.mistakes && (left == 0 || committee.random.permille(400)) {
             committee.mistake();
+        } else if committee.dares(110) {
+            committee.change_and_recover();
+        } else if committee.dares(170) {
+            committee.act_on_set();
         } else if committee.dares(200) {
             committee.overlap();
         } else if committee.dares(120) {
@@ -102,12 +117,23 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
         committee.pardon();
     }
     committee.settle();
+    // The attack needs frequent snapshots, so it is left out if the file sets their interval.
+    let is_tuned = scenario.tuning.as_ref().is_some_and(|values| values.0.contains_key("snapshot_every"));
+    if !is_tuned && (generated.attacks && committee.dares(400) || generated.features && committee.dares(120))
+    {
+        committee.sign_extremes(&mut whole, seed);
+    }
     committee.await_readers();
     if generated.attacks {
-        committee.perhaps_sign_extremes(&mut whole, seed);
         committee.perhaps_roll_back(&mut whole);
     }
     whole.generated = None;
+    if let Some(strict) = &mut whole.strict {
+        // What is left depends on the actions drawn. They give nodes unequal and outdated lists on purpose.
+        let kinds = core::mem::take(&mut strict.leaves).into_iter();
+        let kinds = kinds.chain([Leftover::DifferingLists, Leftover::OutdatedList]);
+        kinds.for_each(|kind| strict.declare(DeclaredLeftover::optional(kind)));
+    }
     let steps = committee.into_steps(&whole, generated.place);
     whole.steps.extend(steps);
     Cow::Owned(whole)
@@ -194,8 +220,9 @@ struct Committee {
     features: Features,
     /// The attacks that are still to come.
     turns: Vec<attacks::Turn>,
-    /// Whether the servers' floor follows their lists, so that a client that leaves must be taken off them.
-    counts_absent: bool,
+    floor: Floor,
+    /// How many servers a new log needs.
+    first_voters: usize,
     /// Whether clients require countersignatures, which only a link from each server to the aggregator carries.
     needs_countersignatures: bool,
     /// The numbers of the nodes that belong to the instance, by role, and whether each is up.
@@ -220,6 +247,8 @@ struct Committee {
     is_cut: bool,
     /// Nothing has happened since all nodes were up and rounds went on.
     is_settled: bool,
+    /// The committee when it was last settled.
+    settled_servers: Vec<(Role, u32)>,
     /// Actions neither wait for a settled committee, nor for their own effect.
     is_hurried: bool,
     /// The file names the seed, which must therefore keep the procedure that it had when it was named.
@@ -245,7 +274,8 @@ impl Committee {
             random,
             features: Features::default(),
             turns: Vec::new(),
-            counts_absent: main.env_of(Role::Server).get(MAX_ABSENT).is_some(),
+            floor: Floor::new(scenario),
+            first_voters: main.first_voters as usize,
             needs_countersignatures: main.env_of(Role::Client).get(REQUIRE_COUNTERSIGNATURES).is_some(),
             relays: members.iter().copied().filter(is_relay).collect(),
             readers: members.iter().copied().filter(reads).collect(),
@@ -263,6 +293,7 @@ impl Committee {
             away: None,
             is_cut: false,
             is_settled: false,
+            settled_servers: Vec::new(),
             is_hurried: false,
             is_pinned: false,
             text: String::new(),
@@ -397,7 +428,7 @@ impl Committee {
             self.crash(*away);
         }
         let (name, voters) = (name(node), servers.len() + 1);
-        let start = self.commission(node);
+        let start = self.commission(node, None);
         let say = format!("Add {name}.");
         if self.random.permille(500) {
             // The next action runs while the server is still joining.
@@ -414,7 +445,10 @@ impl Committee {
     }
 
     fn remove(&mut self) -> bool {
-        let Some(node) = self.one_too_many() else { return false };
+        self.one_too_many().is_some_and(|node| self.retire(node))
+    }
+
+    fn retire(&mut self, node: (Role, u32)) -> bool {
         self.prepare();
         self.drop_from_statement(node);
         self.leave(node);
@@ -443,7 +477,10 @@ impl Committee {
     }
 
     fn lose(&mut self) -> bool {
-        let Some(node) = self.one_too_many() else { return false };
+        self.one_too_many().is_some_and(|node| self.bury(node))
+    }
+
+    fn bury(&mut self, node: (Role, u32)) -> bool {
         self.prepare();
         self.leave(node);
         let name = name(node);
@@ -501,18 +538,19 @@ impl Committee {
     fn refuse_on(&mut self, node: (Role, u32)) -> bool {
         let clients = self.clients();
         let Some(&client) = self.random.pick(&clients) else { return false };
-        if self.refused.is_some() || clients.len() <= CLIENTS_MIN {
+        if self.refused.is_some() || clients.len() <= self.floor.fixed {
             return false;
         }
         self.prepare();
         self.refused = Some((client, node));
-        let (client, server, left) = (name(client), name(node), clients.len() - 1);
+        let left = clients.len() - 1;
         self.change(
             "refuse",
-            &format!("{server} refuses {client}, which is out of the registry."),
-            &format!("do.refuse = {{ node = \"{server}\", client = \"{client}\" }}"),
+            &format!("{} refuses {}, which is out of the registry.", name(node), name(client)),
+            &format!("do = [{}]", refusal(&[node], client, false)),
             &format!("until.registered = {{ clients = {left}, within = \"120s\" }}"),
         );
+        self.perhaps_share_refusal(client, node);
         self.perhaps_restart(&[node]);
         true
     }
@@ -520,12 +558,14 @@ impl Committee {
     fn pardon(&mut self) -> bool {
         let Some((client, node)) = self.refused else { return false };
         self.prepare();
-        self.refused = None;
-        let (client, server, clients) = (name(client), name(node), self.clients().len());
+        if self.refused.take().is_none() {
+            return true;
+        }
+        let clients = self.clients().len();
         self.change(
             "pardon",
-            &format!("{server} stops refusing {client}, so it comes back some rounds later."),
-            &format!("do.refuse = {{ node = \"{server}\", client = \"{client}\", withdraw = true }}"),
+            &format!("{} stops refusing {}, so it comes back some rounds later.", name(node), name(client)),
+            &format!("do = [{}]", refusal(&[node], client, true)),
             &format!("until.registered = {{ clients = {clients}, within = \"300s\" }}"),
         );
         self.perhaps_restart(&[node]);
@@ -572,12 +612,15 @@ impl Committee {
 
     fn quit(&mut self) -> bool {
         let clients = self.clients();
-        let node =
-            self.random.pick(&clients).copied().filter(|node| self.up[node] && clients.len() > CLIENTS_MIN);
+        let node = self
+            .random
+            .pick(&clients)
+            .copied()
+            .filter(|node| self.up[node] && clients.len() > self.floor.fixed);
         let Some(node) = node else { return false };
         self.leave(node);
         let (name, signal) = (name(node), self.signal());
-        if let Some(lists) = self.update_allow_lists().filter(|_| self.counts_absent) {
+        if let Some(lists) = self.update_allow_lists().filter(|_| self.floor.max_absent.is_some()) {
             self.step("unlist", &format!("Take {name} off the allow-lists."), &format!("do = [{lists}]"));
         }
         self.pausing(
@@ -590,7 +633,7 @@ impl Committee {
 
     fn join(&mut self, node: (Role, u32)) -> bool {
         self.prepare();
-        let start = self.commission(node);
+        let start = self.commission(node, None);
         self.pausing("join", &format!("{} is new.", name(node)), &start);
         true
     }
@@ -600,11 +643,16 @@ impl Committee {
         self.refused.take_if(|(_, by)| *by == server);
     }
 
-    /// Starts all nodes, and waits until rounds go on.
+    /// Starts all nodes, withdraws a refusal that the floor does not allow, and waits until rounds go on.
     fn start_all(&mut self) {
         let down: Vec<_> = self.up.iter().filter(|(_, is_up)| !**is_up).map(|(node, _)| *node).collect();
         let mut acts = if self.is_cut { vec!["{ heal = {} }".to_owned()] } else { Vec::new() };
-        acts.extend(down.iter().map(|node| format!("{{ {} }}", self.starts(*node, ""))));
+        if !down.is_empty() {
+            acts.push(self.staggered(&down, Self::start_each));
+        }
+        if !self.is_pinned && self.refusal_stalls(self.clients().len()) {
+            acts.extend(self.refused.take().map(|(client, server)| refusal(&[server], client, true)));
+        }
         for node in down {
             self.up.insert(node, true);
         }
@@ -633,12 +681,13 @@ impl Committee {
             ),
         );
         self.is_settled = true;
+        self.settled_servers = self.servers();
     }
 
     /// Appends a step, usually followed by a random pause.
     fn pausing(&mut self, id: &str, say: &str, act: &str) {
         let pause = if self.random.permille(300) { 0 } else { self.random.range(0, 30_000) };
-        let pause = if self.is_hurried { pause / 20 } else { pause };
+        let pause = if self.is_hurried || self.dares(400) { pause / 20 } else { pause };
         let acts = if pause == 0 {
             format!("do = [{act}]")
         } else {
@@ -648,6 +697,9 @@ impl Committee {
     }
 
     fn step(&mut self, id: &str, say: &str, body: &str) {
+        if core::mem::take(&mut self.is_settled) && body.starts_with("do") {
+            self.await_moment();
+        }
         let id = loop {
             self.steps += 1;
             let id = format!("{id}-{}", self.steps);
@@ -655,7 +707,6 @@ impl Committee {
                 break id;
             }
         };
-        self.is_settled = false;
         writeln!(self.text, "\n[[step]]\nid = \"{id}\"\nsay = \"{say}\"\n{body}")
             .expect("writing to a text does not fail");
         self.last_step = id;
@@ -667,13 +718,22 @@ impl Committee {
         format!("start = {{ node = \"{}\"{more}, bootstrap = {} }}", name(node), names(&others))
     }
 
-    /// Makes a spare node a member, and returns the actions that start it with a new identity.
-    fn commission(&mut self, node: (Role, u32)) -> String {
+    /// The actions that start these nodes.
+    fn start_each(&self, nodes: &[(Role, u32)]) -> String {
+        Vec::from_iter(nodes.iter().map(|node| format!("{{ {} }}", self.starts(*node, "")))).join(", ")
+    }
+
+    /// Makes a spare node a member, and returns the actions that start it with a new identity. The change that lists a
+    /// new server takes `unlisted` off the lists.
+    fn commission(&mut self, node: (Role, u32), unlisted: Option<(Role, u32)>) -> String {
         self.up.insert(node, true);
         self.spare.remove(&node);
         let start = format!("{{ {} }}", self.starts(node, ", identity = \"fresh\", state = \"empty\""));
         let mut actions = Vec::from_iter([start].into_iter().chain(self.update_allow_lists()));
-        if let Some(lists) = self.update_server_lists().filter(|_| node.0 == Role::Server) {
+        if let Some(mut lists) = self.update_server_lists().filter(|_| node.0 == Role::Server) {
+            if let Some(old) = unlisted {
+                lists = self.exchange_in_server_lists(old, node);
+            }
             // A server that starts before it is listed is refused, and tries again.
             let is_late = self.random.permille(300);
             actions.insert(usize::from(is_late), lists);
@@ -712,7 +772,7 @@ impl Committee {
             return None;
         }
         let server = *self.random.pick(&servers)?;
-        let is_pinned = self.features.pins && server == PINNED;
+        let is_pinned = self.features.pins.contains(&server);
         (!is_pinned && self.operators.as_ref().is_none_or(|operators| operators.can_spare(server)))
             .then_some(server)
     }
@@ -746,8 +806,19 @@ impl Committee {
         let whole = zipnet_scenarios_format::read_recorded("generated", &text).unwrap_or_else(|wrong| {
             panic!("an invalid procedure was generated: {}\n{text}", wrong[0]);
         });
-        whole.steps.into_iter().skip(written).map(|step| Step { place, ..step }).collect()
+        whole
+            .steps
+            .into_iter()
+            .skip(written)
+            .map(|step| Step { place, may_do_nothing: true, ..step })
+            .collect()
     }
+}
+
+/// The action by which servers refuse a client, or withdraw their refusals.
+fn refusal(servers: &[(Role, u32)], client: (Role, u32), withdraw: bool) -> String {
+    let (servers, client) = (names(servers), name(client));
+    format!("{{ refuse = {{ node = {servers}, client = \"{client}\", withdraw = {withdraw} }} }}")
 }
 
 fn name((role, number): (Role, u32)) -> String {
@@ -847,6 +918,6 @@ mod tests {
             }
         }
         assert_eq!(servers, (2..=9).collect());
-        assert_eq!((clients.first(), clients.last(), verbs.len()), (Some(&1), Some(&200), 13));
+        assert_eq!((clients.first(), clients.last(), verbs.len()), (Some(&1), Some(&200), 14));
     }
 }

@@ -44,7 +44,7 @@ impl Committee {
         let Some(old) = self.an_aggregator() else { return false };
         self.settle();
         self.leave(old);
-        let start = self.commission(node);
+        let start = self.commission(node, None);
         let (old, new, servers, listed) =
             (name(old), name(node), names(&self.servers()), list(&self.aggregators()));
         let mut acts = vec![
@@ -95,11 +95,13 @@ impl Committee {
     pub(super) fn switch(&mut self) {
         self.prepare();
         let name = name(self.an_aggregator().expect("there is a standby"));
-        let servers = names(&self.servers());
+        let approvals = self.staggered(&self.servers(), |_, servers| {
+            format!("{{ approve = {{ node = {}, aggregator = \"{name}\" }} }}", names(servers))
+        });
         self.change(
             "switch",
             &format!("Approve {name}: it folds the next rounds."),
-            &format!("do.approve = {{ node = {servers}, aggregator = \"{name}\" }}"),
+            &format!("do = [{approvals}]"),
             &format!(
                 "until.log-event = {{ node = \"{name}\", event = \"aggregate-forwarded\", count = 2, within = \"180s\" }}"
             ),
@@ -140,6 +142,6 @@ impl Committee {
 }
 
 /// Nodes as the value of a variable.
-fn list(nodes: &[(Role, u32)]) -> String {
+pub(super) fn list(nodes: &[(Role, u32)]) -> String {
     nodes.iter().copied().map(name).collect::<Vec<_>>().join(",")
 }

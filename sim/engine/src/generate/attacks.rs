@@ -171,12 +171,13 @@ impl Committee {
 
     /// A client fails, and is taken off the lists. Then it comes back, and is listed again.
     fn shorten_list(&mut self) {
-        if self.clients().len() <= CLIENTS_MIN + 1 {
+        let left = self.clients().len() - 1;
+        if left <= CLIENTS_MIN || left < self.floor.fixed || !self.is_pinned && self.refusal_stalls(left) {
             return;
         }
         let client = self.a_client();
-        let shorten = self.allow(&self.list_keepers(), Some(client));
-        let (lengthen, name) = (self.allow(&self.list_keepers(), None), name(client));
+        let shorten = self.allow(&self.list_keepers(), &[client]);
+        let (lengthen, name) = (self.allow(&self.list_keepers(), &[]), name(client));
         self.step(
             "shorten",
             &format!("{name} fails, and is taken off the lists: rounds continue."),

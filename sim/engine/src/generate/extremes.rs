@@ -6,11 +6,9 @@ use super::{Committee, SERVERS_MIN, names};
 use crate::site::tuning;
 
 impl Committee {
-    /// Appends this attack to some procedures. It needs frequent snapshots, so it is left out if the scenario sets
-    /// their interval.
-    pub(super) fn perhaps_sign_extremes(&mut self, scenario: &mut Scenario, seed: u64) {
-        let is_tuned = scenario.tuning.as_ref().is_some_and(|values| values.0.contains_key("snapshot_every"));
-        if is_tuned || self.servers().len() < SERVERS_MIN || !self.dares(400) {
+    /// Appends this attack, and makes snapshots frequent.
+    pub(super) fn sign_extremes(&mut self, scenario: &mut Scenario, seed: u64) {
+        if self.servers().len() < SERVERS_MIN {
             return;
         }
         let values = scenario.tuning.get_or_insert_with(|| tuning::of_seed(seed, &scenario.title));

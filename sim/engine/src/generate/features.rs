@@ -14,8 +14,8 @@ use super::aggregators::{add_relay, add_standby};
 use super::maintenance::Maintenance;
 use super::{Committee, name};
 
-/// The server that clients pin. It never leaves the committee.
-pub(super) const PINNED: (Role, u32) = (Role::Server, 1);
+/// The server that clients pin at first.
+const PINNED: (Role, u32) = (Role::Server, 1);
 
 /// The longest deadline of a message: a few rounds, so that some expire in the queue, some in an envelope, and most land.
 const DEADLINE_MAX_MS: u64 = 15_000;
@@ -51,7 +51,8 @@ pub(super) const RELAY_DEVIATIONS: [&str; 6] = [
 /// The features that are enabled for a procedure.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Features {
-    pub(super) pins: bool,
+    /// The servers that clients pin in their own settings. None of them leaves the committee.
+    pub(super) pins: Vec<(Role, u32)>,
     pub(super) maintenance: Option<Maintenance>,
     byzantine: bool,
     /// The roles that run in TDX guests.
@@ -74,8 +75,9 @@ impl Features {
         let [attests, attests_clients, releases, pins, byzantine] =
             [650, 500, 600, 500, 500].map(|it| random.permille(it));
         let main = &mut scenario.deployments[0];
-        let mut features = Self { pins, byzantine, ..Self::default() };
+        let mut features = Self { byzantine, ..Self::default() };
         if pins {
+            features.pins.push(PINNED);
             main.client_env.0.insert("ZIPNET_SERVERS", Setting::Fixed(name(PINNED)));
         }
         if attests && main.gated.is_none() {
@@ -250,13 +252,16 @@ impl Committee {
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
+    use std::sync::LazyLock;
 
-    fn procedures(seeds: u64) -> impl Iterator<Item = String> {
+    const SEEDS_OF_CI: core::ops::Range<usize> = 12..52;
+
+    static PROCEDURES: LazyLock<Vec<String>> = LazyLock::new(|| {
         let text = include_str!("../../../../scenarios/faults/mixed-features.toml");
         let scenario =
             zipnet_scenarios_format::read("mixed", text).unwrap_or_else(|wrong| panic!("{}", wrong[0]));
-        (0..seeds).map(move |seed| super::super::whole(&scenario, seed).to_toml())
-    }
+        (0..200).map(|seed| super::super::whole(&scenario, seed).to_toml()).collect()
+    });
 
     #[test]
     fn every_pair_of_features_meets() {
@@ -267,6 +272,7 @@ mod tests {
             "admit = ",
             "lie = ",
             "[hardened]",
+            "[recommended]",
             "operators = [2]",
             "relays = ",
             "aggregator-1,aggregator-3",
@@ -280,7 +286,7 @@ mod tests {
             "rounds_per_file = ",
         ];
         let mut pairs = BTreeSet::new();
-        for text in procedures(200) {
+        for text in &*PROCEDURES {
             let drawn: Vec<_> = signs.iter().filter(|sign| text.contains(**sign)).collect();
             pairs.extend(drawn.iter().flat_map(|one| drawn.iter().map(move |other| (*one, *other))));
         }
@@ -289,19 +295,44 @@ mod tests {
 
     #[test]
     fn every_generated_fault_can_take_effect() {
-        for text in procedures(60) {
-            zipnet_scenarios_format::read("generated", &text).unwrap_or_else(|wrong| panic!("{}", wrong[0]));
+        for text in &PROCEDURES[..60] {
+            zipnet_scenarios_format::read("generated", text).unwrap_or_else(|wrong| panic!("{}", wrong[0]));
         }
     }
 
     #[test]
     fn a_migration_meets_the_hardened_configuration() {
-        assert!(procedures(52).skip(12).any(|text| text.contains("[hardened]") && text.contains("format-1")));
+        assert!(
+            PROCEDURES[SEEDS_OF_CI]
+                .iter()
+                .any(|text| text.contains("[hardened]") && text.contains("format-1"))
+        );
+    }
+
+    #[test]
+    fn situations_have_their_shares() {
+        for (sign, percent_min) in [
+            ("[recommended]", 55),
+            ("id = \"moment-", 70),
+            ("id = \"exchange-", 15),
+            ("id = \"succeed-", 10),
+            ("id = \"repin-", 3),
+            ("-some-", 5),
+            ("id = \"changed-", 25),
+            ("suspend = ", 30),
+            ("sign-extremes", 5),
+        ] {
+            let percent =
+                PROCEDURES.iter().filter(|text| text.contains(sign)).count() * 100 / PROCEDURES.len();
+            println!("{percent:3}% {sign}");
+            assert!(percent >= percent_min, "{sign} is in {percent}% of the procedures");
+            assert!(PROCEDURES[SEEDS_OF_CI].iter().any(|text| text.contains(sign)), "CI lacks {sign}");
+        }
     }
 
     #[test]
     fn every_action_of_a_feature_is_drawn() {
-        let all: String = procedures(200).collect();
+        let all = PROCEDURES.concat();
         for id in [
             "failover",
             "switch",
@@ -321,6 +352,9 @@ mod tests {
             "unlisted",
             "republish",
             "reconfigure",
+            "new-log",
+            "forget",
+            "refuse-too",
         ] {
             assert!(all.contains(&format!("id = \"{id}-")), "{id}");
         }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::node::Role;
 
-use super::{CLIENTS_MIN, Committee, name, names};
+use super::{Committee, name, names};
 
 /// The servers that each operator's newest statement names. An operator is known by the first server that it started with.
 #[derive(Clone, Debug)]
@@ -22,6 +22,15 @@ impl Operators {
     pub(super) fn can_spare(&self, server: (Role, u32)) -> bool {
         let active = self.0.values().filter(|servers| servers.iter().any(|other| *other != server));
         active.count() > self.0.len() / 2
+    }
+
+    pub(super) fn all(&self) -> Vec<(Role, u32)> {
+        self.0.keys().copied().collect()
+    }
+
+    /// Removes a server from the statement that names it, and returns that statement's operator.
+    fn remove(&mut self, server: (Role, u32)) -> Option<(Role, u32)> {
+        self.0.iter_mut().find_map(|(operator, servers)| servers.remove(&server).then_some(*operator))
     }
 
     /// The action that publishes an operator's servers.
@@ -58,15 +67,21 @@ impl Committee {
         self.pausing("pin", &format!("The operator of {} names {}.", name(operator), name(server)), &act);
     }
 
-    /// The operator of a server that leaves stops naming it.
+    /// The operator of a server that leaves stops naming it, unless it has named a successor instead.
     pub(super) fn drop_from_statement(&mut self, server: (Role, u32)) {
         let Some(operators) = &mut self.operators else { return };
-        let own = operators
-            .0
-            .iter_mut()
-            .find_map(|(operator, servers)| servers.remove(&server).then_some(*operator));
-        let act = operators.statement(own.expect("every server has an operator"));
+        let Some(operator) = operators.remove(server) else { return };
+        let act = operators.statement(operator);
         self.pausing("unpin", &format!("The operator of {} stops naming it.", name(server)), &act);
+    }
+
+    /// The operator of `old` names `new` instead, in one statement.
+    pub(super) fn exchange_in_statement(&mut self, old: (Role, u32), new: (Role, u32)) {
+        let Some(operators) = &mut self.operators else { return };
+        let operator = operators.remove(old).expect("every server has an operator");
+        operators.0.entry(operator).or_default().insert(new);
+        let act = operators.statement(operator);
+        self.pausing("succeed", &format!("The operator of {} names {} instead.", name(old), name(new)), &act);
     }
 
     /// An operator names a server that does not run, so that clients decline, and then corrects its statement.
@@ -79,8 +94,7 @@ impl Committee {
         self.prepare();
         let absent = self.a_spare(Role::Server);
         let operators = self.operators.as_ref().expect("the scenario is hardened");
-        let all: Vec<_> = operators.0.keys().copied().collect();
-        let operator = *self.random.pick(&all).expect("a descriptor has operators");
+        let operator = *self.random.pick(&operators.all()).expect("a descriptor has operators");
         let (wrong, right) =
             (operators.statement_with(operator, absent, except), operators.statement(operator));
         let seconds = if self.is_hurried { 0 } else { self.random.range(1, 40) };
@@ -108,7 +122,7 @@ impl Committee {
         let client = self.random.pick(&self.clients()).copied();
         Some(format!(
             "{}, {{ allow-servers = {{ node = \"{1}\", servers = \"{1}\" }} }}",
-            self.allow(&[server], client),
+            self.allow(&[server], client.as_slice()),
             name(server)
         ))
     }
@@ -125,16 +139,16 @@ impl Committee {
     /// A client is removed from the allow-lists of the aggregators, perhaps also of the servers, and is then added again.
     pub(super) fn delist(&mut self) -> bool {
         let clients = self.clients();
-        let Some(&client) = self.random.pick(&clients).filter(|_| clients.len() > CLIENTS_MIN) else {
+        let Some(&client) = self.random.pick(&clients).filter(|_| clients.len() > self.floor.fixed) else {
             return false;
         };
         self.prepare();
         let on_servers = self.random.permille(500);
         let nodes = self.list_keepers().into_iter().filter(|node| on_servers || node.0 != Role::Server);
         let (remove, add) =
-            (self.allow(&Vec::from_iter(nodes), Some(client)), self.allow(&self.list_keepers(), None));
+            (self.allow(&Vec::from_iter(nodes), &[client]), self.allow(&self.list_keepers(), &[]));
         let until = |count: usize| format!("until.registered = {{ clients = {count}, within = \"300s\" }}");
-        let (name, count) = (name(client), clients.len());
+        let (name, count) = (name(client), self.clients().len());
         let say = format!("Remove {name} from the allow-lists.");
         self.change("delist", &say, &format!("do = [{remove}]"), &until(count - 1));
         if self.perhaps_restart(&self.list_keepers()) {
@@ -146,25 +160,32 @@ impl Committee {
 
     /// The action that gives every node the present list of clients, if there are allow-lists.
     pub(super) fn update_allow_lists(&self) -> Option<String> {
-        self.operators.as_ref().map(|_| self.allow(&self.list_keepers(), None))
+        self.operators.as_ref().map(|_| self.allow(&self.list_keepers(), &[]))
     }
 
     /// The action that gives every server the present list of servers, if there are allow-lists.
     pub(super) fn update_server_lists(&self) -> Option<String> {
-        let servers = names(&Vec::from_iter(self.up.keys().copied().filter(|node| node.0 == Role::Server)));
-        self.operators
-            .as_ref()
-            .map(|_| format!("{{ allow-servers = {{ node = {servers}, servers = {servers} }} }}"))
+        self.operators.as_ref().map(|_| allow_servers(&self.servers(), &self.servers()))
+    }
+
+    /// The actions that list `new` instead of `old`. The new server itself lists both, because `old` may be the leader.
+    pub(super) fn exchange_in_server_lists(&self, old: (Role, u32), new: (Role, u32)) -> String {
+        let without = |server| Vec::from_iter(self.servers().into_iter().filter(|other| *other != server));
+        format!("{}, {}", allow_servers(&without(new), &without(old)), allow_servers(&[new], &self.servers()))
     }
 
     pub(super) fn list_keepers(&self) -> Vec<(Role, u32)> {
         self.up.keys().copied().filter(|node| node.0 != Role::Client).collect()
     }
 
-    pub(super) fn allow(&self, nodes: &[(Role, u32)], except: Option<(Role, u32)>) -> String {
-        let clients = self.up.keys().copied().filter(|node| self.is_client(*node) && Some(*node) != except);
+    pub(super) fn allow(&self, nodes: &[(Role, u32)], except: &[(Role, u32)]) -> String {
+        let clients = self.up.keys().copied().filter(|node| self.is_client(*node) && !except.contains(node));
         let clients = Some(Vec::from_iter(clients)).filter(|clients| !clients.is_empty());
         let list = clients.map(|clients| format!(", clients = {}", names(&clients))).unwrap_or_default();
         format!("{{ allow-clients = {{ node = {}{list} }} }}", names(nodes))
     }
+}
+
+fn allow_servers(nodes: &[(Role, u32)], listed: &[(Role, u32)]) -> String {
+    format!("{{ allow-servers = {{ node = {}, servers = {} }} }}", names(nodes), names(listed))
 }

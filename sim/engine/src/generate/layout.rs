@@ -7,6 +7,7 @@ use zipnet_scenarios_format::verbs::WorkloadDo;
 use zipnet_scenarios_format::words::Layout;
 use zipnet_sim_world::random::Random;
 
+use super::recommended::DELAYED_PERMILLE;
 use crate::swarm::needs_its_params;
 
 /// Makes a third of the runs coded, and overloads half of all coded runs so that rounds are repeated.
@@ -32,9 +33,10 @@ pub(super) fn drawn(mut scenario: Scenario, seed: u64) -> Scenario {
         // Two or three messages fill such a vector.
         let longest = 300 * row_bytes;
         (main.params.row_bytes, main.params.max_message_bytes) = (Some(row_bytes), Some(longest));
+        let share = if scenario.recommended.is_some() { DELAYED_PERMILLE } else { 750 };
         for workload in &mut scenario.workloads {
             let WorkloadDo::Publish { permille, payload_bytes, .. } = &mut workload.act;
-            permille.0 = Drawn::Fixed(Int::new(750).expect("it is a share"));
+            permille.0 = Drawn::Fixed(Int::new(share).expect("it is a share"));
             let length = |bytes| Int::new(bytes).expect("a payload may be that long");
             payload_bytes.0 = Drawn::Range { min: length(16), max: length(longest) };
         }

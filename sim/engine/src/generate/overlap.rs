@@ -62,7 +62,8 @@ impl Committee {
         self.step(id, say, &format!("{act}\n{until}"));
     }
 
-    fn one_of(&mut self, mut actions: Vec<Action>) {
+    /// Appends a random one of these actions that is possible.
+    pub(super) fn one_of(&mut self, mut actions: Vec<Action>) {
         self.random.shuffle(&mut actions);
         _ = actions.into_iter().any(|action| action(self));
     }

@@ -6,7 +6,7 @@ use zipnet_scenarios_format::tuning::{KEEP_ROUNDS, READER_QUEUE, ROUNDS_PER_FILE
 use zipnet_scenarios_format::words::{Corruption, Hosting, Word as _};
 use zipnet_sim_world::random::Random;
 
-use super::{Committee, ROUNDS_CONTINUE, name, names};
+use super::{Committee, Operators, ROUNDS_CONTINUE, name, names};
 use crate::site::tuning;
 
 /// Draws the tuning of a procedure to which readers were added, with small files, retention and queues. Readers that a file
@@ -78,10 +78,14 @@ impl Committee {
     fn delay_signatures(&mut self) {
         self.settle();
         let (seconds, records) = (self.random.range(13, 20), if self.random.permille(500) { 1 } else { 8 });
-        let mut acts = format!(
-            "{{ delay-signatures = {{ node = \"server:follower\", for = \"{seconds}s\", records = {records} }} }}, \
-             {{ wait = {{ for = \"9s\" }} }}"
+        // A server keeps eight records, so a signature that is this late never arrives.
+        let seconds = if records == 1 && self.dares(500) { 30 } else { seconds };
+        // Each action draws its own follower.
+        let followers = if self.dares(400) { self.servers().len() - 1 } else { 1 };
+        let delay = format!(
+            "{{ delay-signatures = {{ node = \"server:follower\", for = \"{seconds}s\", records = {records} }} }}, "
         );
+        let mut acts = delay.repeat(followers) + "{ wait = { for = \"9s\" } }";
         let reader = self.random.pick(&self.readers).copied().filter(|node| self.away != Some(*node));
         if let Some(node) = reader.filter(|_| records > 1 || !self.is_pinned) {
             acts = format!("{acts}, {}, {{ {} }}", self.power_failure(node), self.starts(node, ""));
@@ -145,15 +149,18 @@ impl Committee {
         }
     }
 
-    /// After a new log has begun, the operators usually name the end of the old one, as an archive has it.
+    /// After a new log has begun, all or some of the operators usually name the end of the old one, as an archive has it.
     pub(super) fn end_logs(&mut self) {
         let archive = self.archives.iter().copied().find(|node| self.away != Some(*node));
         if let Some(archive) = archive.filter(|_| self.operators.is_some() && self.random.permille(700)) {
+            let all = self.operators.as_ref().map(Operators::all).unwrap_or_default();
+            let only = self.dares(500).then(|| format!(", operators = {}", names(&self.split(&all)[0])));
+            let only = only.unwrap_or_default();
             let body = format!(
-                "do = [{{ wait = {{ for = \"5s\" }} }}, {{ end-logs = {{ from = \"{}\" }} }}]",
+                "do = [{{ wait = {{ for = \"5s\" }} }}, {{ end-logs = {{ from = \"{}\"{only} }} }}]",
                 name(archive)
             );
-            self.step("end-logs", "The operators name the last record of each ended log.", &body);
+            self.step("end-logs", "Operators name the last record of each ended log.", &body);
         }
     }
 
