@@ -19,7 +19,7 @@ pub(super) fn command() -> Command {
          complete or undo an interrupted change",
     )
     .after_help(
-        "It also verifies that the key of a signed server request is an operator. Run it as root to include \
+        "It also verifies that your own key is an operator. Run it as root to include \
          the nodes that are installed on this machine.\n\n\
          Exit codes: 0 nothing differs and no step is left, 1 otherwise.",
     )
@@ -30,6 +30,7 @@ pub(super) fn run(files: Files) -> Outcome {
     let own = deployment.verify_own_key()?;
     deployment.note_unverified_keys(&own);
     deployment.plan()?;
+    deployment.verify_copies(&own);
     let (outdated, mut steps) = (install::outdated(&deployment), order::remaining(&deployment.next));
     deployment.keep_own_steps(&mut steps);
     let Deployment { report, risks, applied, next, folders, .. } = &mut deployment;

@@ -289,7 +289,11 @@ impl<'a> Derivation<'a> {
         }
         match &node.descriptor {
             None => found.push("has no descriptor in its folder: keep its descriptor current".to_owned()),
-            own if *own != wanted.descriptor => found.push("has a stricter or newer descriptor".to_owned()),
+            Some(own) if **own != self.after.descriptor => {
+                let risks = changes::risks(&self.after.descriptor, own);
+                found.extend(risks.is_empty().then(|| "has a stricter or newer descriptor".to_owned()));
+                found.extend(risks.iter().map(|risk| format!("has another descriptor, and {risk}")));
+            }
             Some(_) => {}
         }
         let pins = node.peers(SERVERS).into_iter().flatten().filter(|peer| self.after.is_removed(*peer));

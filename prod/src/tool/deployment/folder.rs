@@ -146,6 +146,9 @@ impl Deployment {
                 self.unconfirmed.push(change);
             }
         }
+        if self.is_independent() || self.has_other_folders() {
+            agreement::routes(known, &received).iter().for_each(|note| self.report.note(file::NAME, note));
+        }
         received.continue_removals(known);
         self.next = received;
         Ok(())

@@ -1,21 +1,29 @@
-//! Reads the server requests in a folder, and holds a descriptor to the rule of [`Ownership`].
+//! Finds out which operator key is a folder's own, and holds a descriptor to the rule of [`Ownership`].
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use zipnet_core::signatures::descriptor::Operators;
+use zipnet_core::signatures::descriptor::{Operators, Statement};
+use zipnet_core::types::id::PeerId;
+use zipnet_node::config::parse_peer;
 
 use super::folder::Deployment;
 use super::node::Kind;
 use super::node_folder::{REMOVED, REQUEST};
 use super::plan::ownership::Ownership;
 use super::request::Request;
-use super::writes::Files;
+use super::statements;
+use super::writes::{Files, Mode};
 use crate::error::{CliError, bail};
+
+/// The operator's public keys, one per line. The signed request is deleted with the first server's folder, and this stays.
+pub(super) const OWN_KEY: &str = "own-key";
 
 impl Deployment {
     /// Fails if the next description takes this operator's servers from its key. `--force` does not override that.
     pub(super) fn verify_own_key(&mut self) -> Result<Ownership, CliError> {
         let mut own = read(&self.files, &server_folders(&self.files, Path::new(""))?)?;
+        recall(&mut own, &self.files, &self.statements)?;
         own.servers.retain(|server| !self.next.is_removed(*server));
         verify(&own, &self.next.descriptor.operators, &self.next.planned)?;
         let known = if self.is_first { Vec::new() } else { own.foreign_claims(&self.applied.planned) };
@@ -28,14 +36,47 @@ impl Deployment {
                 self.risks.push(format!("{name} {text}"));
             }
         }
+        self.remember(&own);
         Ok(own)
     }
 
-    /// Shows the keys for comparison if no signed request could verify them.
+    /// Keeps the keys of the signed requests until the operator resigns.
+    fn remember(&mut self, own: &Ownership) {
+        let resigns = |key: &PeerId| self.next.planned.servers_of(key).is_empty();
+        if own.servers.is_empty() && own.keys.iter().all(resigns) {
+            if self.files.exists(OWN_KEY) {
+                self.files.delete(OWN_KEY);
+            }
+        } else if !own.signed.is_empty() {
+            let lines = Vec::from_iter(own.keys.iter().map(ToString::to_string));
+            self.files.update(OWN_KEY, lines.join("\n") + "\n", Mode::Public);
+        }
+    }
+
+    /// Reports the nodes' own descriptors that `install` would refuse. Call it after planning, which updates the others.
+    pub(super) fn verify_copies(&mut self, own: &Ownership) {
+        for folder in self.folders.iter().filter(|folder| folder.is_active()) {
+            if let Some(copy) =
+                folder.next.descriptor.as_deref().filter(|copy| **copy != self.next.descriptor)
+                && let Err(violation) = own.verify(&copy.operators, &copy.operators)
+            {
+                self.report.differs(
+                    &folder.name,
+                    &format!(
+                        "{violation}, so other operators could replace your server and identify authors"
+                    ),
+                );
+            }
+        }
+    }
+
+    /// Shows the keys for comparison if the folder does not know its own.
     pub(super) fn note_unverified_keys(&mut self, own: &Ownership) {
-        for statement in self.next.planned.statements().filter(|_| own.signed.is_empty()) {
-            let text =
-                format!("has no signed request here, so make sure that your key is {}", statement.operator);
+        for statement in self.next.planned.statements().filter(|_| own.keys.is_empty()) {
+            let text = format!(
+                "has no signed request here, so make sure that your key is {}, and write it to the file `{OWN_KEY}`",
+                statement.operator
+            );
             for server in statement.declares.servers.intersection(&own.servers) {
                 self.report.note(&self.next.name(*server), &text);
             }
@@ -57,6 +98,7 @@ pub(super) fn read(files: &Files, folders: &[PathBuf]) -> Result<Ownership, CliE
         let servers = match Request::read(&files.root().join(folder).join(REQUEST)) {
             Ok(Request::Node { node, .. }) => [node.peer].into(),
             Ok(Request::Operator(statement)) => {
+                own.keys.insert(statement.operator);
                 own.signed.push(statement.clone());
                 statement.declares.servers
             }
@@ -69,12 +111,34 @@ pub(super) fn read(files: &Files, folders: &[PathBuf]) -> Result<Ownership, CliE
     Ok(own)
 }
 
+/// Finds the keys of a deployment folder that has no signed request.
+pub(super) fn recall(
+    own: &mut Ownership,
+    files: &Files,
+    stored: &BTreeMap<PathBuf, Statement>,
+) -> Result<(), CliError> {
+    let path = Path::new(OWN_KEY);
+    if own.keys.is_empty() {
+        let text = files.text(path)?.unwrap_or_default();
+        let keys: Option<_> = text.split_whitespace().map(parse_peer).collect();
+        own.keys = keys
+            .ok_or_else(|| files.unreadable(path, "expected your public operator key, as 64 hex digits"))?;
+    }
+    // Releases up to 0.1.2 do not write that file, but their rotation leaves its statement.
+    if own.keys.is_empty() {
+        let naming = statements::signed_here(stored)
+            .filter(|statement| !statement.declares.servers.is_disjoint(&own.servers));
+        own.keys = naming.map(|statement| statement.operator).collect();
+    }
+    Ok(())
+}
+
 pub(super) fn verify(own: &Ownership, published: &Operators, planned: &Operators) -> Result<(), CliError> {
     if let Err(violation) = own.verify(published, planned) {
         bail!(
             "{violation}\nOther operators could replace your server and identify authors, so tell the members not to use \
              this descriptor.\nIf you have changed your key yourself, copy its .last file over `{REQUEST}` in the \
-             server's folder. If your server has left for good, delete its folder."
+             server's folder. If your server has left for good, delete its folder and `{OWN_KEY}`."
         );
     }
     Ok(())

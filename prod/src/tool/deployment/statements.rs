@@ -67,6 +67,17 @@ pub(super) fn record_signed(signed: &BTreeMap<PathBuf, Statement>) {
     }
 }
 
+/// The stored statements that a command has signed in this folder.
+pub(super) fn signed_here(stored: &BTreeMap<PathBuf, Statement>) -> impl Iterator<Item = &Statement> {
+    let own =
+        stored.iter().filter(|(path, statement)| path.file_stem() != Some(received_name(statement).as_ref()));
+    own.map(|(_, statement)| statement)
+}
+
+fn received_name(statement: &Statement) -> String {
+    format!("{}-{}", statement.operator.short(), statement.declares.sequence)
+}
+
 fn files_in(files: &Files, folder: &str, extension: &str) -> Result<Vec<PathBuf>, CliError> {
     let names = files.names(Path::new(folder))?.into_iter();
     Ok(names
@@ -159,7 +170,7 @@ impl Deployment {
     pub(super) fn store_statements(&mut self) {
         for statement in Vec::from_iter(self.next.unpublished().cloned()) {
             if self.statement_file(statement.operator).is_none() {
-                let name = format!("{}-{}", statement.operator.short(), statement.declares.sequence);
+                let name = received_name(&statement);
                 self.store(statement, &name);
             }
         }

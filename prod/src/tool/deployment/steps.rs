@@ -11,6 +11,7 @@ use super::description::file::NAME as DESCRIPTION;
 use super::folder::Deployment;
 use super::node::Kind;
 use super::node_folder::{NodeFolder, REQUEST};
+use super::own_key::OWN_KEY;
 use super::plan::agreement::{self, Change};
 use super::plan::{Effect, Step};
 use super::report::names;
@@ -137,10 +138,9 @@ impl Deployment {
                          fingerprint from a trusted operator, and runs:",
                         self.names(peers)
                     );
-                    vec![(
-                        text,
-                        format!("zipnet deployment apply FOLDER {DESCRIPTION} --fingerprint DIGITS --start"),
-                    )]
+                    let apply =
+                        format!("zipnet deployment apply FOLDER {DESCRIPTION} --fingerprint DIGITS --start");
+                    self.pass_on_key(peers).into_iter().chain([(text, apply)]).collect()
                 }
             },
             Step::Stop(kind, peers) => {
@@ -303,6 +303,18 @@ impl Deployment {
             format!("{:<52} # as a service, or\n{by_hand:<52} # by hand", "sudo ./install --start"),
         ));
         words
+    }
+
+    /// The request of a further server is not signed, so its folder on another machine does not know the operator's key.
+    fn pass_on_key(&self, servers: &[PeerId]) -> Option<Words> {
+        let mut signed = self.signed.values();
+        let statement = signed
+            .find(|statement| servers.iter().all(|server| statement.declares.servers.contains(server)))?;
+        let text = format!(
+            "On the machine of {}, record your public key, so that it is verified there too:",
+            self.names(servers)
+        );
+        Some((text, format!("echo {} \\\n  > FOLDER/{OWN_KEY}", statement.operator)))
     }
 
     fn publish(&self, operator: PeerId) -> Words {

@@ -141,6 +141,51 @@ fn a_replaced_operator_key_is_refused() {
 }
 
 #[test]
+fn the_own_key_outlasts_a_rotation() {
+    let world = founded();
+    let key = world.json("k1.last")["operator"].as_str().unwrap().to_owned();
+    world.request("far", "server far.example:1");
+    let printed = world.must(1, "rotate o1 server-2 --request far.request --key k1 --dry-run");
+    assert!(printed.contains(&format!("echo {key} \\ > FOLDER/own-key")), "{printed}");
+
+    fs::remove_file(world.file("o1.request")).unwrap();
+    let successor = world.request("o1", "server n.example:1");
+    world.must(1, "rotate o1 server-2 --request o1.request --key k1");
+    fs::remove_dir_all(world.file("o1/server")).unwrap();
+    world.must(1, "apply o1");
+    assert_eq!(world.read("o1/own-key").trim(), key);
+
+    let forged = without_the_second_operator(&world);
+    world.edit(&format!("o1/server-id-{successor:.10}/descriptor.json"), |_| forged.clone());
+    world.edit("o1/descriptor.json", |_| forged.clone());
+    // An earlier release leaves only the statement.
+    for lost in ["o1/statements", "o1/own-key"] {
+        fs::rename(world.file(lost), world.file("aside")).unwrap();
+        for command in ["check o1", "apply o1 --force", &format!("install o1/server-id-{successor:.10}")] {
+            world.fails(1, command, "is not an operator");
+        }
+        fs::rename(world.file("aside"), world.file(lost)).unwrap();
+    }
+}
+
+#[test]
+fn check_names_a_replaced_key_in_a_nodes_copy() {
+    let world = founded();
+    world.edit("o1/server/descriptor.json", |_| without_the_second_operator(&world));
+    let printed = world.attempt(1, "check o1").unwrap_err();
+    assert!(printed.contains("is not an operator") && !printed.contains("stricter"), "{printed}");
+    world.must(1, "apply o1 --overwrite --force");
+    assert_eq!(world.read("o1/server/descriptor.json"), world.read("o1/descriptor.json"));
+}
+
+/// A descriptor with another key in place of `k1`.
+fn without_the_second_operator(world: &Folder) -> String {
+    world.request("first", "server f.example:1 --key first.key");
+    world.must(0, "create first first.request o0.request o2.request g.request m0.request m1.request");
+    world.read("first/descriptor.json")
+}
+
+#[test]
 fn a_second_key_for_a_server_is_a_risk() {
     let world = founded();
     let servers = [0, 1].map(|n| format!("{}@s{n}.example:1", world.id(&format!("o{n}/server")))).join(",");
@@ -163,6 +208,27 @@ fn a_member_confirms_what_could_single_it_out() {
     world.must(0, &confirmed);
     assert!(world.must(0, "set o0 --key-lifetime 2m").contains("confirm it with --force"));
     world.fails(0, &confirmed, "key_lifetime: 15m -> 2m");
+}
+
+#[test]
+fn changed_routes_are_shown_in_full() {
+    let world = founded();
+    world.must(0, "apply m0 o0/deployment.toml");
+    let shows = |expected: &str| {
+        for folder in ["m0", "o1"] {
+            let printed = world.must(1, &format!("apply {folder} o0/deployment.toml"));
+            assert!(printed.split_once("whom you trust:").expect(&printed).1.contains(expected), "{printed}");
+        }
+    };
+    for (kind, role) in [("relay", "relay"), ("aggregator", "standby")] {
+        let id = world.request(kind, &format!("{kind} {kind}.example:1"));
+        world.must(0, &format!("add o0 {role} --request {kind}.request"));
+        shows(&format!("{id} at {kind}.example:1"));
+    }
+    world.edit("o0/deployment.toml", |text| text.replace("relay.example", "rare.example"));
+    shows("at rare.example:1");
+    world.must(0, "remove o0 relay-1");
+    shows("none");
 }
 
 #[test]

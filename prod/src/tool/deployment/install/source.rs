@@ -19,9 +19,9 @@ use crate::tool::deployment::node::Kind;
 use crate::tool::deployment::node_folder::{
     self, CHANGES, REMOVED, REQUEST, REVISION, SETTINGS, inside, named_text,
 };
-use crate::tool::deployment::own_key;
 use crate::tool::deployment::report::short_ids;
 use crate::tool::deployment::writes::{Files, is_half_written};
+use crate::tool::deployment::{own_key, statements};
 
 /// The settings that name public files, each with the name that a file from outside the folder gets.
 pub(super) const PUBLIC: [(&str, &str); 5] = [
@@ -93,15 +93,22 @@ impl Source {
         self.files.root()
     }
 
-    /// Checks its descriptor against its own request, and those of the deployment folder that it is in.
+    /// Checks its descriptor against its own request, and the key of the deployment folder that it is in.
     pub(super) fn verify_own_key(&self) -> Result<(), CliError> {
         let (parent, mut folders) =
             (Path::new(".."), Vec::from_iter((self.kind == Kind::Server).then(PathBuf::new)));
-        if self.files.exists(parent.join(APPLIED)) {
+        let is_in_deployment = self.files.exists(parent.join(APPLIED));
+        if is_in_deployment {
             folders.extend(own_key::server_folders(&self.files, parent)?);
         }
-        let own = own_key::read(&self.files, &folders)?;
-        let Some(path) = self.node.settings.get(DESCRIPTOR).filter(|_| !own.signed.is_empty()) else {
+        let mut own = own_key::read(&self.files, &folders)?;
+        if is_in_deployment {
+            let files = Files::new(&self.files.root().join(parent));
+            let stored =
+                if own.servers.is_empty() { Default::default() } else { statements::stored(&files)? };
+            own_key::recall(&mut own, &files, &stored)?;
+        }
+        let Some(path) = self.node.settings.get(DESCRIPTOR).filter(|_| !own.keys.is_empty()) else {
             return Ok(());
         };
         // The configuration lacks a descriptor that has an absolute path.

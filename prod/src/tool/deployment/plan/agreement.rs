@@ -6,7 +6,7 @@ use zipnet_core::types::id::PeerId;
 
 use super::protections::weakens;
 use crate::tool::deployment::description::Description;
-use crate::tool::deployment::node::Kind;
+use crate::tool::deployment::node::{Kind, Node};
 use crate::tool::deployment::settings::{SHARED, Shared};
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -51,6 +51,32 @@ pub(crate) fn changes(before: &Description, after: &Description) -> Vec<Change> 
         changes.push(Change::FirstAggregator { old: old.peer, new: new.peer });
     }
     changes
+}
+
+/// The changed routes in full, for comparison. They are not refused, because scripts add relays and standbys.
+pub(crate) fn routes(before: &Description, after: &Description) -> Vec<String> {
+    let shown = |node: &Node| match &node.address {
+        Some(address) => format!("{} at {address}", node.peer),
+        None => node.peer.to_string(),
+    };
+    let mut notes = Vec::new();
+    for (kind, reason) in [
+        (Kind::Relay, "A relay that few members use can single them out"),
+        (Kind::Aggregator, "A standby can take over, and then sees who connects and can leave members out"),
+        (Kind::Server, "An address that few members get can single them out"),
+    ] {
+        let [old, new] = [before, after].map(|copy| Vec::from_iter(copy.of_kind(kind).map(shown)));
+        // The statements decide which servers there are.
+        let has_moved = after.of_kind(kind).any(|node| after.move_since(before, node.peer).is_some());
+        if has_moved || kind != Kind::Server && old != new {
+            let list = if new.is_empty() { "none".to_owned() } else { new.join(", ") };
+            notes.push(format!(
+                "the {}s change. {reason}, so compare the whole list with that of an operator whom you trust: {list}",
+                kind.name()
+            ));
+        }
+    }
+    notes
 }
 
 pub(super) fn is_stricter_for_clients(shared: &Shared, old: Option<&str>, new: Option<&str>) -> bool {

@@ -8,9 +8,11 @@ use std::collections::BTreeSet;
 use zipnet_core::signatures::descriptor::{Operators, Statement};
 use zipnet_core::types::id::PeerId;
 
-/// What the server requests in a folder say about its operator.
+/// What a folder knows about its operator.
 #[derive(Default)]
 pub(crate) struct Ownership {
+    /// The operator's keys, if they are known. They include those of `signed`.
+    pub(crate) keys: BTreeSet<PeerId>,
     /// The signed requests. That of a removed server still identifies the operator's key.
     pub(crate) signed: Vec<Statement>,
     /// The requested servers that are not removed.
@@ -28,11 +30,16 @@ pub(crate) enum Violation {
 }
 
 impl Ownership {
-    /// Passes if no request is signed. A server that no key names is about to join or to leave.
+    /// Passes if no key is known. A server that no key names is about to join or to leave.
     pub(crate) fn verify(&self, published: &Operators, planned: &Operators) -> Result<(), Violation> {
-        for Statement { operator: key, declares: requested, .. } in &self.signed {
+        for key in &self.keys {
             let newest = &planned.get(key).ok_or(Violation::MissingKey { key: *key })?.declares;
-            if newest.sequence <= requested.sequence && newest.servers.is_disjoint(&requested.servers) {
+            let is_displaced = |Statement { operator, declares, .. }: &Statement| {
+                operator == key
+                    && newest.sequence <= declares.sequence
+                    && newest.servers.is_disjoint(&declares.servers)
+            };
+            if self.signed.iter().any(is_displaced) {
                 return Err(Violation::OtherStatement { key: *key });
             }
         }
@@ -46,10 +53,10 @@ impl Ownership {
         Ok(())
     }
 
-    /// Each pair of one of these servers and another operator's key that names it. None is known without a signed request.
+    /// Each pair of one of these servers and another operator's key that names it. There is none unless a key is known.
     pub(crate) fn foreign_claims(&self, operators: &Operators) -> Vec<(PeerId, PeerId)> {
-        let own = BTreeSet::from_iter(self.signed.iter().map(|request| request.operator));
-        let others = operators.held().filter(|other| !own.is_empty() && !own.contains(&other.operator));
+        let others =
+            operators.held().filter(|other| !self.keys.is_empty() && !self.keys.contains(&other.operator));
         others
             .flat_map(|other| other.declares.servers.iter().map(|server| (*server, other.operator)))
             .filter(|(server, _)| self.servers.contains(server))
@@ -57,7 +64,7 @@ impl Ownership {
     }
 
     fn names(&self, operators: &Operators, server: PeerId) -> bool {
-        self.signed.iter().any(|request| operators.servers_of(&request.operator).contains(&server))
+        self.keys.iter().any(|key| operators.servers_of(key).contains(&server))
     }
 }
 
@@ -79,8 +86,8 @@ mod tests {
         let foreign =
             |server| Err(Violation::ForeignKey { server: PeerId([server; 32]), key: founder.operator });
         let servers = BTreeSet::from([PeerId([1; 32]), PeerId([2; 32])]);
-        let unsigned = Ownership { signed: Vec::new(), servers: servers.clone() };
-        let own = Ownership { signed: vec![request.clone()], servers };
+        let unsigned = Ownership { servers: servers.clone(), ..Ownership::default() };
+        let own = Ownership { keys: [key].into(), signed: vec![request.clone()], servers };
         for (published, planned, expected) in [
             ([&request, &founder], None, Ok(())),
             ([&request, &founder], Some([&rotated, &founder]), Ok(())),
