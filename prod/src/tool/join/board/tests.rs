@@ -64,7 +64,9 @@ fn only_a_message_that_was_not_revealed_may_be_sent_again() {
     for outcome in [Outcome::Landed, Outcome::Collided, Outcome::Dropped, Outcome::Unknown] {
         for interruption in [None, Some(Interruption::Withdrawal)] {
             let state = wording::outcome(outcome, None, interruption);
-            assert_eq!(state.contains("can send it again"), outcome == Outcome::Dropped, "{state}");
+            for words in ["can send it again", "not just after you return"] {
+                assert_eq!(state.contains(words), outcome == Outcome::Dropped, "{state}");
+            }
             assert_eq!(
                 state.contains("narrow down"),
                 matches!(outcome, Outcome::Collided | Outcome::Unknown)
@@ -80,6 +82,16 @@ fn a_client_with_any_stall_cause_is_not_said_to_take_part() {
         assert_ne!(Phase::of(false, &[cause]), Phase::TakingPart, "{cause}");
     }
     assert_eq!(Phase::of(false, &["connect-timeout", "barred", "maybe-unlisted"]), Phase::NotAdmitted);
+}
+
+#[test]
+fn every_stall_advises_withdrawal() {
+    let mut board = board();
+    board.set_status(Phase::TakingPart, &[], false);
+    for cause in zipnet_link::status::Cause::NAMES {
+        board.set_status(Phase::of(false, &[cause]), &[], false);
+        assert!(board.phase().advice().contains("withdraw your waiting messages"), "{cause}");
+    }
 }
 
 #[test]

@@ -28,7 +28,7 @@ impl Phase {
     /// `causes` are the names of the client's stall causes.
     pub(in crate::tool::join) fn of(is_ready: bool, causes: &[&str]) -> Self {
         let has = |names: &[&str]| names.iter().any(|name| causes.contains(name));
-        if has(&["no-aggregator-known", "aggregator-unreachable", "no-usable-relay"]) {
+        if has(&["no-aggregator-known", "aggregator-unreachable", "no-usable-relay", "resuming"]) {
             Self::Disconnected
         } else if has(&["maybe-unlisted", "barred"]) {
             Self::NotAdmitted
@@ -65,17 +65,19 @@ impl Phase {
         match self {
             Self::Connecting | Self::Disconnected => {
                 "The instance does not answer. The program keeps trying. If this lasts, check that your network \
-                 allows UDP, and ask the operators."
+                 allows UDP, and ask the operators. Also withdraw your waiting messages: one that appears just as you \
+                 return points to you."
             }
             Self::NotAdmitted => {
                 "You can read already. Once the operators admit you, the program takes part by itself."
             }
             Self::Excluded => {
-                "An operator has removed or refused you. You can still read. Ask the operators why."
+                "An operator has removed or refused you. You can still read. Ask the operators why, and withdraw \
+                 your waiting messages."
             }
             Self::Registering => {
                 "No round has included you yet. This lasts while the operators have not admitted you, or while a \
-                 server or too many members are offline."
+                 server or too many members are offline. If it lasts, withdraw your waiting messages."
             }
             Self::Stalled => {
                 "A server may be unreachable, or too few members may be online. Stay connected, because rounds also \
@@ -85,17 +87,22 @@ impl Phase {
                 "Your program declines the rounds on offer, usually because one of the servers that protect you is \
                  missing. Stay connected. If this lasts, withdraw your waiting messages, and tell the operators."
             }
-            Self::Unable => "Your messages wait. Give the technical details on this page to the operators.",
+            Self::Unable => {
+                "Give the technical details on this page to the operators. If this lasts, withdraw your waiting messages."
+            }
             Self::TakingPart => "",
         }
     }
 }
 
-pub(super) const WAITING: &str = "Waiting for a round. While you take part, it goes out after a random delay. It expires if no round takes it.";
+pub(super) const WAITING: &str = "Waiting for a round. While you take part, it goes out after a random delay. \
+     It expires if no round takes it. Withdraw it if rounds stall for long, because it would then hide among fewer members.";
 pub(super) const REPEATED: &str =
     "You have sent this text before. If others read both copies, they can narrow down who wrote it.";
 pub(super) const RETURNED: &str = "Not sent, because your computer slept while this message waited. Do not send it \
      again at once: a message that appears just as you return points to you.";
+const UNREVEALED: &str =
+    "It was not revealed, so you can send it again, but not just after you return or rounds resume.";
 pub(super) const NEW_LOG: &str = "The instance has started a new log, so its rounds count from 1 again.";
 pub(super) const BEHIND: &str =
     "Some rounds are missing here, because they arrived faster than they were read.";
@@ -130,10 +137,8 @@ pub(super) fn outcome(
              Do not send it again: that would narrow down who wrote it."
         }
         (Outcome::Dropped, _) if interruption == Some(Interruption::Suspension) => RETURNED,
-        (Outcome::Dropped, _) if is_withdrawn => "Withdrawn. It was not revealed, so you can send it again.",
-        (Outcome::Dropped, _) => {
-            "Not sent, because no round took it in time. It was not revealed, so you can send it again."
-        }
+        (Outcome::Dropped, _) if is_withdrawn => return format!("Withdrawn. {UNREVEALED}"),
+        (Outcome::Dropped, _) => return format!("Not sent, because no round took it in time. {UNREVEALED}"),
         (Outcome::Unknown, _) if is_withdrawn => {
             "Outcome unknown. It had gone into a round before you withdrew it, so it may have been read and may \
              still appear. Sending it again would narrow down who wrote it."
