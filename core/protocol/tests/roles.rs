@@ -8,3 +8,4 @@ mod client;
 mod noise;
 mod reader;
 mod relays;
+mod timing;

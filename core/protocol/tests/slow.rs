@@ -6,7 +6,8 @@ mod fixture;
 #[expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod roles {
     pub(crate) mod cast;
+    mod timing;
 }
 
-// The target `integration` has these too, with fewer cases.
+// The target `integration` has these and `roles::timing` too, with fewer cases.
 mod rounds;

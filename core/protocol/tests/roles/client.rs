@@ -8,7 +8,10 @@ use zipnet_core::crypto::key::PublicKey;
 use zipnet_core::crypto::pad::PadParty;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{self, Done, Effect, Job, Outbox, Outcome, Report, RequestId};
+use zipnet_core::signatures::attestation::BootKey;
+use zipnet_core::signatures::countersign::{Countersignatures, Exchange, Kind, Topic};
 use zipnet_core::signatures::descriptor::Pins;
+use zipnet_core::signatures::signed::Signed;
 use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::types::id::{Digest, Epoch, LogId, PeerId, Role, Round};
 use zipnet_core::types::refused::Refused;
@@ -1132,6 +1135,41 @@ fn a_disclaimed_round_is_free_only_with_a_deadline_and_proof() {
         }
         assert_eq!(play.machine.backlog(), (waiting, 0));
     }
+}
+
+#[test]
+fn a_countersigned_disclaimer_costs_no_attempt() {
+    for (deadline, waiting) in [(Some(Time(1)), 1), (None, 0)] {
+        let mut play = plain();
+        for (seed, server) in (0..).zip(&mut play.cast.servers) {
+            server.keyring.attest_by(BootKey::from_seed(&[seed; 32]));
+            server.bundle = server.make_bundle(1, true);
+        }
+        play.feed(Input::RequireCountersignatures);
+        publish_limited(&mut play, deadline, false);
+        for round in 1..=3 {
+            let (live, _) = join(&mut play, &Plan::round(round));
+            for server in play.machine.unjudged() {
+                play.feed(Input::ServerJudged { server, admitted: true });
+            }
+            countersign(&mut play, &live, Kind::Header, &live.signatures);
+            let disclaimers = play.cast.disclaim(&live.header, &[0, 1, 2]);
+            disclaim(&mut play, disclaimers.clone());
+            assert_eq!(play.machine.backlog(), (0, 1), "the hosts could have forged these");
+            countersign(&mut play, &live, Kind::Disclaimer, &disclaimers);
+        }
+        assert_eq!(play.machine.backlog(), (waiting, 0));
+    }
+}
+
+/// Delivers the roster's countersignatures of its `values`. A server's index is the seed of its boot key.
+fn countersign(play: &mut Play<Client<Strict>>, live: &LiveHeader, kind: Kind, values: &[impl Signed]) {
+    let signatures = (0..).zip(live.header.roster()).zip(values).map(|((seed, server), value)| {
+        (server, BootKey::from_seed(&[seed; 32]).countersign(kind, &server, &value.signed_digest()))
+    });
+    let topic = Topic { log: live.header.log, round: live.header.round, kind };
+    let exchange = Exchange::Signatures(Countersignatures { topic, signatures: signatures.collect() }).into();
+    play.feed(machine::Input::Exchanged { from: aggregator(play), exchange });
 }
 
 #[test]
