@@ -110,10 +110,10 @@ impl Property for Blame {
             self.freezes.see(now, subject, seen, &self.faults)?;
         }
         let is_hindered = self.faults.affected_within(subject.node, DAZED, now);
+        let is_checked = self.faults.simulated && !subject.liar && !is_hindered;
+        self.cases += u64::from(is_checked && matches!(seen, Seen::Fact(Fact::Stalled { .. })));
         if let Some(cause) = self.divergence.see(now, subject, seen)
-            && self.faults.simulated
-            && !subject.liar
-            && !is_hindered
+            && is_checked
         {
             return Err(format!(
                 "{} blames another node for {cause}, but its own state has diverged: it keeps rejecting \
@@ -157,7 +157,6 @@ impl Property for Blame {
             Seen::Fact(Fact::Stalled { .. }) if self.has_missed_rounds(&subject.peer) => {}
             // A node that has a fault itself may misjudge others.
             Seen::Fact(Fact::Stalled { causes }) if self.faults.are_benign() && !is_hindered => {
-                self.cases += 1;
                 for stall in causes.iter().filter(|stall| BLAMES.contains(&&*stall.cause)) {
                     stall.peers.iter().try_for_each(|peer| self.check(now, subject, &stall.cause, peer))?;
                 }

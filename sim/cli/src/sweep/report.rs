@@ -247,6 +247,7 @@ impl<'o> Reporter<'o> {
         }
         let elapsed: Seconds = self.watch.elapsed().into();
         self.scope = scope(tasks);
+        self.covered.extend(describe_unchecked(tasks, &self.scope));
         self.clusters = memory::clusters(tasks, self.options.previous.as_ref());
         self.page.add(&self.last_line(cut, elapsed));
         if let Some(path) = &self.options.statement {
@@ -387,7 +388,6 @@ impl<'o> Reporter<'o> {
             counts
                 .chain(anonymity.into_iter().flat_map(|line| [line, SET_LIMIT.to_owned()]))
                 .chain([self.scope.to_string()])
-                .chain(self.scope.unchecked.lines())
                 .chain(self.covered.clone())
                 .chain(warned)
                 .chain(stopped)
@@ -578,6 +578,16 @@ fn flags(task: &Task) -> String {
 /// The smallest anonymity set in a scenario's runs without a planted defect.
 fn smallest_set(task: &Task) -> Option<u64> {
     task.sweep.results().filter_map(RunResult::smallest_anonymity_set).min()
+}
+
+/// The properties that were off or had no case. If only some scenarios turn properties off, it says how many.
+fn describe_unchecked(tasks: &[Task], scope: &Scope) -> Vec<String> {
+    let mut lines = Vec::from_iter(scope.unchecked.lines());
+    let waiving = tasks.iter().filter(|task| task.sweep.results().any(|run| !run.waived.is_empty())).count();
+    if let Some(off) = lines.first_mut().filter(|_| (1..tasks.len()).contains(&waiving)) {
+        *off = format!("in {waiving} of {} scenarios, {off}", tasks.len());
+    }
+    lines
 }
 
 fn describe_left_out(runs: u64) -> Option<String> {
