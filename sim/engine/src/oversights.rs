@@ -229,13 +229,19 @@ impl<S: Site> Run<'_, S> {
         })
     }
 
-    /// The servers in a roster that clients do not pin, because no operator has published them.
+    /// The added servers in a roster that no client pins, because no operator has published them.
     fn unnamed_servers(&self) -> impl Iterator<Item = Note> {
         let cast = self.site.cast();
         (0..cast.deployments().len()).filter(|_| cast.is_hardened()).filter_map(|home| {
             let (statements, mut servers) = (cast.statements(home), self.servers_up(home));
+            let founders = Vec::from_iter(cast.operators(home).flat_map(|(_, servers)| servers));
+            let clients = cast.of_role(home, Role::Client);
+            let pinned =
+                BTreeSet::from_iter(clients.flat_map(|client| cast.given_list(client, variable::SERVERS)));
             servers.retain(|server| {
-                self.witness.roster(home).contains(&cast.peer(*server))
+                !founders.contains(&cast.peer(*server))
+                    && !pinned.contains(server)
+                    && self.witness.roster(home).contains(&cast.peer(*server))
                     && !self.witness.is_retired(*server)
                     && statements.iter().all(|(_, named)| !named.contains(server))
             });

@@ -38,7 +38,10 @@ impl<S: Site> Run<'_, S> {
         let delisted = cast.all().filter(|(node, member)| {
             member.role == Role::Aggregator && cast.is_kept_down(*node) && !self.is_accepted(*node)
         });
-        delisted.map(|(_, member)| member.peer).chain(self.witness.retired()).collect()
+        // A Byzantine server may announce a retirement that no procedure has asked for.
+        let is_unplanned = |server| self.site.is_up(server) && self.witness.of(server).is_byzantine();
+        let retired = self.witness.retired().filter(|peer| !cast.node_of(peer).is_some_and(is_unplanned));
+        delisted.map(|(_, member)| member.peer).chain(retired).collect()
     }
 
     /// Whether any server would use this aggregator, or any aggregator this relay.
@@ -84,7 +87,9 @@ impl<S: Site> Run<'_, S> {
         };
         let given = Given::new(name, among, Some(DifferingLists), value);
         let given = given.flawed(lacking, self.lacks(&peers, needed));
-        Some(given.flawed(Some(OutdatedList), self.still_names(&peers, removed)))
+        // A client falls back from a removed relay, so its member may update the list later.
+        let outdated = ((name, member.role) != (RELAYS, Role::Client)).then_some(OutdatedList);
+        Some(given.flawed(outdated, self.still_names(&peers, removed)))
     }
 
     /// A variable must name no removed peer. Peers that were given for one start, or beside a descriptor, must include one
@@ -110,6 +115,16 @@ impl<S: Site> Run<'_, S> {
     fn allow_list(&self, node: NodeId, role: Role, removed: &Peers) -> Option<Given> {
         let cast = self.site.cast();
         let (member, is_of_servers) = (cast.get(node), role == Role::Server);
+        let roster = self.witness.roster(member.home);
+        let admits = |server: &NodeId| {
+            *server != node
+                && cast.allow_list(*server, Role::Server).is_none_or(|list| list.contains(&member.peer))
+        };
+        // The list of a server that all others keep out has no effect.
+        if is_of_servers && !roster.contains(&member.peer) && !self.servers_up(member.home).iter().any(admits)
+        {
+            return None;
+        }
         let what = if is_of_servers { "server allow-list" } else { "client allow-list" };
         let given = |value| Given::new(what, Among::All, Some(DifferingLists), value);
         let Some(mut listed) = cast.allow_list(node, role) else {
@@ -124,7 +139,6 @@ impl<S: Site> Run<'_, S> {
         let mut running = self.up(member.home, role);
         running.retain(|other| !cast.reads(*other) && !removed.contains(&cast.peer(*other)));
         // An unlisted peer reports a stall cause, unless it is a voter already.
-        let roster = self.witness.roster(member.home);
         let is_voter_unlisted = running
             .iter()
             .any(|other| roster.contains(&cast.peer(*other)) && !listed.contains(&cast.peer(*other)));
