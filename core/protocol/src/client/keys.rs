@@ -170,7 +170,10 @@ impl<C: Checks> Client<C> {
         if self.usable_next().is_some_and(|(next, _)| next.epoch == epoch) {
             self.activate_key(out);
         }
-        self.barred = false;
+        if core::mem::take(&mut self.barred) {
+            // A relay drops the bundle of a client that it bars, and shows it no header until it gets the bundle again.
+            self.standbys.introduced.clear();
+        }
         if self.keys.listed.replace(epoch) != Some(epoch) {
             out.report(Report::Enrolled { version: header.clients.version });
         }

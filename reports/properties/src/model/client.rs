@@ -453,7 +453,9 @@ impl Client {
         if epoch.is_some() || self.relies_on(&self.told.shown_by) {
             self.keys.list(epoch);
         }
-        self.traffic.is_barred &= own.is_none();
+        if own.is_some() && core::mem::take(&mut self.traffic.is_barred) {
+            self.own.introduced.clear();
+        }
         self.demand(own.is_some(), Refused::NotInRegistry, "none of its keys is in the client set")?;
         self.demand(!is_refused, Refused::RefusedClient, "a server refuses it")?;
         self.demand(
