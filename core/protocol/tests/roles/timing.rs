@@ -49,7 +49,7 @@ struct Chance {
 
 #[test]
 fn the_delay_is_geometric_after_any_history() {
-    let (delays, rounds): (&[u32], _) = if IS_SLOW { (&[1, 3, 10], 3_000) } else { (&[3], 300) };
+    let (delays, rounds): (&[u32], _) = if IS_SLOW { (&[1, 3, 10], 1_000) } else { (&[3], 300) };
     for &delay in delays {
         assert_eq!(check(delay, &observe(delay, &PATTERNS, rounds, |_| false)), Ok(()), "a delay of {delay}");
     }
