@@ -110,9 +110,51 @@ fn an_unfinished_upgrade_is_left_behind() {
     let said = run("half", &upgrade("server-2"), &["--strict"]).exits(6).out;
     has_all(
         &said,
-        &["differing-binaries: the binary differs: the upgrade on server-2;", "name it in `leaves`"],
+        &[
+            "differing-binaries: the binary differs: the upgrade on server-2;",
+            "name it in `leaves`",
+            "half.toml:17",
+        ],
     );
     run("whole", &upgrade("server:all"), &["--strict"]).exits(0);
+}
+
+#[test]
+fn a_stopped_server_keeps_its_vote() {
+    let step = "do = [{ publish-statement = { operator = 'server-3' } }, { stop = { node = 'server-3' } }]\n\
+                until.rounds-finalized = { count = 9, within = '1s' }\n[recommended]\nreplace = true\n";
+    let said = run("vote", step, &[]).exits(6).out;
+    has_all(&said, &["server-3 was never retired and still has a vote", "nodes, [recommended], build"]);
+}
+
+#[test]
+fn a_rolling_restart_must_wait() {
+    for (next, warns) in [("server-2", true), ("server:all", false)] {
+        let step = format!(
+            "do = [{{ restart = {{ node = 'server-3' }} }}, {{ stop = {{ node = '{next}' }} }}]\n\
+             [strict]\nends_stalled = 'A server is down.'\n"
+        );
+        let said = run("rolling", &step, &[]).exits(0).out;
+        assert_eq!(said.contains("early-restart: the step last"), warns, "{said}");
+    }
+}
+
+#[test]
+fn an_old_rehearsal_may_do_nothing() {
+    let path = scratch("ending").join("rehearsal.toml");
+    let rest =
+        "do.start = { node = 'server-1' }\n[strict]\nleaves = ['unusual-duration', 'differing-settings']\n";
+    for (tag, is_exempt) in [("rehearsal", true), ("other", false)] {
+        fs::write(&path, format!("tags = ['{tag}']{HEAD}{rest}")).unwrap();
+        let scenario = read_scenario(&path);
+        assert_eq!(scenario.steps[1].may_do_nothing, is_exempt);
+        assert_eq!(scenario.to_toml().contains("outdated-list"), is_exempt);
+    }
+}
+
+#[test]
+fn an_empty_list_should_be_omitted() {
+    has(&run("empty", &format!("{STOP_AGGREGATOR}[strict]\nleaves = []\n"), &[]).err, "omit");
 }
 
 #[test]

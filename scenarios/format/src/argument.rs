@@ -185,7 +185,12 @@ impl<A: Argument> Argument for Vec<A> {
             return None;
         };
         if items.is_empty() {
-            reader.error(Kind::Missing, value.span(), Self::shape().words(), "an empty list");
+            reader.error(
+                Kind::Missing,
+                value.span(),
+                Self::shape().words(),
+                "an empty list; omit the key if it is optional",
+            );
             return None;
         }
         // Every item is read, so that every item's error is seen.

@@ -24,6 +24,7 @@ use crate::words::{Deviation, Metric, Property, Stat, Word as _};
 mod deviations;
 mod effect;
 mod recommended;
+mod rehearsal;
 mod step;
 mod tables;
 mod timeline;
@@ -183,6 +184,7 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
     if let Some(table) = recommended? {
         table.apply(&mut scenario, &mut Body::new(reader, root, 0..0));
     }
+    rehearsal::upgrade(&mut scenario);
     Some(scenario)
 }
 

@@ -45,6 +45,7 @@ impl<S: Site> Run<'_, S> {
             }
             Do::Stop { node, signal, within } => {
                 let nodes = self.choose(node, Purpose::Act).await?;
+                self.check_restart_order(&nodes);
                 let how = if *signal == Signal::Kill { Down::Killed } else { Down::Stopped };
                 let effect = self.effect_of_stop(&nodes, how);
                 self.stop(&nodes, *signal, *within, line).await?;
@@ -66,6 +67,7 @@ impl<S: Site> Run<'_, S> {
             }
             Do::Restart { node, signal, down, within } => {
                 let nodes = self.choose(node, Purpose::Act).await?;
+                self.check_restart_order(&nodes);
                 self.stop(&nodes, *signal, *within, line).await?;
                 self.pass_for(down.get().duration()).await?;
                 for node in nodes {

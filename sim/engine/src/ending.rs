@@ -214,7 +214,9 @@ impl<S: Site> Run<'_, S> {
             causes: left.into_iter().map(|(kind, _)| kind).collect(),
             ..Class::of(NOTHING_LEFT_BEHIND)
         };
-        Err(Found { class, ..found }.into())
+        // The procedure is unfinished after its last step.
+        let line = self.scenario.steps.last().map_or(found.line, |step| step.place.line);
+        Err(Found { line, class, ..found }.into())
     }
 
     /// The note, unless `leaves` covers it.

@@ -12,7 +12,7 @@
 //! - `select`: resolves node names and selectors
 //! - `fault`, `firing`, `workload`: background faults and traffic
 //! - `witness`: the state of the run, as the nodes report it; `idle`: what they do between rounds
-//! - `usage`, `oversights`, `leftover`: what a procedure has left half done; `story`: the cause of a failure
+//! - `usage`, `oversights`, `leftover`, `rolling`: what a procedure has left half done; `story`: the cause of a failure
 //! - [`site`]: the interface to the nodes, and what both backends share
 //! - [`generate`], [`strike`], [`swarm`]: procedures and faults that are drawn from the seed
 #![forbid(unsafe_code)]
@@ -53,6 +53,7 @@ mod leftover;
 mod oversights;
 mod procedure;
 mod properties;
+mod rolling;
 mod select;
 pub mod site;
 mod sometimes;
@@ -233,7 +234,7 @@ struct Run<'a, S> {
     not_judged: Vec<NotJudged>,
     /// Whether each thing that the scenario asks for has had an effect.
     items: Items,
-    /// What would have failed a strict scenario, by its kind.
+    /// The warnings, by their kind.
     warnings: BTreeMap<String, String>,
     phase: Phase,
     /// Whether the run continues after the procedure.
@@ -569,7 +570,7 @@ impl<'a, S: Site> Run<'a, S> {
         }
     }
 
-    /// Records something that would have failed a strict scenario.
+    /// Records a warning.
     fn warn(&mut self, kind: &str, text: String) {
         let known = self.warnings.entry(kind.to_owned()).or_default();
         if known.is_empty() {

@@ -49,6 +49,8 @@ pub(super) struct Machines {
     pub(super) unbooted: LiteMap<NodeId, &'static str>,
     /// By node: the floors of the descriptor with which its latest process started.
     pub(super) floors: LiteMap<NodeId, Option<[u32; 3]>>,
+    /// The last server that a step has stopped on its own, until a step has waited after its start.
+    pub(super) restarting: Option<NodeId>,
     archives: Vec<NodeId>,
     /// When an archive was last seen running, and the longest time after that in which none was.
     archived_at: Option<Time>,
@@ -157,7 +159,8 @@ impl<S: Site> Run<'_, S> {
         let is_leaving = |node| self.witness.has_left(node) && self.site.is_up(node);
         let nodes = [
             line(Leftover::RetiredServer, "retired but never stopped", &is_leaving),
-            line(Leftover::StoppedNode, "stopped and not started again", &is_down),
+            line(Leftover::StoppedNode, "stopped and not started again", &is_down)
+                .map(|note| self.with_votes(note)),
             line(Leftover::NotRestarted, "not restarted after set-env", &is_stale),
             line(Leftover::NotRestarted, "not restarted after set-descriptor", &has_old_floors),
         ];
@@ -175,6 +178,26 @@ impl<S: Site> Run<'_, S> {
         });
         let approvals = self.missing_approvals().chain(self.temporary_approvals());
         nodes.into_iter().flatten().chain(unbooted).chain(approvals).chain(refusals).collect()
+    }
+
+    /// Adds to a note about stopped nodes which of them the running servers still count as voters.
+    fn with_votes(&self, mut note: Note) -> Note {
+        let cast = self.site.cast();
+        let has_vote = |node: &NodeId| {
+            let servers = self.servers_up(cast.get(*node).home).into_iter();
+            let members = servers.filter_map(|server| self.witness.of(server).members.as_ref());
+            members.flat_map(|members| &members.voters).any(|(peer, _)| *peer == cast.peer(*node))
+        };
+        let voters = Vec::from_iter((0..cast.len()).filter(|node| note.concerns(*node)).filter(has_vote));
+        if !voters.is_empty() {
+            note.text.push_str(&format!(
+                "; {}{} was never retired and still has a vote: start it again, or `retire` it (with \
+                 `dead = true` once it is down)",
+                if voters.len() > 1 { "each of " } else { "" },
+                self.names(&voters)
+            ));
+        }
+        note
     }
 
     /// The paths between running nodes that a step has cut and none has healed. A failure has them in its timeline.

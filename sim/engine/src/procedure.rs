@@ -150,6 +150,7 @@ impl<S: Site> Run<'_, S> {
             let wait = self.begin_wait(&until.condition, mark).await?;
             self.wait_until(step, until, &wait).await?;
             self.use_running_changes();
+            self.note_wait_for_restart();
             waits.push(wait);
         }
         self.judge_outcomes(step, &waits);

@@ -29,6 +29,7 @@ impl Report {
                 "seeds": seeds,
                 "seed_ranges": scope.seeds,
                 "mode": mode.to_string(),
+                "recommended": scope.modes.iter().any(|mode| mode.contains("recommended")),
                 "builds": scope.builds,
                 "rounds": scope.rounds,
                 "nodes": scope.nodes,

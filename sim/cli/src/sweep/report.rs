@@ -566,9 +566,18 @@ fn scope(tasks: &[Task]) -> Scope {
     Scope { modes, ..scope }
 }
 
-/// The flags of a task's variant and mode, or `plain`.
+/// The flags of a task's variant and mode, or `plain`. A file's own `[recommended]` counts as one.
 fn flags(task: &Task) -> String {
-    let mut flags = Vec::from_iter(Variant::split(Path::new(&task.scenario.path)).0.flags());
+    let variant = Variant::split(Path::new(&task.scenario.path)).0;
+    let mut flags = Vec::from_iter(variant.flags());
+    let text = &task.scenario.text;
+    if !variant.recommended
+        && text.contains("recommended")
+        && zipnet_scenarios_format::read_recorded("", text)
+            .is_ok_and(|scenario| scenario.recommended.is_some())
+    {
+        flags.push("[recommended]".to_owned());
+    }
     if flags.is_empty() || !task.mode.is_plain() {
         flags.push(task.mode.to_string());
     }
