@@ -24,9 +24,10 @@ impl<S: Site> Run<'_, S> {
             && cast.get(previous).home == cast.get(server).home
             && self.site.is_up(previous)
             && self.witness.of(previous).lines_since_start("round-finalized") == 0
+            && self.witness.of(previous).leader.is_none_or(|(_, leader, _)| leader.is_none())
         {
             let text = format!(
-                "the step {} (line {}) stops {} before the restarted {} has finalized a round; wait with \
+                "the step {} (line {}) stops {} before the restarted {} is back in the committee; wait with \
                  `until.rounds-finalized` first",
                 self.step_id().unwrap_or_default(),
                 self.line(),
