@@ -12,8 +12,8 @@ fn scenario(topology: &str, keys: &str) -> Result<Scenario, Vec<Diagnostic>> {
 }
 
 fn value(topology: &str, keys: &str, role: Role, name: &str) -> Option<String> {
-    let written = scenario(topology, keys).unwrap().to_toml();
-    let scenario = read("written.toml", &written).unwrap();
+    let written = scenario(topology, keys).expect("the scenario is valid").to_toml();
+    let scenario = read("written.toml", &written).expect("the scenario is valid");
     assert!(scenario.hardened && scenario.network.compact_records);
     scenario.deployed(scenario.main()).env_of(role).get(name).map(str::to_owned)
 }
@@ -30,7 +30,7 @@ fn a_weaker_value_is_refused_replaced_or_kept() {
         (Role::Client, "ZIPNET_SEND_DELAY", "0", Some("3")),
     ] {
         let env = format!("env.{name} = '{weaker}'");
-        assert!(scenario(&env, "").unwrap_err()[0].found.contains(name), "{env}");
+        assert!(scenario(&env, "").expect_err("the scenario is invalid")[0].found.contains(name), "{env}");
         assert_eq!(value(&env, "replace = true", role, name).as_deref(), recommended);
         assert_eq!(value(&env, &format!("keep = ['{name}']"), role, name).as_deref(), Some(weaker));
     }
@@ -64,6 +64,6 @@ fn contradictions_are_refused() {
         ("[network]\ncompact_records = false", Kind::Unreachable),
         ("readers = 'client:all'", Kind::ImpossibleTopology),
     ] {
-        assert_eq!(scenario(tables, "").unwrap_err()[0].kind, kind, "{tables}");
+        assert_eq!(scenario(tables, "").expect_err("the scenario is invalid")[0].kind, kind, "{tables}");
     }
 }

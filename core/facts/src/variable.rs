@@ -385,7 +385,7 @@ mod tests {
     #[test]
     fn documents_say_who_reads_a_variable_and_what_applies_without_it() {
         let page = include_str!("../../../docs/reference/settings.md");
-        let page = page.split("\n## In a deployment").next().unwrap();
+        let page = page.split("\n## In a deployment").next().expect("a split has a first part");
         for variable in VARIABLES {
             let name = format!("`{}`", variable.name);
             let rows = page.lines().filter_map(|line| {

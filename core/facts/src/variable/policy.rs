@@ -209,7 +209,7 @@ mod tests {
         for (listed, max_absent, floor) in
             [(2, "20%", 2), (5, "20%", 3), (100, "20%", 50), (100, "70", 30), (3, "9", 2)]
         {
-            assert_eq!(recommended_floor(listed, max_absent.parse().unwrap()), floor);
+            assert_eq!(recommended_floor(listed, max_absent.parse().expect("the share is valid")), floor);
         }
     }
 }

@@ -1164,7 +1164,8 @@ fn a_countersigned_disclaimer_costs_no_attempt() {
 
 /// Delivers the roster's countersignatures of its `values`. A server's index is the seed of its boot key.
 fn countersign(play: &mut Play<Client<Strict>>, live: &LiveHeader, kind: Kind, values: &[impl Signed]) {
-    let signatures = (0..).zip(live.header.roster()).zip(values).map(|((seed, server), value)| {
+    let roster = live.header.servers.iter().map(|server| server.peer);
+    let signatures = (0..).zip(roster).zip(values).map(|((seed, server), value)| {
         (server, BootKey::from_seed(&[seed; 32]).countersign(kind, &server, &value.signed_digest()))
     });
     let topic = Topic { log: live.header.log, round: live.header.round, kind };

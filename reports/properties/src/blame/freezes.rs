@@ -40,7 +40,8 @@ impl Freezes {
             }
             Seen::Paused { over: false } => _ = self.frozen.insert(node, now),
             Seen::Paused { over: true } => {
-                if self.frozen.remove(&node).is_some_and(|since| now.since(since) >= LONG) {
+                let frozen_at = self.frozen.remove(&node);
+                if frozen_at.is_some_and(|since| now.since(since) >= LONG) {
                     self.resumed.insert(node, now);
                 }
             }

@@ -70,6 +70,7 @@ fn receipts_tell_a_suspension_from_a_deadline() {
     let Part::Client(part) = &config.part else { unreachable!() };
     let (host, (handle, mut controls)) =
         (Laptop { started: Instant::now(), slept: Arc::default() }, control());
+    #[expect(clippy::async_yields_async, reason = "a receipt is awaited later")]
     let submit = async |request, within, at_suspension| {
         let expiry = Expiry { within: Some(within), at_suspension };
         handle.submit_with(RequestId(request), vec![1], expiry).await.unwrap().unwrap()

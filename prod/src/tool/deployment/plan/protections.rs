@@ -141,10 +141,9 @@ pub(crate) fn weakens(kind: Kind, variable: &str, old: Option<&str>, new: Option
 
 /// A value as a number that can be compared. An invalid one counts as the weakest.
 fn amount(kind: Kind, variable: &Variable, value: Option<&str>, listed: u32) -> u128 {
-    let text = match (value, variable.unset) {
-        (Some(text), _) | (None, Unset::Value(text)) => text,
+    let ((Some(text), _) | (None, Unset::Value(text))) = (value, variable.unset) else {
         // Without a number, a server waits for all other servers, and lets all clients be absent.
-        (None, _) => return if kind == Kind::Server { u128::MAX } else { 0 },
+        return if kind == Kind::Server { u128::MAX } else { 0 };
     };
     let amount = match variable.holds {
         Holds::Time => parse_duration(text).map(|time| time.as_millis()),
