@@ -431,9 +431,7 @@ impl<H: Host> Endpoint<H> {
         self.links.check_indexes();
         self.exit_if_refused();
         for id in self.links.overdue(now) {
-            if let Some(entry) = self.links.get(id).filter(|entry| entry.stage() == Stage::Fresh)
-                && !self.is_resuming(now)
-            {
+            if let Some(entry) = self.links.get(id).filter(|entry| entry.stage() == Stage::Fresh) {
                 self.rejected("hello", "overdue", entry.peer);
             }
             self.closed(driver, id, None);
