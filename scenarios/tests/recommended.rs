@@ -26,7 +26,7 @@ fn a_weaker_value_is_refused_replaced_or_kept() {
         (Role::Server, "ZIPNET_MAX_ABSENT", "", Some("20%")),
         (Role::Server, "ZIPNET_MIN_SERVERS", "2", None),
         (Role::Server, "ZIPNET_ALLOWED_SERVERS", "", None),
-        (Role::Client, "ZIPNET_KEY_LIFETIME", "1h", Some("15m")),
+        (Role::Client, "ZIPNET_KEY_LIFETIME", "3600000ms", Some("15m")),
         (Role::Client, "ZIPNET_SEND_DELAY", "0", Some("3")),
     ] {
         let env = format!("env.{name} = '{weaker}'");

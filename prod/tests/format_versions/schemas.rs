@@ -19,6 +19,8 @@ const WIDENED: &[(&str, &str, &str)] = &[
     // Durations may have fractions and several terms.
     ("pattern", r#""^[0-9]+(ms|s|m|h)$""#, r#""^([0-9]+(\\.[0-9]+)?(ms|s|m|h))+$""#),
     ("pattern", r#""^([0-9]+(ms|s|m|h))?$""#, r#""^([0-9]+(\\.[0-9]+)?(ms|s|m|h))*$""#),
+    // The check `plan` needs no server for an addition.
+    ("required", r#"["node","step","server","rounds"]"#, r#"["node","step","rounds"]"#),
 ];
 
 #[test]
