@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use zipnet_core::server::MaxAbsent;
-use zipnet_facts::variable::{self, Holds, MAX_ABSENT, MIN_PARTICIPANTS, MIN_SERVERS, Weakens};
-use zipnet_facts::{VARIABLES, Variable, duration};
+use zipnet_facts::variable::{self, MAX_ABSENT, MIN_PARTICIPANTS, MIN_SERVERS, Weakens};
+use zipnet_facts::{VARIABLES, Variable};
 
 use crate::env::{Env, Setting};
 use crate::node::Role;
@@ -86,13 +85,7 @@ impl Scenario {
             // A server without this floor waits for all others, so every number weakens it.
             return if own.is_empty() { is_list } else { (name, role) == (MIN_SERVERS, Role::Server) };
         };
-        let amount = |text: &str| match variable.holds {
-            Holds::Time => duration::parse(text).ok().map(|time| time.as_millis()),
-            Holds::NumberOrShare => {
-                text.parse().ok().map(|share: MaxAbsent| share.of(self.listed(deployment)).into())
-            }
-            _ => text.parse().ok(),
-        };
+        let amount = |text| variable.amount(text, self.listed(deployment));
         amount(own).zip(amount(&recommended)).is_none_or(|(own, recommended)| {
             if policy.weakens == Weakens::Raising { own > recommended } else { own < recommended }
         })

@@ -2,7 +2,10 @@
 
 use zipnet_core::server::MaxAbsent;
 
-/// The policy of one setting. See [`Variable::policy`](super::Variable::policy).
+use super::{Holds, Variable};
+use crate::duration;
+
+/// The policy of one setting. See [`Variable::policy`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Policy {
@@ -39,6 +42,18 @@ impl Policy {
 
     pub(super) const fn for_publishing(self) -> Self {
         Self { is_for_publishing: true, ..self }
+    }
+}
+
+impl Variable {
+    /// A value as a number that can be compared, or `None` if it is invalid. A share is taken of `listed` clients.
+    #[must_use]
+    pub fn amount(&self, text: &str, listed: u32) -> Option<u128> {
+        match self.holds {
+            Holds::Time => duration::parse(text).ok().map(|time| time.as_millis()),
+            Holds::NumberOrShare => text.parse().ok().map(|share: MaxAbsent| share.of(listed).into()),
+            _ => text.parse::<u32>().ok().map(u128::from),
+        }
     }
 }
 
