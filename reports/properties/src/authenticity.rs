@@ -93,6 +93,8 @@ pub struct Authenticity {
     attesting: BTreeMap<usize, bool>,
     /// The processes that are relays.
     relays: BTreeSet<usize>,
+    /// The nodes that are or ever were Byzantine. They may have signed an extreme epoch themselves.
+    once_byzantine: BTreeSet<usize>,
     /// By node and peer: whether the last hello was forged, and when the last genuine one arrived.
     hellos: BTreeMap<(usize, PeerId), (bool, Option<Time>)>,
     /// The committee of each server.
@@ -191,7 +193,8 @@ impl Authenticity {
                 forgery_in(&wire::encode(&Message::Propose(command.clone())))?
             )),
             Effect::Work(Job::MakeBundle { epoch, .. } | Job::PrepareKey { epoch })
-                if FORGED_EPOCHS.contains(&epoch.0) =>
+                if FORGED_EPOCHS.contains(&epoch.0)
+                    || epoch.0 >= FORGED_EPOCHS.end && !self.once_byzantine.contains(&node) =>
             {
                 Some("takes its epoch from a forged bundle in its own name".into())
             }
@@ -259,6 +262,7 @@ impl Property for Authenticity {
             }
             _ => {}
         }
+        self.once_byzantine.extend(subject.liar.then_some(subject.node));
         self.cases += u64::from(matches!(seen, Seen::Traffic(_)));
         if let Err(what) = self.conforms(subject.node, seen)
             && !subject.liar
@@ -284,6 +288,7 @@ impl Property for Authenticity {
 #[cfg(test)]
 mod tests {
     use zipnet_core::machine::Outbox;
+    use zipnet_core::types::id::Epoch;
     use zipnet_core::wire::message::{AnnouncedState, Announcement};
 
     use super::super::sample::{Judge, bundle, peer};
@@ -298,6 +303,17 @@ mod tests {
         };
         assert_eq!(sends("countersignature"), Ok(()));
         assert_eq!(sends("statement"), Err("server-1 passes on a forged statement".to_owned()));
+    }
+
+    #[test]
+    fn an_honest_node_takes_no_extreme_epoch() {
+        for (epoch, holds) in [(2, true), (FORGED_NUMBER, false), (FORGED_EPOCHS.end, false)] {
+            let (mut judge, mut effects) = (Judge::new(Authenticity::default()), Outbox::new());
+            judge.see("server-2", Seen::Traffic(Traffic::Announces(1))).unwrap();
+            effects.push(Effect::Work(Job::PrepareKey { epoch: Epoch(epoch) }));
+            let result = judge.server_step("server-1", machine::Input::Tick.into(), &effects);
+            assert_eq!(result.is_ok(), holds, "{epoch}: {result:?}");
+        }
     }
 
     #[test]

@@ -26,7 +26,8 @@ pub(super) struct Writer {
     is_delayed: bool,
     /// Messages that it has accepted and never sealed.
     waiting: BTreeSet<RequestId>,
-    /// For each message without an outcome: from when it is overdue, and whether a suspension makes it so.
+    /// For each message without an outcome: from when it is overdue, and whether a suspension makes it so. The
+    /// property `receipts` compares expiries with what the publisher has asked for.
     limits: BTreeMap<RequestId, (Time, bool)>,
     first: Option<First>,
     /// The header of its last envelope, if that is a repeat.
@@ -117,8 +118,7 @@ impl Writer {
                         && header.round.0.is_multiple_of(self.cadence.max(1).into())
                         && header.min_participants >= self.participant_floor
                         && !self.is_delayed
-                        && self.limits.values().all(|(overdue_at, _)| now < *overdue_at)
-                        && !self.waiting.is_empty() =>
+                        && self.has_message_to_send(now) =>
                 {
                     return Err(format!(
                         "holds back a message in {}: a leader could keep chosen messages for an anonymity set of \
@@ -130,6 +130,12 @@ impl Writer {
             }
         }
         Ok(())
+    }
+
+    /// Whether a message waits that is neither overdue nor behind an overdue one.
+    fn has_message_to_send(&self, now: Time) -> bool {
+        let Some(oldest) = self.waiting.first() else { return false };
+        self.limits.range(..=oldest).all(|(_, (overdue_at, _))| now < *overdue_at)
     }
 
     fn entry(&mut self, header: Digest, entry: Entry) -> Result<(), String> {
@@ -280,5 +286,10 @@ mod tests {
         seals_cover(&mut judge, repeat_header(3, 1, 9)).expect("a repeat takes no new message");
         seals_cover(&mut judge, Header { min_participants: 0, ..first_header(4) }).expect("it is too small");
         violated(seals_cover(&mut judge, first_header(5)), "holds back a message");
+        for (request, is_excused) in [(RequestId(3), false), (RequestId(2), true)] {
+            let limit = ClientInput::Limit { request, deadline: Some(Time::default()), at_suspension: false };
+            judge.step("client-1", limit, &Outbox::new()).expect("this message is overdue");
+            assert_eq!(seals_cover(&mut judge, first_header(6)).is_ok(), is_excused);
+        }
     }
 }
