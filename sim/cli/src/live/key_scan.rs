@@ -71,9 +71,7 @@ impl KeyScan {
 
     /// Searches for the private key of a public key that the machine announced.
     pub(super) fn search(&self) -> Option<PublicKey> {
-        let windows = self.files.iter().flat_map(|file| file.windows(KEY));
-        let tried: BTreeSet<[u8; KEY]> =
-            windows.filter_map(|window| window.try_into().ok()).filter(is_random).collect();
+        let tried = BTreeSet::from_iter(self.files.iter().flat_map(|file| random_windows(file)));
         tried
             .into_iter()
             .map(|seed| RoundSecret::from_seed(&seed).public())
@@ -92,11 +90,22 @@ fn announced(command: &[u8], peer: PeerId) -> Vec<PublicKey> {
     }
 }
 
-/// Whether this window looks like 32 random bytes. Only one in many millions of random windows is missed.
-fn is_random(window: &[u8; KEY]) -> bool {
-    let mut values = *window;
-    values.sort_unstable();
-    values.windows(2).filter(|pair| pair.first() != pair.last()).count() + 1 >= VALUES_MIN
+/// The windows that look like 32 random bytes. Only one in many millions of random windows is missed.
+fn random_windows(file: &[u8]) -> Vec<[u8; KEY]> {
+    let (mut counts, mut values, mut found) = ([0_u8; 256], 0, Vec::new());
+    for (index, entering) in file.iter().enumerate() {
+        let count = &mut counts[usize::from(*entering)];
+        values += usize::from(*count == 0);
+        *count += 1;
+        let Some(window) = file[..=index].last_chunk::<KEY>() else { continue };
+        if values >= VALUES_MIN {
+            found.push(*window);
+        }
+        let count = &mut counts[usize::from(window[0])];
+        *count -= 1;
+        values -= usize::from(*count == 0);
+    }
+    found
 }
 
 #[cfg(test)]
@@ -127,11 +136,11 @@ mod tests {
     #[test]
     fn random_bytes_are_tried_and_others_are_not() {
         let mut random = Random::new(1);
-        assert!((0..10_000).all(|_| is_random(&random.bytes())));
-        assert!(
-            !is_random(&[0; KEY])
-                && !is_random(b"committee: leader=none term=4 loc"[..KEY].try_into().unwrap())
-        );
+        let keys: Vec<[u8; KEY]> = (0..300).map(|_| random.bytes()).collect();
+        let file = keys.concat();
+        assert_eq!(random_windows(&file), Vec::from_iter(file.windows(KEY)));
+        assert!(random_windows(&[0; 1_000]).is_empty());
+        assert!(random_windows(b"committee: leader=none term=4 loc").is_empty());
     }
 
     #[test]
