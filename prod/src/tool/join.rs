@@ -25,7 +25,7 @@ pub(super) use self::board::Membership;
 use self::folder::MemberFolder;
 use self::page::Page;
 use super::control::publish::warn_of_remote_use;
-use super::deployment::report::fill;
+use super::deployment::rules::words::fill;
 use super::descriptor::show::{announcement, unusable};
 use super::shell::word;
 use super::{descriptor, signals};

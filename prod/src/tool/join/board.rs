@@ -16,7 +16,7 @@ use zipnet_node::descriptor::Descriptor;
 use self::outbox::Outbox;
 pub(super) use self::outbox::{Interruption, Refusal};
 pub(super) use self::wording::Phase;
-use crate::tool::deployment::request::member_request;
+use crate::tool::deployment::rules::request::member_request;
 use crate::tool::descriptor::show::sequences;
 use crate::tool::invisible::displayed;
 

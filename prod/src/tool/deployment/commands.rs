@@ -1,0 +1,192 @@
+//! The commands. Each has a module of its name, and those that change the description share [`change`].
+//!
+//! They also share `arguments`, `founding` and `select`. `steps` and `rehearse` turn a plan into output.
+
+mod add;
+mod apply;
+mod arguments;
+mod cancel;
+mod check;
+mod create;
+mod founding;
+pub(crate) mod init;
+mod install;
+mod rehearse;
+mod remove;
+mod request;
+mod rotate;
+mod select;
+mod set;
+mod steps;
+
+use std::collections::BTreeMap;
+
+use clap::{ArgMatches, Command};
+
+use self::arguments::root;
+use super::files::folder::Deployment;
+use super::files::writes::Files;
+use super::rules::description::file;
+use super::rules::node::Kind;
+use super::rules::plan::{Step, review};
+use super::rules::settings;
+use crate::error::{CliError, Outcome, bail};
+use crate::tool::descriptor::changes;
+use crate::tool::descriptor::show::announcement;
+use crate::{flags, terminal};
+
+pub(crate) fn command() -> Command {
+    let changing = |command: Command| {
+        command
+            .arg(
+                flags::switch("dry-run").help("Print the changes and the remaining steps, and write nothing"),
+            )
+            .arg(changes::force_flag())
+            .arg(rehearse::flag())
+            .arg(
+                flags::switch("install")
+                    .conflicts_with("dry-run")
+                    .help("Then install or update the nodes of this machine"),
+            )
+            .arg(install::start_flag().conflicts_with("dry-run"))
+    };
+    let changes = [
+        create::command(),
+        add::command(),
+        remove::command(),
+        rotate::command(),
+        set::command(),
+        apply::command(),
+        cancel::command(),
+    ];
+    Command::new("deployment")
+        .about("Set up, change, check and install the nodes that a deployment.toml describes")
+        .subcommand_required(true)
+        .arg_required_else_help(true)
+        .subcommand(request::command())
+        .subcommands(changes.map(changing))
+        .subcommands([check::command(), install::command()])
+        .subcommand(Command::new("schema").about("Print the JSON schema of deployment.toml"))
+}
+
+pub(crate) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
+    match matches.subcommand().expect("clap requires it") {
+        ("schema", _) => {
+            terminal::raw_to_stdout(&file::schema());
+            Ok(0)
+        }
+        ("request", matches) => request::run(matches),
+        ("install", matches) => install::run(matches),
+        ("check", matches) => check::run(Files::lock(root(matches))?),
+        (name, matches) => change(name, matches, environment),
+    }
+}
+
+/// Makes a change in memory, and saves it unless it is refused or a dry run.
+fn change(name: &str, matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
+    let (mut deployment, last_step) = edit(name, matches, environment)?;
+    let own = deployment.verify_own_key()?;
+    if deployment.is_first {
+        deployment.note_unverified_keys(&own);
+    }
+    let mut steps = deployment.plan()?;
+    steps.extend(last_step);
+    if name == "apply" && matches.contains_id("file") {
+        steps.retain(|step| *step != Step::Share);
+
+        if !deployment.risks.is_empty()
+            && !matches.get_flag("force")
+            && !deployment.next.other_settings(&deployment.applied).is_empty()
+        {
+            deployment
+                .risks
+                .push("--keep-settings takes only the other copy's nodes, members and statements".to_owned());
+        }
+    }
+    let installs = matches.get_flag("install") || matches.get_flag("start");
+    // The author of a description can cause steps, by leaving out a server that a statement names.
+    let is_start = deployment.is_first && (name == "apply" || steps.is_empty());
+    let summary = if is_start { summarize(&mut deployment, installs)? } else { String::new() };
+    changes::accept(&deployment.risks, matches)?;
+
+    let rehearsal = rehearse::write(&deployment, &steps, matches)?;
+    if name == "apply" {
+        deployment.keep_own_steps(&mut steps);
+    }
+    deployment.describe(&steps);
+    let is_dry = matches.get_flag("dry-run");
+    if !is_dry {
+        deployment.save()?;
+    }
+    terminal::to_stdout(&(summary + &deployment.report.text(deployment.files.root(), is_dry) + &rehearsal));
+    if installs { install::all(&deployment, matches.get_flag("start")) } else { Ok(0) }
+}
+
+/// Also returns a step that the planner cannot know.
+fn edit(
+    name: &str,
+    matches: &ArgMatches,
+    environment: &BTreeMap<String, String>,
+) -> Result<(Deployment, Option<Step>), CliError> {
+    let mut files = Files::lock(root(matches))?;
+    let command = match name {
+        "create" => return Ok((create::run(files, matches, environment)?, None)),
+        "apply" => return Ok((apply::run(files, matches)?, None)),
+        "cancel" if matches.get_flag("edits") => {
+            let restored = cancel::restore(&mut files)?;
+            let mut deployment = Deployment::open(files)?;
+            restored.iter().for_each(|name| deployment.report.changed(name, "restored".to_owned()));
+            return Ok((deployment, None));
+        }
+        "rotate" => {
+            let mut deployment = Deployment::open(files)?;
+            return rotate::run(&mut deployment, matches).map(|step| (deployment, step));
+        }
+        "add" => add::run,
+        "remove" => remove::run,
+        "set" => set::run,
+        "cancel" => cancel::run,
+        _ => unreachable!("clap requires one of the commands"),
+    };
+    let mut deployment = Deployment::open(files)?;
+    command(&mut deployment, matches).map(|()| (deployment, None))
+}
+
+/// What an operator or member agrees to with a folder's first description.
+fn summarize(deployment: &mut Deployment, installs: bool) -> Result<String, CliError> {
+    if let Some(folder) = deployment
+        .folders
+        .first()
+        .filter(|_| deployment.folders.iter().all(|it| it.next.descriptor.is_none()))
+    {
+        bail!(
+            "the description does not list the {} in this folder: give its request to an operator",
+            folder.kind.name()
+        );
+    }
+    deployment.describe_start(installs);
+    let is_member = deployment.is_member();
+    let Deployment { next, report, risks, folders, .. } = deployment;
+    let has_server = folders.iter().any(|it| it.kind == Kind::Server);
+    report.changed(file::NAME, "new".to_owned());
+    risks.extend(review::first(next, has_server));
+    if !is_member {
+        report.note(
+            file::NAME,
+            "compare the keys, ids and addresses above with those that their owners have told you",
+        );
+    }
+    review::unlike_defaults(next).iter().for_each(|note| report.note(file::NAME, note));
+    founding::warn_of_stalls(next);
+    let shown = |it: &settings::Shared| {
+        let value = next.settings.get(it.variable).map(String::as_str);
+        Some(format!("{} {}", it.key(), value.or((!settings::is_optional(it.variable)).then_some("unset"))?))
+    };
+    let settings = Vec::from_iter(settings::SHARED.iter().filter_map(shown)).join(", ");
+    let (instance, counts, promise) = (next.instance(), founding::counts(next), founding::promise(next));
+    Ok(format!(
+        "instance: {instance}\n{counts}\nsettings: {settings}\n{}\n\n{}\n\n{promise}\n\n",
+        announcement(&next.descriptor),
+        founding::particulars(next, is_member)
+    ))
+}

@@ -1,0 +1,228 @@
+//! `zipnet deployment add`: adds a node or members, and creates a folder unless they have their own secrets.
+
+use std::path::{Path, PathBuf};
+
+use clap::builder::PossibleValuesParser;
+use clap::{Arg, ArgAction, ArgMatches, Command};
+use zipnet_core::types::id::PeerId;
+use zipnet_node::config::parse_peer;
+use zipnet_node::descriptor::Descriptor;
+
+use super::arguments::subcommand;
+use crate::error::{CliError, Context as _, bail};
+use crate::flags;
+use crate::tool::deployment::files::folder::Deployment;
+use crate::tool::deployment::files::inheritance::inherit;
+use crate::tool::deployment::files::member_names;
+use crate::tool::deployment::files::new_node::fresh_identity;
+use crate::tool::deployment::files::node_folder::NodeFolder;
+use crate::tool::deployment::files::statements::key_flag;
+use crate::tool::deployment::rules::node::{self, Kind, Node};
+use crate::tool::deployment::rules::request::Request;
+
+pub(crate) fn command() -> Command {
+    subcommand(
+        "add",
+        "Add a server, client, standby aggregator, relay or archive to deployment.toml, update the nodes' \
+         files, and print the remaining steps",
+    )
+    .arg(kind_argument(&["server", "client", "standby", "relay", "archive"]))
+    .arg(address_argument("Its UDP address as HOST:PORT, or an archive's URL. A client has none"))
+    .arg(key_flag())
+    .arg(request_flag().num_args(1..).action(ArgAction::Append).conflicts_with("id"))
+    .arg(
+        flags::option("id", "PEER")
+            .value_parser(|text: &str| parse_peer(text.trim()).ok_or("expected 64 hexadecimal digits"))
+            .help("Only list the node with this peer id, whose folder and secret are elsewhere"),
+    )
+}
+
+pub(crate) fn kind_argument(kinds: &'static [&'static str]) -> Arg {
+    Arg::new("kind")
+        .required(true)
+        .value_name("KIND")
+        .value_parser(PossibleValuesParser::new(kinds))
+        .help("The kind of node")
+}
+
+pub(crate) fn kind(matches: &ArgMatches) -> Option<Kind> {
+    Kind::named(matches.get_one::<String>("kind")?)
+}
+
+pub(crate) fn address_argument(help: &'static str) -> Arg {
+    Arg::new("address").value_name("ADDRESS").help(help)
+}
+
+/// The UDP address in the argument ADDRESS, which only a client lacks.
+pub(crate) fn address(kind: Kind, matches: &ArgMatches) -> Result<Option<String>, CliError> {
+    match (kind, matches.get_one::<String>("address")) {
+        (Kind::Client, None) => Ok(None),
+        (Kind::Client, Some(_)) => bail!("a client has no address: leave it out"),
+        (_, None) => bail!("pass the new {}'s UDP address, as HOST:PORT", kind.name()),
+        (_, Some(address)) => Ok(Some(node::address(address)?)),
+    }
+}
+
+pub(crate) fn request_flag() -> Arg {
+    flags::option("request", "FILE")
+        .value_parser(clap::value_parser!(PathBuf))
+        .conflicts_with("address")
+        .help("What zipnet deployment request has written for a node that keeps its own secret")
+}
+
+pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {
+    match (kind(matches).expect("clap requires it"), matches.get_one::<PeerId>("id")) {
+        (Kind::Archive, _) => add_archive(deployment, matches),
+        (kind, Some(peer)) => enlist(deployment, Node::new(kind, *peer, address(kind, matches)?), matches),
+        (kind, None) => add(deployment, kind, None, matches),
+    }
+}
+
+/// Adds the nodes of `--request`, or else one with a new folder.
+pub(crate) fn add(
+    deployment: &mut Deployment,
+    kind: Kind,
+    replaces: Option<PeerId>,
+    matches: &ArgMatches,
+) -> Result<(), CliError> {
+    let name = next_name(deployment, kind)?;
+    let Some(paths) = matches.get_many::<PathBuf>("request") else {
+        let (identity, address) = (fresh_identity(), address(kind, matches)?);
+        enlist(
+            deployment,
+            Node { name: name.clone(), replaces, ..Node::new(kind, identity.0, address.clone()) },
+            matches,
+        )?;
+        return create(deployment, &name, address.as_deref(), identity, replaces);
+    };
+    if paths.len() > 1 && kind != Kind::Client {
+        bail!("add one {} at a time", kind.name());
+    }
+    let mut members = Vec::new();
+    for path in paths {
+        let node = Request::read(path)?.node(&deployment.next, kind).path_context("failed to use", path)?;
+        if replaces.is_some() && deployment.next.kind_of(node.peer).is_some() {
+            bail!(
+                "{} is in the deployment already, and a successor needs a new key",
+                deployment.name(node.peer)
+            );
+        } else if deployment.next.is_removed(node.peer) {
+            deployment.risks.push(format!("this admits {} again, which was removed", path.display()));
+        }
+        members.extend((kind == Kind::Client).then_some((node.peer, path.as_path())));
+        enlist(deployment, Node { name: name.clone(), replaces, ..node }, matches)?;
+    }
+    member_names::record(&mut deployment.files, &members)
+}
+
+fn add_archive(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {
+    if matches.contains_id("id") || matches.contains_id("request") {
+        bail!("an archive has no peer id: pass only its URL");
+    }
+    let url = matches
+        .get_one::<String>("address")
+        .ok_or("pass the URL at which a web server will serve the archive")?;
+    check_unused(url, deployment.next.descriptor.archives.iter())?;
+    let name = next_name(deployment, Kind::Archive)?;
+    deployment.next.descriptor.archives.push(url.clone());
+    Descriptor::parse(&deployment.next.descriptor.text())?;
+    create(deployment, &name, Some(url), fresh_identity(), None)
+}
+
+fn create(
+    deployment: &mut Deployment,
+    name: &str,
+    address: Option<&str>,
+    identity: (PeerId, String),
+    replaces: Option<PeerId>,
+) -> Result<(), CliError> {
+    let mut folder =
+        NodeFolder::create(&mut deployment.files, name, deployment.next.instance(), address, identity);
+    inherit(deployment, &mut folder, replaces)?;
+    deployment.folders.push(folder);
+    Ok(())
+}
+
+/// Its number exceeds that of every folder and node, including removed ones, and the count of nodes.
+fn next_name(deployment: &Deployment, kind: Kind) -> Result<String, CliError> {
+    let (description, folders) = (&deployment.next, deployment.files.names(Path::new(""))?);
+    let described = description.nodes.iter().map(|it| it.name.as_str());
+    let removed = description.removals.values().filter_map(|it| it.name.as_deref());
+    let names = folders.iter().filter_map(|it| it.to_str()).chain(described).chain(removed);
+    let highest = names.filter_map(|name| node::number(kind, name)).max().unwrap_or(0);
+    let first = description.entries(kind).len().max(highest as usize) + 1;
+    let mut free = (first..).map(|number| format!("{}-{number}", kind.name()));
+    Ok(free.find(|name| !deployment.files.exists(name)).expect("there are fewer folders than numbers"))
+}
+
+fn check_unused<'a>(address: &str, mut taken: impl Iterator<Item = &'a String>) -> Result<(), CliError> {
+    if taken.any(|other| other.trim_end_matches('/').eq_ignore_ascii_case(address.trim_end_matches('/'))) {
+        bail!("another node has this address: choose another port, or remove that node first");
+    }
+    Ok(())
+}
+
+fn enlist(deployment: &mut Deployment, mut node: Node, matches: &ArgMatches) -> Result<(), CliError> {
+    let (description, kind) = (&deployment.next, node.kind);
+    if description.kind_of(node.peer).is_some_and(|known| known != kind) {
+        bail!("{} cannot be the id of a new {}", node.peer.short(), kind.name());
+    } else if let Some(address) = &node.address {
+        check_unused(
+            address,
+            description.nodes.iter().filter(|it| it.peer != node.peer).filter_map(|it| it.address.as_ref()),
+        )?;
+    }
+    let is_located = |all: Vec<&Node>| !all.is_empty() && all.iter().all(|it| it.address.is_some());
+    if kind == Kind::Relay
+        && !matches.try_contains_id("id").unwrap_or(false)
+        && !is_located(description.of_kind(Kind::Aggregator).collect())
+    {
+        bail!("a relay needs the addresses of all aggregators: add them to deployment.toml");
+    }
+    let word = if kind == Kind::Aggregator { "standby" } else { kind.name() };
+    let address = node.address.as_ref().map(|address| format!(" {address}")).unwrap_or_default();
+    deployment.report.equivalent = Some(format!("add FOLDER {word}{address} \\\n  --id {}", node.peer));
+    sign(deployment, &mut node, matches)?;
+    deployment.overrides.peers.insert(node.peer);
+    deployment.next.admit(node)
+}
+
+/// Signs the statement that names a server. An aggregator's address is only a hint, so its statement is optional.
+fn sign(deployment: &mut Deployment, node: &mut Node, matches: &ArgMatches) -> Result<(), CliError> {
+    let (Some(address), Kind::Server | Kind::Aggregator) = (&node.address, node.kind) else { return Ok(()) };
+    let (is_server, pins) = (node.kind == Kind::Server, deployment.next.pins());
+    let is_hinted =
+        deployment.next.planned.statements().any(|it| it.declares.addresses.contains_key(&node.peer));
+    if if is_server { pins.contains(&node.peer) } else { is_hinted } {
+        return Ok(());
+    }
+    let replaced = node.replaces.filter(|_| is_server);
+    let key = match replaced {
+        Some(old) if !pins.contains(&old) => bail!(
+            "{} has a successor already. To choose another one, run zipnet deployment cancel first",
+            deployment.name(old)
+        ),
+        Some(old) => deployment.key_of(matches, old)?,
+        None => deployment.keys(matches, |it| is_server || !it.resigns())?.into_iter().next(),
+    };
+    let Some(key) = key else {
+        return if is_server {
+            Err("pass the offline key of the new server's operator as --key".into())
+        } else {
+            Ok(())
+        };
+    };
+    let name =
+        if matches.try_contains_id("id").unwrap_or(false) { node.peer.short() } else { node.name.clone() };
+    let path = deployment.sign(&key, &format!("add-{name}"), |declares| {
+        declares.servers.retain(|server| Some(*server) != replaced);
+        declares.addresses.retain(|peer, _| Some(*peer) != replaced);
+        declares.servers.extend(is_server.then_some(node.peer));
+        declares.addresses.insert(node.peer, address.clone());
+    })?;
+    if is_server {
+        deployment.report.equivalent = Some(format!("apply FOLDER {}", path.display()));
+    }
+    node.operator = Some(key.identity.peer());
+    Ok(())
+}

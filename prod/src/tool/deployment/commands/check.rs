@@ -1,0 +1,75 @@
+//! `zipnet deployment check`: says what differs from the description, and what is left to do.
+
+use clap::Command;
+use zipnet_facts::variable::BOOTSTRAP;
+
+use super::arguments::subcommand;
+use super::install;
+use crate::error::Outcome;
+use crate::terminal;
+use crate::tool::deployment::files::folder::Deployment;
+use crate::tool::deployment::files::writes::Files;
+use crate::tool::deployment::rules::description::file;
+use crate::tool::deployment::rules::group;
+use crate::tool::deployment::rules::node::Kind;
+use crate::tool::deployment::rules::plan::{self, order};
+
+pub(crate) fn command() -> Command {
+    subcommand(
+        "check",
+        "Show where the nodes' files differ from deployment.toml, and which steps remain; writes only to \
+         complete or undo an interrupted change",
+    )
+    .after_help(
+        "It also verifies that your own key is an operator. Run it as root to include \
+         the nodes that are installed on this machine.\n\n\
+         Exit codes: 0 nothing differs and no step is left, 1 otherwise.",
+    )
+}
+
+pub(crate) fn run(files: Files) -> Outcome {
+    let mut deployment = Deployment::open(files)?;
+    let own = deployment.verify_own_key()?;
+    deployment.note_unverified_keys(&own);
+    deployment.plan()?;
+    deployment.verify_copies(&own);
+    let (outdated, mut steps) = (install::outdated(&deployment), order::remaining(&deployment.next));
+    deployment.keep_own_steps(&mut steps);
+    let Deployment { report, risks, applied, next, folders, .. } = &mut deployment;
+    risks.iter().chain(&plan::flaws(applied)).for_each(|risk| report.differs(file::NAME, risk));
+    outdated.iter().for_each(|(name, text)| report.differs(name, text));
+    if report.has_changes() {
+        report.step(
+            "Make these changes, and follow the steps that this prints:",
+            &["zipnet deployment apply ."],
+        );
+    }
+    for folder in folders.iter() {
+        if let Some(mistake) = folder.next.mistake(folder.kind).filter(|_| !folder.is_removed) {
+            report.differs(&folder.name, &format!("cannot start: {mistake}"));
+        }
+        if folder.is_removed {
+            report.note(&folder.name, "is removed: once it has left and is wiped, delete its folder");
+        } else if folder.kind == Kind::Server
+            && !folder.is_new
+            && folder.next.settings.get(BOOTSTRAP).is_none()
+        {
+            report.note(
+                &folder.name,
+                &format!("set {BOOTSTRAP} after the first round, or it could start a second log"),
+            );
+        }
+    }
+    for kind in Kind::ALL {
+        // The plan has reported the required ones.
+        for norm in group::norms(next, folders, kind).iter().filter(|norm| !norm.is_required()) {
+            for folder in folders.iter().filter(|folder| folder.kind == kind && folder.is_active()) {
+                norm.deviation(&folder.stored).iter().for_each(|text| report.note(&folder.name, text));
+            }
+        }
+    }
+    deployment.describe(&steps);
+    let report = &deployment.report;
+    terminal::to_stdout(&report.text(deployment.files.root(), true));
+    Ok(u8::from(!report.is_settled()))
+}

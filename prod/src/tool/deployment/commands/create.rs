@@ -1,0 +1,85 @@
+//! `zipnet deployment create`: describes a new instance from the requests of its operators and members.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use clap::{Arg, ArgMatches, Command};
+use zipnet_facts::variable::COMMITTEE_SECRET_FILE;
+
+use super::arguments::subcommand;
+use super::founding;
+use crate::error::{CliError, Context as _, bail};
+use crate::tool::deployment::files::folder::{Deployment, is_described, read_folders};
+use crate::tool::deployment::files::member_names;
+use crate::tool::deployment::files::writes::{Files, Mode};
+use crate::tool::deployment::rules::node::{self, Kind, Node};
+use crate::tool::deployment::rules::request::Request;
+use crate::tool::secret::fresh_secret;
+
+pub(crate) fn command() -> Command {
+    subcommand("create", "Write the deployment.toml of a new instance from the public files of zipnet deployment request")
+        .after_help("Run it in the folder of one server's request. That server gets a new committee secret, and starts the log.")
+        .arg(
+            Arg::new("request")
+                .required(true)
+                .num_args(1..)
+                .value_name("REQUEST")
+                .value_parser(clap::value_parser!(PathBuf))
+                .help("The files of zipnet deployment request. The aggregator's comes before those of its standbys"),
+        )
+        .args(founding::arguments())
+}
+
+pub(crate) fn run(
+    mut files: Files,
+    matches: &ArgMatches,
+    environment: &BTreeMap<String, String>,
+) -> Result<Deployment, CliError> {
+    if is_described(&files) {
+        bail!("{} describes an instance already: change it with add, remove or set", files.root().display());
+    }
+    let (mut statements, mut nodes, mut requests) = (Vec::new(), Vec::new(), Vec::new());
+    for path in matches.get_many::<PathBuf>("request").expect("clap requires it") {
+        match Request::read(path)? {
+            Request::Operator(statement) => {
+                for server in &statement.declares.servers {
+                    let address = statement.declares.addresses.get(server).map_or("", String::as_str);
+                    let address = node::address(address).path_context("failed to use", path)?;
+                    nodes.push(Node::new(Kind::Server, *server, Some(address)));
+                }
+                statements.push(statement);
+            }
+            Request::Node { node, .. } if node.kind == Kind::Server => {
+                bail!("{} is not signed: its operator must repeat the request with --key", path.display());
+            }
+            Request::Node { instance, node } => {
+                requests.push((node.peer, path.as_path(), instance));
+                nodes.push(node);
+            }
+        }
+    }
+    founding::number(&mut nodes)?;
+    let description = founding::describe(statements, nodes, matches, environment)?;
+    for (_, path, instance) in &requests {
+        description.check_instance(instance).path_context("failed to use", path)?;
+    }
+    let members = requests
+        .iter()
+        .filter(|it| description.members.contains(&it.0))
+        .map(|(peer, path, _)| (*peer, *path));
+    member_names::record(&mut files, &Vec::from_iter(members))?;
+
+    let (mut folders, pins) = (read_folders(&files)?, description.pins());
+    let Some(first) = folders.iter_mut().find(|it| it.is_new && it.peer.is_some_and(|it| pins.contains(&it)))
+    else {
+        bail!(
+            "{} has none of these servers: run this in the folder of one server's request",
+            files.root().display()
+        );
+    };
+    first.start_the_log();
+    if let Some(path) = first.file(COMMITTEE_SECRET_FILE).filter(|path| !files.exists(path)) {
+        files.write(path, fresh_secret(), Mode::Secret);
+    }
+    Ok(Deployment::new(files, description, folders))
+}

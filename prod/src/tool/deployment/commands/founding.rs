@@ -1,0 +1,173 @@
+//! The first description of an instance, for `zipnet init` and `zipnet deployment create`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use clap::{Arg, ArgMatches};
+use zipnet_core::signatures::descriptor::Statement;
+use zipnet_core::wire::SERVERS_MAX;
+use zipnet_facts::variable::{MAX_ABSENT, recommended_floor};
+
+use crate::error::{CliError, bail};
+use crate::flags;
+use crate::tool::deployment::rules::description::Description;
+use crate::tool::deployment::rules::node::{Kind, Node};
+use crate::tool::deployment::rules::settings::{self, SHARED};
+use crate::tool::deployment::rules::words::fill;
+use crate::tool::descriptor::{self, show};
+use crate::tool::parameters;
+
+/// The default of `ZIPNET_FIRST_VOTERS`, and the smallest committee that survives the loss of a server.
+const SERVERS_MIN: usize = 3;
+
+pub(crate) fn count_flag(name: &'static str, least: i64) -> Arg {
+    flags::option(name, "N").value_parser(clap::value_parser!(u16).range(least..=10_000))
+}
+
+pub(crate) fn arguments() -> impl Iterator<Item = Arg> {
+    let [absent, others @ .., period] = &SHARED;
+    let floors = [
+        count_flag("min-participants", 2).help(
+            "Fixed participant floor of servers and clients [default: half of the clients, at least 2]",
+        ),
+        absent.argument().help(format!(
+            "{} [default: {}, or no limit with --min-participants]",
+            absent.help,
+            absent.recommended()
+        )),
+        count_flag("min-operators", 1).help("Number of operators that must keep a server [default: all]"),
+    ];
+    floors
+        .into_iter()
+        .chain(others.iter().map(|it| it.argument().default_value(it.recommended())))
+        .chain([period.argument().help(format!("{} [default: {}]", period.help, period.recommended()))])
+        .chain(parameters::arguments())
+}
+
+/// Numbers the nodes of each kind, and checks that they make an instance.
+pub(crate) fn number(nodes: &mut [Node]) -> Result<(), CliError> {
+    let (mut counts, mut seen) = (BTreeMap::from(Kind::ALL.map(|kind| (kind, 0))), BTreeSet::new());
+    nodes.sort_by_key(|node| node.kind);
+    for node in nodes {
+        let count = counts.entry(node.kind).or_default();
+        *count += 1;
+        node.name = format!("{}-{count}", node.kind.name());
+        if let Some(twice) = node.address.as_ref().filter(|it| !seen.insert(it.to_ascii_lowercase())) {
+            bail!(
+                "{} is given twice: each node needs its own address",
+                zipnet_transport::http::redacted(twice)
+            );
+        } else if !seen.insert(node.peer.to_string()) {
+            bail!("the peer id {} is given twice", node.peer.short());
+        }
+    }
+    let servers = counts[&Kind::Server];
+    if servers < SERVERS_MIN {
+        bail!(
+            "the servers need at least {SERVERS_MIN} addresses, to survive the loss of one, and {servers} are given"
+        );
+    } else if servers > SERVERS_MAX {
+        bail!("{servers} servers are given, but a committee has at most {SERVERS_MAX} servers");
+    } else if counts[&Kind::Aggregator] == 0 || counts[&Kind::Client] < 2 {
+        bail!("an instance needs an aggregator and at least two clients");
+    }
+    Ok(())
+}
+
+pub(crate) fn describe(
+    statements: Vec<Statement>,
+    nodes: Vec<Node>,
+    matches: &ArgMatches,
+    environment: &BTreeMap<String, String>,
+) -> Result<Description, CliError> {
+    let number = |name| matches.get_one::<u16>(name).copied().map(u32::from);
+    let listed = u32::try_from(nodes.iter().filter(|it| it.kind == Kind::Client).count())?;
+    let mut settings = settings::given(matches);
+    let floor = match number("min-participants") {
+        Some(floor) if floor > listed => {
+            bail!("--min-participants exceeds the {listed} clients, so no round could finish")
+        }
+        Some(floor) => floor,
+        None => recommended_floor(
+            listed,
+            settings.entry(MAX_ABSENT).or_insert_with(|| SHARED[0].recommended().to_owned()).parse()?,
+        ),
+    };
+    let descriptor = descriptor::with_defaults(
+        statements,
+        parameters::read(matches, environment)?,
+        number("min-operators"),
+        floor,
+    )?;
+    let mut description = Description { settings, ..Description::new(descriptor) };
+    for node in nodes {
+        match node.kind {
+            Kind::Archive => description.descriptor.archives.extend(node.address),
+            _ => description.include(node)?,
+        }
+    }
+    description.follow_statements()?;
+    Ok(description)
+}
+
+/// How many nodes of each kind there are.
+pub(crate) fn counts(description: &Description) -> String {
+    let count = |kind| {
+        if kind == Kind::Archive {
+            description.descriptor.archives.len()
+        } else {
+            description.entries(kind).len()
+        }
+    };
+    let kinds = Kind::ALL.into_iter().filter(|kind| count(*kind) > 0);
+    Vec::from_iter(kinds.map(|kind| format!("{}s: {}", kind.name(), count(kind)))).join(", ")
+}
+
+/// What the first operator has chosen besides the shared settings, in full, for comparison. A member's node has no list
+/// of the other members.
+pub(crate) fn particulars(description: &Description, is_member: bool) -> String {
+    let mut rows = show::parameter_rows(&description.descriptor);
+    let node_rows = |label: &str, node: &Node| {
+        [show::row(label, &node.peer)]
+            .into_iter()
+            .chain(node.address.as_ref().map(|address| show::row("    at", address)))
+    };
+    for operator in description.planned.sequences().keys() {
+        rows.push(show::row("operator", operator));
+        let servers = &description.planned.servers_of(operator)
+            | &description.descriptor.operators.servers_of(operator);
+        for node in servers.into_iter().filter_map(|server| description.node(server)) {
+            rows.extend(node_rows("  server", node));
+        }
+    }
+    for (place, node) in description.of_kind(Kind::Aggregator).enumerate() {
+        rows.extend(node_rows(if place == 0 { "aggregator" } else { "standby" }, node));
+    }
+    rows.extend(description.of_kind(Kind::Relay).flat_map(|node| node_rows("relay", node)));
+    if !is_member {
+        rows.extend(description.members.iter().map(|member| show::row("member", member)));
+    }
+    rows.join("\n")
+}
+
+/// What users get, and when rounds stop.
+pub(crate) fn promise(description: &Description) -> String {
+    let (listed, floor, operators) = (description.listed(), description.floor(), &description.planned);
+    let mut text = format!(
+        "A message hides among at least {floor} of the {listed} clients, less any dishonest ones, but its author can be \
+         identified by all servers together, by a holder of all operator keys, or by comparing the participants of \
+         many rounds."
+    );
+    if operators.min_operators() > 1 && operators.min_operators() as usize == operators.statements().len() {
+        text += " Clients stop if any operator gives up its last server. See --min-operators.";
+    }
+    fill(&text, "", "")
+}
+
+pub(crate) fn warn_of_stalls(description: &Description) {
+    let (listed, floor) = (description.listed(), description.floor());
+    if floor == listed && floor > description.descriptor.min_participants {
+        crate::terminal::to_stderr(&format!(
+            "warning: rounds stall unless all {listed} clients run; see --max-absent"
+        ));
+    }
+}

@@ -1,0 +1,247 @@
+//! `zipnet init`: a whole deployment with all of its secrets, on one machine.
+
+use std::collections::BTreeMap;
+use std::fs::{self, DirBuilder};
+use std::io::ErrorKind;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::Path;
+
+use clap::{Arg, ArgAction, ArgMatches, Command};
+use zipnet_core::signatures::descriptor::{Declaration, ENTRIES_MAX, Statement};
+use zipnet_core::types::instance::Instance;
+use zipnet_facts::variable::{COMMITTEE_SECRET_FILE, NUM_SLOTS, ROUND_PERIOD};
+use zipnet_node::descriptor::{Descriptor, statement_text};
+
+use super::arguments::{folder_argument, root};
+use super::founding::{self, count_flag};
+use crate::error::{CliError, Outcome, bail};
+use crate::tool::deployment::files::folder::Deployment;
+use crate::tool::deployment::files::new_node::fresh_identity;
+use crate::tool::deployment::files::node_folder::NodeFolder;
+use crate::tool::deployment::files::statements::OFFLINE;
+use crate::tool::deployment::files::writes::{Files, Mode};
+use crate::tool::deployment::rules::description::Description;
+use crate::tool::deployment::rules::node::{self, Kind, Node, address};
+use crate::tool::deployment::rules::traffic::{Group, MESSAGES, Rounds};
+use crate::tool::deployment::rules::words::fill;
+use crate::tool::descriptor::show::announcement;
+use crate::tool::descriptor::{self, last_statement_path};
+use crate::tool::secret::{fresh_secret, identity};
+use crate::tool::shell::quoted;
+use crate::{flags, terminal};
+
+const TRIAL: &str = "This machine sees every secret, so its operator can identify authors. For real use, each operator and \
+     member creates its own secret with zipnet deployment request.";
+
+const OFFLINE_NOTE: &str = "Move these operator keys to offline storage, and delete them here. No node needs them.\n\
+     A key decides which servers the clients pin. Keep its .last file beside it.\n";
+
+pub(crate) fn command() -> Command {
+    let addresses = |name| {
+        flags::option(name, "HOST:PORT,...")
+            .action(ArgAction::Append)
+            .value_delimiter(',')
+            .value_parser(address)
+    };
+    Command::new("init")
+        .override_usage("zipnet init [OPTIONS] <FOLDER> --instance <NAME> --clients <N>\n       --servers <HOST:PORT,...> --aggregators <HOST:PORT,...>")
+        .about("Write the keys, descriptor and hardened settings of a trial deployment into a new folder")
+        .after_help(TRIAL)
+        .arg(folder_argument("Folder to create; it must not exist"))
+        .arg(instance_flag())
+        .arg(addresses("servers").required(true).help("UDP addresses of at least three servers"))
+        .arg(addresses("aggregators").required(true).help("UDP addresses of the aggregator, then of its standbys"))
+        .arg(addresses("relays").help("UDP addresses of relays"))
+        .arg(flags::option("archive", "URL").action(ArgAction::Append).help("Base URL of an archive; may be repeated"))
+        .arg(count_flag("clients", 2).required(true).help("Number of clients; only these may take part"))
+        .arg(count_flag("operators", 1).default_value("1").help("Number of operator keys; servers are assigned in turn"))
+        .args(founding::arguments())
+        .arg(
+            flags::option("metered", "MB")
+                .value_parser(clap::value_parser!(u32))
+                .conflicts_with_all([NUM_SLOTS, "round-period"])
+                .help("Choose the round period and the number of slots for a budget of megabytes per client and day"),
+        )
+        .arg(count_flag("per-day", 1).default_value(MESSAGES.to_string()).help("Expected number of messages per member and day"))
+        .arg(flags::switch("dry-run").help("Print the summary and the next steps, and write nothing"))
+}
+
+pub(crate) fn instance_flag() -> Arg {
+    let parser = |text: &str| {
+        Instance::new(text).map_err(|reason| reason.to_string())?;
+        (node::is_plain(text) && !text.starts_with('_')).then(|| text.to_owned()).ok_or_else(|| {
+            "expected letters, digits, '.', '_' and '-', starting with a letter or digit".to_owned()
+        })
+    };
+    flags::option("instance", "NAME")
+        .required(true)
+        .value_parser(parser)
+        .help("Name of the instance, such as acme.mixer.mainnet")
+}
+
+/// Writes the folder, or nothing.
+pub(crate) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
+    let (folder, mut deployment) = (root(matches), deployment(matches, environment)?);
+    let exists = || format!("{} exists, and init never overwrites: choose a new folder", folder.display());
+    if folder.exists() {
+        return Err(exists().into());
+    }
+    deployment.plan()?;
+    let is_dry = matches.get_flag("dry-run");
+    if !is_dry {
+        DirBuilder::new().mode(0o700).create(folder).map_err(|reason| match reason.kind() {
+            ErrorKind::AlreadyExists => exists().into(),
+            _ => CliError::from(reason).context(format!("failed to create {}", folder.display())),
+        })?;
+        // This call created the folder, so it holds nothing else.
+        deployment.save().inspect_err(|_| drop(fs::remove_dir_all(folder)))?;
+    }
+    let traffic = group(&deployment.next, matches).summary(Rounds::of(&deployment.next));
+    terminal::to_stdout(&next_steps(&mut deployment, &traffic, is_dry));
+    founding::warn_of_stalls(&deployment.next);
+    Ok(0)
+}
+
+fn count(matches: &ArgMatches, name: &str) -> usize {
+    usize::from(*matches.get_one::<u16>(name).expect("it is required or has a default"))
+}
+
+fn group(description: &Description, matches: &ArgMatches) -> Group {
+    Group::of(description, *matches.get_one("per-day").expect("it has a default"))
+}
+
+/// Sizes the rounds for `--metered`, if that is given.
+fn meter(description: &mut Description, matches: &ArgMatches) -> Result<(), CliError> {
+    let Some(budget) = matches.get_one::<u32>("metered") else { return Ok(()) };
+    if description.descriptor.params.code().is_some() {
+        bail!("--metered needs the slot layout, because the repeats of coded rounds have no fixed cost");
+    }
+    let rounds = match group(description, matches).fit(description.descriptor.params, f64::from(*budget)) {
+        Ok(rounds) => rounds,
+        Err(Some(least)) => bail!(
+            "a client of this group needs at least {} MB per day: raise --metered. The least budget also depends on \
+             --per-day, --slot-bytes, --key-lifetime and the number of servers",
+            least.ceil()
+        ),
+        Err(None) => bail!("no rounds can carry so many messages in time: lower --per-day or --send-delay"),
+    };
+    description.descriptor.params = rounds.params;
+    description.settings.insert(ROUND_PERIOD, format!("{}s", rounds.period_s));
+    Ok(())
+}
+
+fn deployment(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Result<Deployment, CliError> {
+    let given =
+        |name| Vec::from_iter(matches.get_many::<String>(name).into_iter().flatten().cloned().map(Some));
+    let addresses = [
+        given("servers"),
+        given("aggregators"),
+        given("relays"),
+        vec![None; count(matches, "clients")],
+        given("archive"),
+    ];
+    let (mut nodes, mut identities) = (Vec::new(), Vec::new());
+    for (kind, addresses) in Kind::ALL.into_iter().zip(addresses) {
+        let mut fresh = Vec::from_iter(addresses.iter().map(|_| fresh_identity()));
+        // The client list is sorted by id, and so has the order of the folders.
+        if kind == Kind::Client {
+            fresh.sort();
+        }
+        nodes.extend(fresh.iter().zip(addresses).map(|((peer, _), address)| Node::new(kind, *peer, address)));
+        identities.extend(fresh);
+    }
+    founding::number(&mut nodes)?;
+
+    let (mut files, instance) =
+        (Files::new(root(matches)), matches.get_one::<String>("instance").expect("clap requires it"));
+    let create = |(node, identity): (&Node, _)| {
+        NodeFolder::create(&mut files, &node.name, instance, node.address.as_deref(), identity)
+    };
+    let mut folders = Vec::from_iter(nodes.iter().zip(identities).map(create));
+    folders[0].start_the_log();
+    let secret = fresh_secret();
+    for path in folders.iter().filter_map(|it| it.file(COMMITTEE_SECRET_FILE)) {
+        files.write(path, secret.clone(), Mode::Secret);
+    }
+    let statements = operators(&mut files, &nodes, instance, count(matches, "operators"))?;
+    let mut description = founding::describe(statements, nodes, matches, environment)?;
+    meter(&mut description, matches)?;
+    Descriptor::parse(&description.descriptor.text())?;
+    Ok(Deployment::new(files, description, folders))
+}
+
+/// Writes each operator's key and first statement, and returns those statements.
+fn operators(
+    files: &mut Files,
+    nodes: &[Node],
+    instance: &str,
+    count: usize,
+) -> Result<Vec<Statement>, CliError> {
+    let (folder, of_kind) = (Path::new(OFFLINE), |kind| nodes.iter().filter(move |node| node.kind == kind));
+    let servers = of_kind(Kind::Server).count();
+    if count > servers {
+        bail!("--operators exceeds the number of servers: each operator needs one");
+    } else if servers.div_ceil(count) + of_kind(Kind::Aggregator).count() > ENTRIES_MAX {
+        bail!("a statement holds at most {ENTRIES_MAX} addresses: use more --operators or fewer nodes");
+    }
+    files.write(folder.join("README"), OFFLINE_NOTE, Mode::Public);
+    let sign = |index: usize| {
+        let servers = || of_kind(Kind::Server).skip(index).step_by(count);
+        let dialed = servers().chain(of_kind(Kind::Aggregator));
+        let declaration = Declaration {
+            instance: instance.to_owned(),
+            sequence: 1,
+            servers: servers().map(|server| server.peer).collect(),
+            addresses: dialed.filter_map(|node| Some((node.peer, node.address.clone()?))).collect(),
+            ..Declaration::default()
+        };
+        let (path, secret) = (folder.join(format!("operator-{}.key", index + 1)), fresh_secret());
+        let statement =
+            declaration.sign(&identity(&secret).expect("a fresh secret has 64 hexadecimal digits"));
+        files.write(last_statement_path(&path), statement_text(&statement), Mode::Public);
+        files.write(path, secret, Mode::Secret);
+        statement
+    };
+    Ok((0..count).map(sign).collect())
+}
+
+fn next_steps(deployment: &mut Deployment, traffic: &str, is_dry: bool) -> String {
+    let description = &deployment.next;
+    let mut summary = format!(
+        "{} {} for {}\n{}\n",
+        if is_dry { "would create" } else { "created" },
+        quoted(deployment.files.root()),
+        description.instance(),
+        founding::counts(description)
+    );
+    // The keys of a dry run are discarded.
+    if !is_dry {
+        summary += &(announcement(&description.descriptor) + "\n");
+    }
+    let (report, file) = (&mut deployment.report, descriptor::FILE);
+    report.step("Move offline/ to offline storage. It has the operator keys.", &[]);
+    report.step(
+        "Copy each node's folder to its machine. Unless the node runs here, then delete its files secret and committee-secret: together they \
+         let their holder impersonate the committee. Keep the rest, which `zipnet deployment` changes.",
+        &[],
+    );
+    report.step(
+        "Start the nodes in any order, each from its folder. For a server:",
+        &[
+            "sudo ./install                     # as a systemd service, or",
+            "zipnet-server --config node.env    # by hand",
+        ],
+    );
+    report.step(
+        "Try it:",
+        &["zipnet publish --state-dir client-1/state hello", &format!("zipnet tail --descriptor {file}")],
+    );
+    report.step("After the first round, uncomment ZIPNET_BOOTSTRAP in server-1/node.env, and run its ./install again.", &[]);
+    report.step(&format!("Give readers {file}, and its fingerprint over another channel."), &[]);
+    report.step(
+        "Monitor the servers, aggregators and relays at their ZIPNET_METRICS, which has a status page too.",
+        &[],
+    );
+    let [traffic, trial] = [traffic, TRIAL].map(|text| fill(text, "", ""));
+    format!("{summary}\n{}\n\n{traffic}\n\n{trial}\n{}", founding::promise(description), report.steps())
+}

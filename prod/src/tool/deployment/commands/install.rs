@@ -1,0 +1,190 @@
+//! `zipnet deployment install`: installs or updates a node as a systemd service.
+
+use std::process;
+
+use clap::{Arg, ArgMatches, Command};
+use zipnet_facts::ExitCode;
+
+use super::add;
+use super::arguments::{folder_argument, root};
+use crate::error::{CliError, Context as _, Outcome, bail};
+use crate::tool::deployment::files::folder::Deployment;
+use crate::tool::deployment::files::install::decision::Decision;
+use crate::tool::deployment::files::install::machine::{Machine, Service};
+use crate::tool::deployment::files::install::probe;
+use crate::tool::deployment::files::install::source::{self, Source};
+use crate::tool::deployment::files::node_folder::NodeFolder;
+use crate::tool::deployment::rules::node::{self, Kind};
+use crate::tool::deployment::rules::plan::Effect;
+use crate::tool::shell::word;
+use crate::{flags, terminal};
+
+#[derive(Default)]
+struct Options<'a> {
+    name: Option<&'a str>,
+    is_forced: bool,
+    is_dry: bool,
+    starts: bool,
+}
+
+pub(crate) fn command() -> Command {
+    Command::new("install")
+        .about("Install or update a node as a systemd service; run it as root")
+        .after_help(
+            "An update needs no secrets. It installs the lists, the descriptor and the settings that have changed in node.env, \
+             and keeps the other settings of this machine. DESTDIR names another root folder.",
+        )
+        .arg(folder_argument("The node's folder"))
+        .arg(Arg::new("name").value_name("NAME").help(
+            "The service is zipnet-ROLE@NAME. Each node on a machine needs its own [default: the instance's name]",
+        ))
+        .arg(
+            add::kind_argument(&["server", "aggregator", "relay", "client", "archive"])
+                .long("kind")
+                .required(false)
+                .help("The kind of node [default: as in the heading of node.env]"),
+        )
+        .arg(flags::switch("force").help("Install even an outdated copy, a weaker setting, or a peer that was dropped"))
+        .arg(flags::switch("dry-run").help("Check and print the changes, and write nothing"))
+        .arg(start_flag().conflicts_with("dry-run"))
+}
+
+pub(crate) fn start_flag() -> Arg {
+    flags::switch("start")
+        .help("Install, and also enable and start the service. A running one is not restarted")
+}
+
+pub(crate) fn run(matches: &ArgMatches) -> Outcome {
+    let name = matches.get_one::<String>("name").map(String::as_str);
+    if name.is_some_and(|name| !node::is_plain(name)) {
+        return Err("NAME may contain only letters, digits, '.', '_' and '-'")
+            .exit_code(ExitCode::Usage.number());
+    }
+    let [is_forced, is_dry, starts] = ["force", "dry-run", "start"].map(|flag| matches.get_flag(flag));
+    install(&Source::read(root(matches), add::kind(matches))?, &Options { name, is_forced, is_dry, starts })
+        .map(|()| 0)
+}
+
+/// Updates those nodes of a deployment that are installed on this machine, or installs its only node. This is never
+/// forced, because the operator has not seen the installation's own risks.
+pub(crate) fn all(deployment: &Deployment, starts: bool) -> Outcome {
+    let run = || -> Result<(), CliError> {
+        let (installed, mut others) = partition(deployment)?;
+        let is_alone = installed.is_empty() && others.len() == 1;
+        let chosen = if is_alone { std::mem::take(&mut others) } else { installed };
+        match others.iter().find(|it| it.is_new).or(others.first()) {
+            Some(other) if chosen.is_empty() || starts => {
+                let script = word(&deployment.files.root().join(other.path("install")));
+                bail!("several nodes are here, so give each new one a name of its own: {script} --start NAME")
+            }
+            None if chosen.is_empty() => bail!("the folder has no node that is in use"),
+            Some(_) | None => {}
+        }
+        chosen.iter().try_for_each(|folder| {
+            terminal::to_stdout(&format!("\nInstalling {}:\n", folder.name));
+            install(&source(deployment, folder)?, &Options { starts, ..Options::default() })
+        })
+    };
+    run().context("the folder is saved, but installing has failed").map(|()| 0)
+}
+
+/// The folders that differ from what this machine has installed, each with the difference.
+pub(crate) fn outdated(deployment: &Deployment) -> Vec<(String, String)> {
+    let compare = |folder: &NodeFolder| -> Result<Option<&str>, CliError> {
+        let (source, mut machine) = (source(deployment, folder)?, Machine::read());
+        let service = machine.service(&source, None)?;
+        let decision = machine.prepare(&source, &service, service.has_inline_servers())?;
+        Ok(if decision.difference.effect != Effect::None {
+            Some("this machine has other files: install it")
+        } else {
+            machine
+                .awaits_restart(&service)
+                .then_some("it is installed, but may not have been restarted since")
+        })
+    };
+    let (installed, _) = partition(deployment).unwrap_or_else(|reason| {
+        terminal::to_stderr(&format!("warning: the installed nodes are not checked: {reason}"));
+        Default::default()
+    });
+    let text =
+        |folder| compare(folder).map_or_else(|reason| Some(reason.to_string()), |it| it.map(str::to_owned));
+    installed.into_iter().filter_map(|folder| Some((folder.name.clone(), text(folder)?))).collect()
+}
+
+/// The nodes in use that are installed on this machine, and the others.
+fn partition(deployment: &Deployment) -> Result<(Vec<&NodeFolder>, Vec<&NodeFolder>), CliError> {
+    let installed = Machine::read().identities()?;
+    let in_use = deployment.folders.iter().filter(|it| it.is_in_use());
+    Ok(in_use.partition(|it| {
+        source::identity(it.peer, &it.next.settings).is_some_and(|it| installed.contains_key(&it))
+    }))
+}
+
+fn source(deployment: &Deployment, folder: &NodeFolder) -> Result<Source, CliError> {
+    Source::read(&deployment.files.root().join(&folder.name), Some(folder.kind))
+}
+
+fn install(source: &Source, options: &Options<'_>) -> Result<(), CliError> {
+    let &Options { name, is_forced, is_dry, starts } = options;
+    source.verify_own_key()?;
+    let mut machine = if is_dry { Machine::read() } else { Machine::lock()? };
+    let service = machine.service(source, name)?;
+    let mut decision = machine.prepare(source, &service, false)?;
+    if let Err(refusal) = probe::ask(&machine, &service, &decision.settings) {
+        // Release 07d5a64b takes the server list only as a value.
+        decision = machine.prepare(source, &service, true)?;
+        probe::ask(&machine, &service, &decision.settings).map_err(|_| refusal)?;
+    }
+    decision.risks.extend(source.contradictions());
+    if !is_forced && !decision.risks.is_empty() {
+        let (risks, script) = (decision.risks.join("\n"), word(&source.folder().join("install")));
+        bail!("{risks}\nNothing was installed. If this is intended, run {script} --force");
+    }
+    decision.risks.iter().for_each(|risk| terminal::to_stderr(&format!("warning: {risk}")));
+    let needs_restart = decision.difference.effect == Effect::Restart || machine.awaits_restart(&service);
+    let mut lines = decision.lines(service.is_installed(), if is_dry { "would update" } else { "updated" });
+    if is_dry {
+        lines.push("nothing was changed, because this is a dry run".to_owned());
+    } else {
+        machine.commit(&service, &decision)?;
+        lines.extend(next_steps(&service, &decision, needs_restart, starts));
+    }
+    terminal::to_stdout(&(lines.join("\n") + "\n"));
+    if starts { start(&service) } else { Ok(()) }
+}
+
+fn next_steps(service: &Service, decision: &Decision, needs_restart: bool, starts: bool) -> Vec<String> {
+    let unit = service.unit();
+    let restart = format!("  systemctl restart {unit}");
+    match (service.is_installed(), needs_restart) {
+        (false, _) if starts => vec![format!("installed {unit}")],
+        (false, _) => {
+            let user = if service.kind == Kind::Archive { "  useradd --system zipnet-archive\n" } else { "" };
+            vec![format!(
+                "installed; start it with:\n{user}  systemctl daemon-reload\n  systemctl enable --now {unit}"
+            )]
+        }
+        (true, false) => vec![format!("{unit} is up to date, and needs no restart")],
+        _ if decision.difference.effect == Effect::Restart => {
+            vec!["this takes effect at the next start:".to_owned(), restart]
+        }
+        _ => vec!["an earlier update needs a restart, unless there has been one since:".to_owned(), restart],
+    }
+}
+
+fn start(service: &Service) -> Result<(), CliError> {
+    let unit = service.unit();
+    for arguments in [&["daemon-reload"][..], &["enable", "--now", &unit]] {
+        let command = format!("systemctl {}", arguments.join(" "));
+        if !process::Command::new("systemctl")
+            .args(arguments)
+            .status()
+            .context(format!("failed to run {command}"))?
+            .success()
+        {
+            bail!("{command} has failed; see journalctl -u {unit}");
+        }
+    }
+    terminal::to_stdout(&format!("started {unit}\n"));
+    Ok(())
+}

@@ -1,0 +1,74 @@
+//! The flag `--scenario`, and the file that it names.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::path::{Path, PathBuf};
+
+use clap::{Arg, ArgMatches};
+
+use crate::error::{CliError, Context as _, bail};
+use crate::tool::deployment::files::folder::Deployment;
+use crate::tool::deployment::rules::node::Kind;
+use crate::tool::deployment::rules::plan::Step;
+use crate::tool::deployment::rules::rehearsal::{HEADING, Rehearsal, State};
+use crate::tool::deployment::rules::words::fill;
+use crate::tool::shell::quoted;
+use crate::{files, flags};
+
+pub(crate) fn flag() -> Arg {
+    flags::option("scenario", "FILE")
+        .value_parser(clap::value_parser!(PathBuf))
+        .help("Write the steps as a scenario for zipnet-sim, even with --dry-run")
+}
+
+/// Writes the rehearsal of a change if the flag is given, and returns the text that tells the operator how to run it.
+pub(crate) fn write(
+    deployment: &Deployment,
+    steps: &[Step],
+    matches: &ArgMatches,
+) -> Result<String, CliError> {
+    let Some(path) = matches.get_one::<PathBuf>("scenario") else { return Ok(String::new()) };
+    let [mut before, mut after] = [&deployment.applied, &deployment.next].map(|it| State {
+        description: it.clone(),
+        local: BTreeMap::new(),
+        archives: Vec::new(),
+    });
+    for folder in &deployment.folders {
+        if let Some(mistake) = folder.next.mistake(folder.kind).filter(|_| !folder.is_removed) {
+            bail!("failed to write a rehearsal, because {} cannot start: {mistake}", folder.name);
+        }
+        let stored = if folder.is_new { &folder.next } else { &folder.stored };
+        for (state, configuration) in [(&mut before, stored), (&mut after, &folder.next)] {
+            let peer = folder.peer.filter(|peer| state.description.kind_of(*peer).is_some());
+            state.local.extend(peer.map(|peer| (peer, configuration.clone())));
+            let is_listed =
+                |url: &str| state.description.descriptor.archives.iter().any(|listed| listed == url);
+            if folder.kind == Kind::Archive && folder.url().is_none_or(is_listed) {
+                state.archives.push(configuration.clone());
+            }
+        }
+    }
+    let Rehearsal { scenario, notes } =
+        Rehearsal::new(&before, &after, steps).context("failed to write a rehearsal")?;
+    if !is_replaceable(path).path_context("failed to read", path)? {
+        bail!("{} exists and is not a rehearsal: give --scenario another file", path.display());
+    }
+    files::replace(path, scenario.as_bytes()).path_context("failed to write", path)?;
+    let notes = String::from_iter(notes.iter().map(|note| fill(note, "- ", "  ") + "\n"));
+    // A relative path could look like a flag or like one of the simulator's prefixes.
+    let path = quoted(&Path::new(".").join(path).components().collect::<PathBuf>());
+    Ok(format!("\nTo rehearse these steps:\n  zipnet-sim run {path}\n{notes}"))
+}
+
+/// Whether there is no such file, or an earlier rehearsal.
+fn is_replaceable(path: &Path) -> io::Result<bool> {
+    let mut start = Vec::new();
+    match path.symlink_metadata() {
+        Err(reason) if reason.kind() == io::ErrorKind::NotFound => return Ok(true),
+        Err(reason) => return Err(reason),
+        Ok(found) if !found.is_file() => return Ok(false),
+        Ok(_) => File::open(path)?.take(HEADING.len() as u64).read_to_end(&mut start)?,
+    };
+    Ok(start == HEADING.as_bytes())
+}

@@ -1,0 +1,73 @@
+//! `zipnet deployment remove`: removes a node or a member.
+
+use clap::{ArgMatches, Command};
+
+use super::arguments::{node_argument, subcommand};
+use super::select::{self, Selected};
+use crate::error::{CliError, bail};
+use crate::tool::deployment::files::folder::Deployment;
+use crate::tool::deployment::files::statements::key_flag;
+use crate::tool::deployment::rules::node::{self, Kind};
+
+pub(crate) fn command() -> Command {
+    subcommand("remove", "Remove a server, client, aggregator, relay or archive from deployment.toml, update the nodes' \
+         files, and print the remaining steps; stops no node")
+        .after_help("An archive can also be named by its URL. The node's folder is marked as removed, and is not deleted.")
+        .arg(node_argument())
+        .arg(key_flag())
+}
+
+pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {
+    let Selected { name, kind, peer, url } = select::find(deployment, matches)?;
+    let Some(peer) = peer else {
+        if kind != Kind::Archive {
+            bail!("{name} has neither a secret nor a comment with its peer id: name it by that id");
+        }
+        deployment.next.descriptor.archives.retain(|it| Some(it) != url.as_ref());
+        for folder in deployment.folders.iter_mut().filter(|it| it.name == name) {
+            folder.mark(&mut deployment.files, true);
+            deployment.report.changed(&name, "marked as removed".to_owned());
+        }
+        return Ok(());
+    };
+    let description = &deployment.next;
+    if kind == Kind::Aggregator && description.of_kind(kind).all(|it| it.peer == peer) {
+        bail!("{name} is the only aggregator: add another aggregator first");
+    }
+    // Removing a successor that clients do not pin yet cancels the rotation. Otherwise, its operator would resign.
+    let operator = description
+        .node(peer)
+        .and_then(|it| it.operator)
+        .filter(|_| kind == Kind::Server && !description.is_published(peer));
+    let (pins, replaces) = (description.pins(), description.node(peer).and_then(|it| it.replaces));
+    let has_successor = |old| description.nodes.iter().any(|it| it.replaces == Some(old));
+    let published = operator.map(|it| description.descriptor.operators.servers_of(&it)).unwrap_or_default();
+    let unpinned = published
+        .into_iter()
+        .find(|it| !pins.contains(it) && !has_successor(*it) && !description.is_removed(*it));
+    let predecessor = operator.and(replaces).or(unpinned).and_then(|it| description.node(it)).cloned();
+
+    let key = match kind {
+        Kind::Server => deployment.key_of(matches, peer)?,
+        Kind::Aggregator => {
+            deployment.keys(matches, |it| it.declares.addresses.contains_key(&peer))?.into_iter().next()
+        }
+        Kind::Relay | Kind::Client | Kind::Archive => None,
+    };
+    let name = Some(deployment.name(peer)).filter(|it| node::is_plain(it)).unwrap_or_else(|| peer.short());
+    deployment.report.equivalent = Some(format!("remove FOLDER {}", peer.short()));
+    if let Some(key) = key {
+        let label = name.rsplit("-id-").next().unwrap_or_default();
+        let path = deployment.sign(&key, &format!("remove-{label}"), |declares| {
+            declares.servers.remove(&peer);
+            declares.addresses.remove(&peer);
+            declares.servers.extend(predecessor.iter().map(|it| it.peer));
+            declares.addresses.extend(predecessor.and_then(|it| Some((it.peer, it.address?))));
+        })?;
+        if kind == Kind::Server {
+            deployment.report.equivalent = Some(format!("apply FOLDER {}", path.display()));
+        }
+    }
+    deployment.next.remove(peer, &name);
+    Ok(())
+}

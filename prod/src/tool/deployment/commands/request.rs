@@ -1,0 +1,175 @@
+//! `zipnet deployment request`: creates a node's secret on its own machine, and the public file that asks for its admission.
+
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+
+use clap::{ArgMatches, Command};
+use zipnet_core::checks::Strict;
+use zipnet_core::signatures::descriptor::{Declaration, Statement};
+use zipnet_facts::variable::{ADVERTISE, INSTANCE};
+use zipnet_node::descriptor::{parse_statement, statement_text};
+
+use super::arguments::{root, subcommand};
+use super::{add, init};
+use crate::error::{CliError, Context as _, Outcome, bail};
+use crate::tool::deployment::files::folder::{is_described, read_folders};
+use crate::tool::deployment::files::new_node::fresh_identity;
+use crate::tool::deployment::files::node_folder::{NodeFolder, REQUEST, SETTINGS};
+use crate::tool::deployment::files::statements::{key_flag, record_signed};
+use crate::tool::deployment::files::writes::{Files, Mode};
+use crate::tool::deployment::rules::node::{Kind, Node};
+use crate::tool::deployment::rules::request::{Request, request_text};
+use crate::tool::deployment::rules::words::fill;
+use crate::tool::descriptor::sign::read_key;
+use crate::tool::descriptor::{self, last_statement_path};
+use crate::tool::secret::fresh_secret;
+use crate::tool::shell::word;
+use crate::{files, flags, terminal};
+
+pub(crate) fn command() -> Command {
+    subcommand(
+        "request",
+        "Create a node's secret on this machine, and a public file that asks the operators to add the node",
+    )
+    .after_help(
+        "FOLDER is created if necessary. Until the node is admitted, repeating this keeps its secret.",
+    )
+    .arg(add::kind_argument(&["server", "aggregator", "relay", "client"]))
+    .arg(add::address_argument("Its UDP address as HOST:PORT. A client has none"))
+    .arg(init::instance_flag())
+    .arg(
+        key_flag().help(
+            "For a server of a new instance: its operator's offline key, which is created if necessary",
+        ),
+    )
+    .arg(
+        flags::option("to", "FILE")
+            .value_parser(clap::value_parser!(PathBuf))
+            .help("Where to put a copy of the public file. The operators know a member by this file's name"),
+    )
+}
+
+pub(crate) fn run(matches: &ArgMatches) -> Outcome {
+    let (root, kind) = (root(matches), add::kind(matches).expect("clap requires it"));
+    let (address, instance) =
+        (add::address(kind, matches)?, matches.get_one::<String>("instance").expect("clap requires it"));
+    let [key, copy] = ["key", "to"].map(|name| matches.get_one::<PathBuf>(name));
+    if key.is_some() && kind != Kind::Server {
+        bail!("only the request of a server is signed: leave out --key");
+    } else if key.is_some() && key == copy {
+        bail!("--to would overwrite the key: choose another name");
+    }
+    DirBuilder::new().recursive(true).mode(0o700).create(root).path_context("failed to create", root)?;
+    let mut files = Files::lock(root)?;
+    if key.is_some() && is_described(&files) {
+        bail!(
+            "this instance has its operators already: leave out --key, and pass it to zipnet deployment add or rotate"
+        );
+    }
+    let folder = pending_folder(&mut files, kind, instance, address.as_deref())?;
+    let node =
+        Node::new(kind, folder.peer.ok_or_else(|| format!("{} has lost its peer id", folder.name))?, address);
+    // This may create the key, which the next check must protect too.
+    let signed =
+        key.map(|key| sign(key, instance, &node).map(|it| (last_statement_path(key), it))).transpose()?;
+    let is_own = |path: &Path| match Request::read(path) {
+        Ok(Request::Node { node: earlier, .. }) => earlier.peer == node.peer,
+        Ok(Request::Operator(earlier)) => earlier.declares.servers.contains(&node.peer),
+        Err(_) => false,
+    };
+    if let Some(path) = copy.filter(|path| path.metadata().is_ok_and(|it| it.len() > 0) && !is_own(path)) {
+        bail!("{} exists and is not this node's request: choose another name", path.display());
+    }
+    let text = match &signed {
+        Some((_, statement)) => statement_text(statement),
+        None => request_text(instance, &node),
+    };
+    let operator = String::from_iter(
+        signed.iter().map(|(_, statement)| format!("operator key: {}\n", statement.operator)),
+    );
+    files.write(folder.path(REQUEST), text.clone(), Mode::Public);
+    files.commit(|| record_signed(&signed.into_iter().collect()))?;
+    copy.map_or(Ok(()), |path| files::replace(path, text.as_bytes()).path_context("failed to write", path))?;
+
+    let offline = if key.is_some() { " Keep the key and its .last file offline." } else { "" };
+    let sentence = format!(
+        "The secret of this {} is in {}, and stays here.{offline} Give {} to an operator, and tell all operators \
+         what is printed above. Once you have the deployment.toml that lists it, and the fingerprint from an operator \
+         whom you trust, run:",
+        kind.name(),
+        word(&root.join(&folder.name)),
+        word(copy.unwrap_or(&root.join(folder.path(REQUEST))))
+    );
+    let command =
+        format!("zipnet deployment apply {} deployment.toml \\\n    --fingerprint DIGITS", word(root));
+    terminal::to_stdout(&format!(
+        "peer id: {}\n{operator}{}\n  {command}\n",
+        node.peer,
+        fill(&sentence, "", "")
+    ));
+    Ok(0)
+}
+
+/// The folder of an earlier request with these arguments, or a new one.
+fn pending_folder(
+    files: &mut Files,
+    kind: Kind,
+    instance: &str,
+    address: Option<&str>,
+) -> Result<NodeFolder, CliError> {
+    let folders = read_folders(files)?;
+    if let Some(other) =
+        folders.iter().filter_map(|it| it.stored.settings.get(INSTANCE)).find(|it| *it != instance)
+    {
+        bail!("{} belongs to the instance {other}: choose another folder", files.root().display());
+    }
+    match folders.into_iter().find(|it| it.is_new && !it.is_removed && it.kind == kind) {
+        Some(earlier) if earlier.stored.settings.get(ADVERTISE) == address => Ok(earlier),
+        Some(earlier) => bail!(
+            "{} is a request with another address: delete that folder first",
+            files.root().join(earlier.name).display()
+        ),
+        None => {
+            let identity = fresh_identity();
+            let name = if files.exists(kind.name()) {
+                Node::new(kind, identity.0, None).name
+            } else {
+                kind.name().to_owned()
+            };
+            let folder = NodeFolder::create(files, &name, instance, address, identity);
+            files.write(folder.path(SETTINGS), folder.next.settings.text(), Mode::Public);
+            Ok(folder)
+        }
+    }
+}
+
+/// The statement that names this server alone. The key must not have signed a different one.
+fn sign(key: &Path, instance: &str, server: &Node) -> Result<Statement, CliError> {
+    if !key.exists() {
+        files::create_secret(key, fresh_secret().as_bytes()).path_context("failed to create", key)?;
+    }
+    let (identity, copy) = (read_key(key)?, last_statement_path(key));
+    let mut declares = Declaration {
+        instance: instance.to_owned(),
+        sequence: 1,
+        servers: [server.peer].into(),
+        addresses: server.address.iter().map(|it| (server.peer, it.clone())).collect(),
+        ..Declaration::default()
+    };
+    if let Some(last) = copy.exists().then(|| descriptor::read(&copy, parse_statement)).transpose()? {
+        if last.operator != identity.peer() || last.declares.instance != instance {
+            bail!("{} belongs to another key or instance", copy.display());
+        }
+        declares.sequence = last.declares.sequence;
+        if declares != last.declares {
+            bail!(
+                "this key has named another server. For a further server, leave out --key. To correct a request that was never \
+                 used, choose a new key"
+            );
+        }
+    }
+    let statement = declares.sign(&identity);
+    statement.verify(&Strict)?;
+    Ok(statement)
+}

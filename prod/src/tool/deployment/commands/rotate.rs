@@ -1,0 +1,34 @@
+//! `zipnet deployment rotate`: replaces a node's key. The successor is added first, so that rounds never wait.
+
+use clap::{ArgMatches, Command};
+
+use super::add::{add, address_argument, request_flag};
+use super::arguments::{node_argument, subcommand};
+use super::select;
+use crate::error::CliError;
+use crate::tool::deployment::files::folder::Deployment;
+use crate::tool::deployment::files::statements::key_flag;
+use crate::tool::deployment::rules::node::Kind;
+use crate::tool::deployment::rules::plan::Step;
+
+pub(crate) fn command() -> Command {
+    subcommand(
+        "rotate",
+        "Start replacing a node's key: add a successor with a new key, and leave the old node for you \
+         to remove later",
+    )
+    .arg(node_argument())
+    .arg(address_argument(
+        "The successor's UDP address as HOST:PORT. Both run for a while, so it must be a new one",
+    ))
+    .arg(key_flag())
+    .arg(request_flag())
+}
+
+/// Returns a client's last step. The planner cannot know it, because the description does not link a member's keys.
+pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<Option<Step>, CliError> {
+    let old = select::find(deployment, matches)?;
+    let peer = old.peer.ok_or_else(|| format!("{} has no key", old.name))?;
+    add(deployment, old.kind, Some(peer), matches)?;
+    Ok((old.kind == Kind::Client).then_some(Step::Remove(peer)))
+}

@@ -1,0 +1,45 @@
+//! `zipnet deployment set`: the settings that all nodes share.
+
+use clap::{ArgMatches, Command};
+use zipnet_facts::variable::{MIN_PARTICIPANTS, ROUND_PERIOD};
+
+use super::arguments::subcommand;
+use crate::error::CliError;
+use crate::tool::deployment::files::folder::Deployment;
+use crate::tool::deployment::rules::description::file;
+use crate::tool::deployment::rules::settings::{self, SHARED, Shared};
+use crate::tool::deployment::rules::traffic::{Group, MESSAGES, Rounds};
+use crate::tool::descriptor::create::{floor_arguments, set_floors};
+use crate::tool::parameters;
+
+pub(crate) fn command() -> Command {
+    subcommand("set", "Change the round parameters, round period, floors, send delay or key lifetime in \
+         deployment.toml, update the nodes' files, and print the remaining steps")
+        .after_help(
+            "What no flag names stays as it is. Without flags, this gives the nodes a descriptor.json that you have \
+             edited with zipnet descriptor create --refresh.",
+        )
+        .args(parameters::edit_arguments())
+        .args(floor_arguments())
+        .args(SHARED.iter().map(Shared::argument))
+}
+
+pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {
+    let Deployment { next, overrides, report, .. } = deployment;
+    let (mut descriptor, given) = (next.descriptor.clone(), settings::given(matches));
+    descriptor.params = parameters::edit(matches, &descriptor.params)?;
+    set_floors(&mut descriptor, matches)?;
+    overrides.weaker_floors = given.is_empty() && descriptor == next.descriptor;
+    overrides.variables.extend(
+        given.keys().copied().chain(matches.contains_id("min-participants").then_some(MIN_PARTICIPANTS)),
+    );
+    let flags = SHARED.iter().filter_map(|it| Some(format!(" --{} {}", it.flag, given.get(it.variable)?)));
+    report.equivalent = Some(format!("set FOLDER{}", String::from_iter(flags)));
+    next.settings.extend(given);
+    next.set_descriptor(descriptor)?;
+    if next.settings.contains_key(ROUND_PERIOD) {
+        let megabytes = Group::of(next, MESSAGES).megabytes(Rounds::of(next));
+        report.note(file::NAME, &format!("each client will transfer about {megabytes:.0} MB per day"));
+    }
+    Ok(())
+}

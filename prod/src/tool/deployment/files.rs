@@ -1,0 +1,18 @@
+//! The files of a deployment.
+//!
+//! - `writes` changes many files with one commit point
+//! - `folder` is a deployment folder, with its `node_folder`s, `statements`, `own_key` and `member_names`
+//! - `new_node` and `inheritance` create a node's folder, and `install` makes a service of it
+//! - `report` collects what has changed
+
+pub(crate) mod folder;
+pub(crate) mod inheritance;
+pub(crate) mod install;
+pub(crate) mod member_names;
+pub(crate) mod new_node;
+pub(crate) mod node_folder;
+pub(crate) mod own_key;
+pub(crate) mod report;
+pub(crate) mod request;
+pub(crate) mod statements;
+pub(crate) mod writes;

@@ -1,0 +1,232 @@
+//! A deployment folder in memory. A command edits its next description, and `update` derives everything else from that.
+
+mod update;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use zipnet_core::signatures::descriptor::Statement;
+use zipnet_core::types::id::PeerId;
+use zipnet_node::descriptor::Descriptor;
+
+use super::node_folder::{NodeFolder, REMOVED, REQUEST, REVISION, SETTINGS};
+use super::report::{Report, progress};
+use super::statements;
+use super::writes::Files;
+use crate::error::{CliError, Context as _, bail};
+use crate::tool::deployment::rules::adopt;
+use crate::tool::deployment::rules::configuration::Parser;
+use crate::tool::deployment::rules::derive::Overrides;
+use crate::tool::deployment::rules::description::{Description, file};
+use crate::tool::deployment::rules::node::Kind;
+use crate::tool::deployment::rules::plan::agreement::{self, Change};
+use crate::tool::deployment::rules::plan::review;
+use crate::tool::descriptor;
+
+/// The description from which the files in the folder were last derived.
+pub(crate) const APPLIED: &str = ".applied.toml";
+
+pub(crate) const DAMAGED: &str = "delete it, so that the nodes' files are imported again";
+
+pub(crate) struct Deployment {
+    pub(crate) files: Files,
+    pub(crate) applied: Description,
+    pub(crate) next: Description,
+    /// Whether the folder gets its first description, so that there is no change to plan.
+    pub(crate) is_first: bool,
+    /// The nodes whose folders are here.
+    pub(crate) folders: Vec<NodeFolder>,
+    /// The files in `statements/`.
+    pub(crate) statements: BTreeMap<PathBuf, Statement>,
+    /// What each key has signed, by the path of its copy.
+    pub(crate) signed: BTreeMap<PathBuf, Statement>,
+    pub(crate) overrides: Overrides,
+    /// The reasons to refuse the change unless it is forced.
+    pub(crate) risks: Vec<String>,
+    /// The received changes that become risks unless the command confirms them.
+    pub(crate) unconfirmed: Vec<Change>,
+    pub(crate) report: Report,
+}
+
+impl Deployment {
+    /// A folder that gets its first description.
+    pub(crate) fn new(files: Files, description: Description, folders: Vec<NodeFolder>) -> Self {
+        let (statements, signed, overrides, risks, unconfirmed, report) = Default::default();
+        let (applied, next) = (description.clone(), description);
+        Self {
+            files,
+            applied,
+            next,
+            is_first: true,
+            folders,
+            statements,
+            signed,
+            overrides,
+            risks,
+            unconfirmed,
+            report,
+        }
+    }
+
+    /// Reads a folder. The next description has the edits since the last command.
+    pub(crate) fn open(files: Files) -> Result<Self, CliError> {
+        let folders = read_folders(&files)?;
+        let parse = |name: &str, text: &Option<String>| {
+            let parsed = text.as_deref().map(Description::parse).transpose();
+            parsed.map_err(|reason| files.unreadable(Path::new(name), reason))
+        };
+        let text = files.text(Path::new(file::NAME))?;
+        let (written, last) = (parse(file::NAME, &text)?, files.text(Path::new(APPLIED)).advice(DAMAGED)?);
+        let applied = if last == text { written.clone() } else { parse(APPLIED, &last).advice(DAMAGED)? };
+        let statements = statements::stored(&files)?;
+        let path = files.root().join(descriptor::FILE);
+        let descriptor_text = files.text(Path::new(descriptor::FILE))?;
+        let descriptor = descriptor_text.as_deref().map(Descriptor::parse).transpose();
+        let descriptor = descriptor.path_context("failed to read", &path)?;
+        let is_first = applied.is_none() && !folders.iter().any(NodeFolder::is_active) && written.is_some();
+        let applied = match (applied, &written, &descriptor) {
+            (Some(applied), ..) => applied,
+            (None, Some(written), _) if is_first || descriptor.is_none() => written.clone(),
+            (None, _, Some(descriptor)) => {
+                let mut imported = adopt::import(descriptor, &folders)?;
+                statements::plan_stored(&mut imported, &statements, &files)?;
+                imported.follow_statements()?;
+                imported
+            }
+            (None, ..) => bail!(
+                "{} has neither {} nor {}: use zipnet deployment create, or apply with the operators' description",
+                files.root().display(),
+                file::NAME,
+                descriptor::FILE
+            ),
+        };
+        let mut this = Self { is_first, statements, ..Self::new(files, applied, folders) };
+        for (name, warnings) in [
+            (file::NAME, text.as_deref().map(file::warnings)),
+            (descriptor::FILE, descriptor_text.as_deref().map(Descriptor::warnings)),
+        ] {
+            warnings.iter().flatten().for_each(|warning| this.report.note(name, &warning.to_string()));
+        }
+        match written {
+            Some(written) => this.accept(written).context(file::NAME)?,
+            None => this.report.changed(file::NAME, "new, from the files that are here".to_owned()),
+        }
+        // A central folder gives an edit to all clients alike.
+        if !this.is_independent() && !this.has_other_folders() {
+            this.unconfirmed.retain(|change| !change.concerns_clients());
+        }
+        descriptor.map_or(Ok(()), |it| this.adopt_descriptor(it)).path_context("failed to use", &path)?;
+        statements::plan_stored(&mut this.next, &this.statements, &this.files)?;
+        for name in this.files.names(Path::new(""))? {
+            let has = |file| this.files.exists(name.join(file));
+            if !has(SETTINGS) && has(REVISION) && !has(REMOVED) {
+                this.report.differs(
+                    &name.to_string_lossy(),
+                    "has lost its node.env, and gets no updates: restore that file",
+                );
+            }
+        }
+        adopt::edits(&this.applied, &mut this.next, &this.folders)?;
+        this.next.follow_statements()?;
+        Ok(this)
+    }
+
+    /// Continues from a description that another operator may have written. No statement and no removal is forgotten.
+    pub(crate) fn accept(&mut self, mut received: Description) -> Result<(), CliError> {
+        if received == self.next {
+            return Ok(());
+        }
+        let known = &self.next;
+        known.check_instance(received.instance())?;
+        received.merge_statements(&known.descriptor.operators, &known.planned)?;
+        received.follow_statements()?;
+        let own = self.folders.iter().filter(|it| it.is_active()).filter_map(|it| it.peer).collect();
+        self.risks.extend(review::risks(known, &received, &own));
+        for change in agreement::changes(known, &received) {
+            if (change.concerns_clients() || !self.is_member()) && !self.unconfirmed.contains(&change) {
+                self.unconfirmed.push(change);
+            }
+        }
+        if self.is_independent() || self.has_other_folders() {
+            agreement::routes(known, &received).iter().for_each(|note| self.report.note(file::NAME, note));
+        }
+        received.continue_removals(known);
+        self.next = received;
+        Ok(())
+    }
+
+    /// `zipnet descriptor` refreshes the statements in `descriptor.json`, and can edit its settings.
+    fn adopt_descriptor(&mut self, descriptor: Descriptor) -> Result<(), CliError> {
+        let known = [&self.applied, &self.next].map(|it| it.descriptor.fingerprint());
+        if known.contains(&descriptor.fingerprint()) {
+            self.next.merge_statements(&descriptor.operators, &descriptor.operators)
+        } else if known[0] == known[1] {
+            // A member does not edit this file, but may have been sent one.
+            if self.is_member() {
+                self.unconfirmed.push(Change::Fingerprint);
+            }
+            self.next.set_descriptor(descriptor)
+        } else {
+            bail!(
+                "both it and [descriptor] in {} were edited: delete this file to keep the other edit",
+                file::NAME
+            )
+        }
+    }
+
+    pub(crate) fn folder(&self, peer: PeerId) -> Option<&NodeFolder> {
+        self.folders.iter().find(|folder| folder.peer == Some(peer))
+    }
+
+    pub(crate) fn active(&self, kind: Kind) -> impl Iterator<Item = &NodeFolder> {
+        self.folders.iter().filter(move |folder| folder.kind == kind && folder.is_active())
+    }
+
+    /// A node's name in the description, or that of its folder, or else the beginning of its peer id.
+    pub(crate) fn name(&self, peer: PeerId) -> String {
+        let described = self.next.node(peer).or_else(|| self.applied.node(peer)).map(|node| &node.name);
+        described.or_else(|| self.folder(peer).map(|it| &it.name)).map_or_else(|| peer.short(), Clone::clone)
+    }
+
+    /// Whether the folder belongs to a member who runs no other node.
+    pub(crate) fn is_member(&self) -> bool {
+        self.is_independent() && self.folders.first().is_some_and(|folder| folder.kind == Kind::Client)
+    }
+
+    pub(crate) fn has_other_folders(&self) -> bool {
+        self.next.nodes.iter().any(|node| self.folder(node.peer).is_none())
+    }
+
+    /// Whether the folder belongs to one operator or member, who shares only the description.
+    pub(crate) fn is_independent(&self) -> bool {
+        self.folders.first().is_none_or(|it| self.files.exists(it.path(REQUEST)))
+    }
+}
+
+/// The nodes' folders, by kind and number.
+pub(crate) fn read_folders(files: &Files) -> Result<Vec<NodeFolder>, CliError> {
+    let (mut folders, mut parser, mut names) = (Vec::new(), Parser::default(), BTreeMap::new());
+    for name in progress("reading folders", files.names(Path::new(""))?.iter())
+        .filter(|it| files.root().join(it).is_dir())
+    {
+        let Some(folder) = NodeFolder::read(files, &name.to_string_lossy(), &mut parser)? else { continue };
+        if let Some(other) =
+            folder.peer.filter(|_| !folder.is_removed).and_then(|it| names.insert(it, folder.name.clone()))
+        {
+            bail!("{other} and {} have the same identity: move the copy elsewhere", folder.name);
+        }
+        folders.push(folder);
+    }
+    folders.sort_by_key(|folder| (folder.kind, folder.name.len()));
+    Ok(folders)
+}
+
+/// Keeps these commands from changing a descriptor, if it is in a deployment folder, until the result is dropped.
+pub(crate) fn lock_folder_of(descriptor: &Path) -> Result<Option<impl Sized + use<>>, CliError> {
+    let folder = descriptor.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    folder.join(file::NAME).exists().then(|| Files::lock(folder)).transpose()
+}
+
+pub(crate) fn is_described(files: &Files) -> bool {
+    [file::NAME, APPLIED, descriptor::FILE].iter().any(|name| files.exists(name))
+}

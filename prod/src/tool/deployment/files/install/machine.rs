@@ -1,0 +1,223 @@
+//! The files of the services on this machine, below `/etc`.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::{SystemTime, UNIX_EPOCH};
+use std::{env, fs};
+
+use zipnet_facts::variable::{ALLOWED_SERVERS, INSTANCE, Origin, Policy, SECRET};
+
+use super::decision::{Decision, History, Installed};
+use super::source::{self, SECRETS, Source};
+use crate::error::{CliError, Context as _, bail};
+use crate::tool::deployment::files::node_folder::{self, REVISION, read_settings};
+use crate::tool::deployment::files::writes::{Files, Mode};
+use crate::tool::deployment::rules::configuration::{Configuration, Parser};
+use crate::tool::deployment::rules::env_file::EnvFile;
+use crate::tool::deployment::rules::node::{self, Kind};
+use crate::tool::deployment::rules::plan::Effect;
+
+/// This folder holds secrets, so services cannot read it.
+const PRIVATE: &str = "zipnet";
+const PUBLIC: &str = "zipnet-public";
+const CLIENT_SECRET: &str = "[Service]\nLoadCredential=zipnet-secret:/etc/zipnet/%i.secret\n";
+
+pub(crate) struct Machine {
+    /// `/`, or `DESTDIR`.
+    pub(crate) root: PathBuf,
+    pub(crate) files: Files,
+}
+
+pub(crate) struct Service {
+    name: String,
+    pub(crate) kind: Kind,
+    installed: Option<Installed>,
+}
+
+impl Service {
+    pub(crate) const fn is_installed(&self) -> bool {
+        self.installed.is_some()
+    }
+
+    pub(crate) fn has_inline_servers(&self) -> bool {
+        self.installed.as_ref().is_some_and(|it| !it.node.is_file(ALLOWED_SERVERS))
+    }
+
+    pub(crate) fn unit(&self) -> String {
+        format!("zipnet-{}@{}", self.kind.unit(), self.name)
+    }
+
+    /// An archive may have the name of another node.
+    fn stem(&self) -> String {
+        format!("{}{}", self.name, if self.kind == Kind::Archive { ".archive" } else { "" })
+    }
+
+    fn private(&self, extension: &str) -> PathBuf {
+        format!("{PRIVATE}/{}.{extension}", self.stem()).into()
+    }
+
+    fn public(&self) -> PathBuf {
+        Path::new(PUBLIC).join(self.stem())
+    }
+}
+
+impl Machine {
+    pub(crate) fn read() -> Self {
+        let root =
+            env::var_os("DESTDIR").and_then(|it| std::path::absolute(it).ok()).unwrap_or_else(|| "/".into());
+        Self { files: Files::new(&root.join("etc")), root }
+    }
+
+    pub(crate) fn lock() -> Result<Self, CliError> {
+        let Self { root, files } = Self::read();
+        fs::create_dir_all(files.root()).path_context("failed to create", files.root())?;
+        Ok(Self { files: Files::lock(files.root())?, root })
+    }
+
+    /// The path by which [`Self::files`] knows the file in a setting.
+    pub(crate) fn path(&self, value: &str) -> PathBuf {
+        value
+            .strip_prefix("/etc/")
+            .map_or_else(|| self.root.join(value.trim_start_matches('/')), PathBuf::from)
+    }
+
+    /// The names of the installed nodes, by [identity](source::identity).
+    pub(crate) fn identities(&self) -> Result<BTreeMap<String, String>, CliError> {
+        let mut identities = BTreeMap::new();
+        for file in self.files.names(Path::new(PRIVATE)).advice("run this as root")? {
+            let Some(stem) = file.to_str().and_then(|it| it.strip_suffix(".env")) else { continue };
+            let path = Path::new(PRIVATE).join(&file);
+            // Another node's damaged settings must not stop this one, and its own are read again.
+            let settings = read_settings(&self.files, &path).ok().flatten().unwrap_or_default();
+            let secret = node_folder::secret(&self.files, &path.with_extension("secret"));
+            let mut bare = Configuration::default();
+            bare.settings.set(SECRET, &secret.unwrap_or_default());
+            bare.settings.set(INSTANCE, settings.get(INSTANCE).unwrap_or(stem));
+            let peer = node_folder::identify(&self.files, Path::new(""), &bare).ok().flatten();
+            for peer in [node_folder::heading(&settings), peer] {
+                let name = if peer.is_some() { stem } else { stem.trim_end_matches(".archive") };
+                identities.extend(source::identity(peer, &settings).map(|it| (it, name.to_owned())));
+            }
+        }
+        Ok(identities)
+    }
+
+    /// The service as which a node is installed, or a free one.
+    pub(crate) fn service(&self, source: &Source, name: Option<&str>) -> Result<Service, CliError> {
+        let identities = self.identities()?;
+        let known = source.identity.as_ref().and_then(|it| identities.get(it)).map(String::as_str);
+        let name = name.or(known).map_or_else(|| node_folder::instance(&source.node), Ok)?;
+        let mut service = Service { name: name.to_owned(), kind: source.kind, installed: None };
+        match known {
+            Some(known) if known != name => {
+                bail!("this node is installed as {known}, and must not run twice")
+            }
+            Some(_) => service.installed = Some(self.installed(&service)?),
+            None if !node::is_plain(name) => {
+                bail!("the instance's name cannot be that of a service: pass a NAME")
+            }
+            None => {
+                let mut paths =
+                    ["env"].into_iter().chain(SECRETS.map(|it| it.1)).map(|it| service.private(it));
+                if let Some(path) = paths.find(|path| self.files.exists(path)) {
+                    bail!(
+                        "{} belongs to another node: pass another NAME, or wipe that node and delete its files there",
+                        self.files.root().join(path).display()
+                    );
+                }
+            }
+        }
+        Ok(service)
+    }
+
+    fn installed(&self, service: &Service) -> Result<Installed, CliError> {
+        let (files, path) = (&self.files, service.private("history"));
+        let history = files.read(&path)?.map(|it| serde_json::from_slice::<History>(&it)).transpose();
+        let settings = read_settings(files, &service.private("env"))?.unwrap_or_default();
+        Ok(Installed {
+            node: self.configuration(settings).advice("correct or delete it, and install again")?,
+            given: read_settings(files, &service.private("env.installed"))?,
+            revision: node_folder::revision(files, &service.public().join(REVISION))?,
+            history: history.map_err(|reason| files.unreadable(&path, reason))?.unwrap_or_default(),
+        })
+    }
+
+    fn configuration(&self, settings: EnvFile) -> Result<Configuration, CliError> {
+        Parser::default().parse(settings, |value| {
+            Ok(self.files.text(&self.path(value))?.map(|text| (value.to_owned(), text)))
+        })
+    }
+
+    /// Makes an installation in memory, in place of any earlier one.
+    pub(crate) fn prepare(
+        &mut self,
+        source: &Source,
+        service: &Service,
+        inline_servers: bool,
+    ) -> Result<Decision, CliError> {
+        let (public, files, mut updated_files) = (service.public(), &mut self.files, Vec::new());
+        files.discard();
+        let (wanted, named) = source.for_service(&Path::new("/etc").join(&public), inline_servers)?;
+        for (variable, (name, copies)) in named {
+            // The machine keeps these current by itself, so the folder's copies may be older.
+            if !(Policy::of(variable).origin == Origin::Release
+                && service.is_installed()
+                && files.exists(public.join(name)))
+            {
+                updated_files.extend(
+                    copies
+                        .into_iter()
+                        .filter(|(name, it)| files.update(public.join(name), it, Mode::Service))
+                        .map(|it| it.0),
+                );
+            }
+        }
+        for (extension, secret) in if service.is_installed() { Vec::new() } else { source.secrets()? } {
+            files.write(service.private(extension), secret, Mode::Secret);
+            if service.kind == Kind::Client {
+                files.write(
+                    format!("systemd/system/{}.service.d/secret.conf", service.unit()),
+                    CLIENT_SECRET,
+                    Mode::Service,
+                );
+            }
+        }
+        let settings =
+            service.installed.as_ref().map_or_else(|| wanted.clone(), |it| it.merge(service.kind, &wanted));
+        files.update(service.private("env"), settings.text(), Mode::Secret);
+        files.update(service.private("env.installed"), wanted.text(), Mode::Secret);
+        files.update(public.join(REVISION), format!("{}\n", source.revision), Mode::Service);
+        let next = self.configuration(settings)?;
+        let mut decision =
+            service.installed.as_ref().unwrap_or(&Installed::default()).decide(source, &wanted, next);
+        decision.updated_files = updated_files;
+        Ok(decision)
+    }
+
+    /// Whether an earlier update needed a restart, of which there is no sign. A node creates its socket at each start.
+    pub(crate) fn awaits_restart(&self, service: &Service) -> bool {
+        let since = service.installed.as_ref().and_then(|it| it.history.restart_since);
+        let socket = self.root.join("var/lib/zipnet").join(&service.name).join("admin.sock");
+        let started =
+            socket.metadata().and_then(|it| it.modified()).ok().filter(|_| service.kind != Kind::Archive);
+        // systemd keeps a link for each running unit.
+        let link = self.root.join(format!("run/systemd/units/invocation:{}.service", service.unit()));
+        since
+            > started.or_else(|| link.symlink_metadata().and_then(|it| it.modified()).ok()).map(milliseconds)
+    }
+
+    pub(crate) fn commit(&mut self, service: &Service, decision: &Decision) -> Result<(), CliError> {
+        let mut history = decision.history.clone();
+        if service.is_installed() && decision.difference.effect == Effect::Restart {
+            history.restart_since = Some(milliseconds(SystemTime::now()));
+        } else if !self.awaits_restart(service) {
+            history.restart_since = None;
+        }
+        self.files.update(service.private("history"), serde_json::to_vec(&history)?, Mode::Secret);
+        self.files.commit(|| ())
+    }
+}
+
+fn milliseconds(time: SystemTime) -> u64 {
+    time.duration_since(UNIX_EPOCH).map_or(0, |it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX))
+}

@@ -1,0 +1,242 @@
+//! A node's folder, as it is to be installed. It may have been copied here alone.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use zipnet_core::types::id::PeerId;
+use zipnet_facts::variable::{
+    ALLOWED_CLIENTS, ALLOWED_SERVERS, COLLATERAL, COMMITTEE_SECRET_FILE, DESCRIPTOR, MANIFEST, SECRET_FILE,
+    STATE_DIR,
+};
+use zipnet_node::descriptor::Descriptor;
+
+use crate::error::{CliError, Context as _, bail};
+use crate::tool::deployment::files::folder::APPLIED;
+use crate::tool::deployment::files::node_folder::{
+    self, CHANGES, REMOVED, REQUEST, REVISION, SETTINGS, inside, named_text,
+};
+use crate::tool::deployment::files::writes::{Files, is_half_written};
+use crate::tool::deployment::files::{own_key, statements};
+use crate::tool::deployment::rules::configuration::{Configuration, List, Parser, lists_of};
+use crate::tool::deployment::rules::description::{Description, file};
+use crate::tool::deployment::rules::env_file::EnvFile;
+use crate::tool::deployment::rules::node::Kind;
+use crate::tool::deployment::rules::words::short_ids;
+
+/// The settings that name public files, each with the name that a file from outside the folder gets.
+pub(crate) const PUBLIC: [(&str, &str); 5] = [
+    (DESCRIPTOR, "descriptor.json"),
+    (ALLOWED_CLIENTS, "allowed-clients"),
+    (ALLOWED_SERVERS, "allowed-servers"),
+    (MANIFEST, "manifest"),
+    (COLLATERAL, "collateral"),
+];
+/// The settings that name secrets, each with the extension of the installed file.
+pub(crate) const SECRETS: [(&str, &str); 2] =
+    [(SECRET_FILE, "secret"), (COMMITTEE_SECRET_FILE, "committee-secret")];
+
+pub(crate) struct Source {
+    files: Files,
+    pub(crate) kind: Kind,
+    pub(crate) identity: Option<String>,
+    pub(crate) node: Configuration,
+    pub(crate) revision: u32,
+    /// The ids of the changes that this copy has had.
+    pub(crate) changes: Vec<String>,
+}
+
+/// By variable: the name of its file or folder in the service's public folder, and the files themselves.
+pub(crate) type PublicFiles = BTreeMap<&'static str, (PathBuf, Vec<(PathBuf, Vec<u8>)>)>;
+
+/// What a node is recognized by: its peer id, or an archive's URL.
+pub(crate) fn identity(peer: Option<PeerId>, settings: &EnvFile) -> Option<String> {
+    peer.map(|peer| peer.to_string()).or_else(|| node_folder::url(settings).map(str::to_owned))
+}
+
+impl Source {
+    pub(crate) fn read(folder: &Path, kind: Option<Kind>) -> Result<Self, CliError> {
+        let (files, path) = (Files::new(folder), folder.join(SETTINGS));
+        let Some(settings) = node_folder::read_settings(&files, Path::new(SETTINGS))? else {
+            bail!("{} is missing: pass the folder of one node", path.display());
+        };
+        if files.exists(REMOVED) {
+            bail!("this node was removed from the deployment");
+        } else if is_half_written(folder) {
+            bail!(
+                "a change to this folder is not finished: run zipnet deployment apply on the deployment folder first"
+            );
+        } else if settings.get(DESCRIPTOR).is_none() && files.exists(REQUEST) {
+            bail!(
+                "this node is only requested: run zipnet deployment apply with the operators' description first"
+            );
+        }
+        let headed = || Kind::named(settings.comments().next()?.split(' ').next()?);
+        let kind = kind.or_else(headed).ok_or("node.env has no heading with the node's name: pass --kind")?;
+        let read = |value: &str| {
+            Path::new(value).is_relative().then(|| named_text(&files, Path::new(value))).transpose()
+        };
+        let node = Parser::default().parse(settings, read)?;
+        node_folder::instance(&node).path_context("failed to use", &path)?;
+        let peer =
+            node_folder::identify(&files, Path::new(""), &node).path_context("failed to use", &path)?;
+        let changes = files
+            .text(Path::new(CHANGES))?
+            .unwrap_or_default()
+            .split_whitespace()
+            .map(str::to_owned)
+            .collect();
+        let revision = node_folder::revision(&files, Path::new(REVISION))?;
+        Ok(Self { kind, identity: identity(peer, &node.settings), node, revision, changes, files })
+    }
+
+    pub(crate) fn folder(&self) -> &Path {
+        self.files.root()
+    }
+
+    /// Checks its descriptor against its own request, and the key of the deployment folder that it is in.
+    pub(crate) fn verify_own_key(&self) -> Result<(), CliError> {
+        let (parent, mut folders) =
+            (Path::new(".."), Vec::from_iter((self.kind == Kind::Server).then(PathBuf::new)));
+        let is_in_deployment = self.files.exists(parent.join(APPLIED));
+        if is_in_deployment {
+            folders.extend(own_key::server_folders(&self.files, parent)?);
+        }
+        let mut own = own_key::read(&self.files, &folders)?;
+        if is_in_deployment {
+            let files = Files::new(&self.files.root().join(parent));
+            let stored =
+                if own.servers.is_empty() { Default::default() } else { statements::stored(&files)? };
+            own_key::recall(&mut own, &files, &stored)?;
+        }
+        let Some(path) = self.node.settings.get(DESCRIPTOR).filter(|_| !own.keys.is_empty()) else {
+            return Ok(());
+        };
+        // The configuration lacks a descriptor that has an absolute path.
+        let (shown, text) = named_text(&self.files, Path::new(path))?;
+        let operators = Descriptor::parse(&text).context(shown)?.operators;
+        own_key::verify(&own, &operators, &operators)
+    }
+
+    /// How it contradicts the description beside it, if it is in a deployment folder.
+    pub(crate) fn contradictions(&self) -> Vec<String> {
+        let read = |name| self.files.text(&Path::new("..").join(name));
+        let (written, applied) = match (read(file::NAME), read(APPLIED)) {
+            (Ok(Some(written)), Ok(Some(applied))) => (written, applied),
+            (Err(reason), _) | (_, Err(reason)) => {
+                return vec![format!(
+                    "this folder cannot be compared with the description beside it: {reason}"
+                )];
+            }
+            (Ok(_), Ok(_)) => return Vec::new(),
+        };
+        let is_applied = |it: &Description| {
+            written == applied || Description::parse(&applied).is_ok_and(|other| other == *it)
+        };
+        let Some(description) = Description::parse(&written).ok().filter(is_applied) else {
+            return vec![
+                "the deployment.toml beside this folder has changed: run zipnet deployment apply first"
+                    .to_owned(),
+            ];
+        };
+        let of_list = |list: &List| {
+            let mut removed = self.node.peers(list.variable)?;
+            removed.retain(|peer| description.is_removed(*peer));
+            (!removed.is_empty()).then(|| {
+                format!(
+                    "{} still names {}, which the deployment has removed",
+                    list.variable,
+                    short_ids(&removed)
+                )
+            })
+        };
+        lists_of(self.kind).filter_map(of_list).collect()
+    }
+
+    /// The secrets that its settings name, by the extension of the installed file.
+    pub(crate) fn secrets(&self) -> Result<Vec<(&'static str, String)>, CliError> {
+        let named = SECRETS.iter().filter_map(|(variable, extension)| {
+            Some((*extension, Path::new(self.node.settings.get(variable)?)))
+        });
+        let read = |(extension, path): (_, &Path)| {
+            let flaw = if self.files.exists(path) { "is not one line with a secret" } else { "is missing" };
+            let shown = PathBuf::from_iter(self.files.root().join(path).components());
+            let secret = node_folder::secret(&self.files, path)
+                .ok_or_else(|| format!("{} {flaw}", shown.display()))?;
+            Ok((extension, secret + "\n"))
+        };
+        named.map(read).collect()
+    }
+
+    /// Its settings and files for a service whose public folder is `public`. systemd reads the settings only at a start, so
+    /// the server list becomes a file that the node reloads, unless `inline_servers` is set.
+    pub(crate) fn for_service(
+        &self,
+        public: &Path,
+        inline_servers: bool,
+    ) -> Result<(EnvFile, PublicFiles), CliError> {
+        let (mut settings, mut files) = (self.node.settings.for_systemd(), PublicFiles::new());
+        // The unit provides these.
+        [SECRET_FILE, COMMITTEE_SECRET_FILE, STATE_DIR]
+            .iter()
+            .for_each(|variable| settings.set(variable, ""));
+        for variable in self.node.settings.names() {
+            if let Some(name) = settings.get(variable).and_then(|value| value.strip_prefix("./")) {
+                settings.set(variable, &public.join(name).to_string_lossy());
+            }
+        }
+        for (variable, default) in PUBLIC {
+            let Some(value) = self.node.settings.get(variable).filter(|it| Path::new(it).is_relative())
+            else {
+                continue;
+            };
+            let servers = self.node.entries(variable).filter(|_| variable == ALLOWED_SERVERS);
+            let (name, copies) =
+                match servers.map(|all| Vec::from_iter(all.iter().map(|it| it.peer.to_string()))) {
+                    Some(ids) if inline_servers => {
+                        settings.set(variable, &ids.join(","));
+                        continue;
+                    }
+                    Some(ids) if !self.node.is_file(variable) => {
+                        (default.into(), vec![(default.into(), (ids.join("\n") + "\n").into())])
+                    }
+                    Some(_) | None => {
+                        let name = inside(value).unwrap_or_else(|| default.into());
+                        (name.clone(), self.files.copies(Path::new(value), &name)?)
+                    }
+                };
+            settings.set(variable, &public.join(&name).to_string_lossy());
+            files.insert(variable, (name, copies));
+        }
+        let secrets = Vec::from_iter(
+            SECRETS
+                .iter()
+                .filter_map(|(it, _)| self.files.read(Path::new(self.node.settings.get(it)?)).ok()?),
+        );
+        if let Some((name, _)) = files
+            .values()
+            .flat_map(|(_, copies)| copies)
+            .find(|(_, it)| !it.is_empty() && secrets.contains(it))
+        {
+            bail!(
+                "{} has a secret of this node, and would be installed for all users to read",
+                name.display()
+            );
+        }
+        Ok((settings, files))
+    }
+
+    /// Identifies this state of the folder, including edits by hand, however its files were saved.
+    pub(crate) fn digest(&self) -> String {
+        let Configuration { settings, files, descriptor } = &self.node;
+        let settings = BTreeMap::from_iter(settings.names().map(|name| (name, settings.get(name))));
+        let lists = Vec::from_iter(files.keys().map(|variable| self.node.peers(variable)));
+        let state = serde_json::json!([
+            self.revision,
+            self.changes.last(),
+            settings,
+            lists,
+            descriptor.as_ref().map(|it| it.text())
+        ]);
+        blake3::hash(state.to_string().as_bytes()).to_string()
+    }
+}

@@ -1,0 +1,73 @@
+//! The folder of a new node: its secret and its own settings.
+
+use std::net::SocketAddr;
+use std::path::Path;
+
+use zipnet_core::types::id::PeerId;
+use zipnet_facts::variable::{
+    ADVERTISE, BOOTSTRAP, COMMITTEE_SECRET_FILE, INSTANCE, LISTEN, METRICS, SECRET_FILE, STATE_DIR,
+};
+
+use super::node_folder::NodeFolder;
+use super::writes::{Files, Mode};
+use crate::tool::deployment::rules::configuration::Configuration;
+use crate::tool::deployment::rules::node::{ARCHIVE_OPTIONS, Kind};
+use crate::tool::secret::{fresh_secret, identity};
+
+/// A fresh secret and its peer id.
+pub(crate) fn fresh_identity() -> (PeerId, String) {
+    let secret = fresh_secret();
+    (identity(&secret).expect("a fresh secret has 64 hexadecimal digits").peer(), secret)
+}
+
+impl NodeFolder {
+    /// A folder with a secret, the heading by which commands recognize the node, and its own settings. `address` is its
+    /// UDP address, or an archive's URL.
+    pub(crate) fn create(
+        files: &mut Files,
+        name: &str,
+        instance: &str,
+        address: Option<&str>,
+        (peer, secret): (PeerId, String),
+    ) -> Self {
+        let (kind, mut next) =
+            (Kind::named(name).expect("a new name begins with its kind"), Configuration::default());
+        let (settings, url) = (&mut next.settings, address.filter(|_| kind == Kind::Archive));
+        settings.comment(&format!(
+            "{name} of {instance}, {}",
+            if url.is_some() { "served at" } else { "with the peer id" }
+        ));
+        settings.comment(url.unwrap_or(&peer.to_string()));
+        settings.set(INSTANCE, instance);
+        if url.is_some() {
+            settings.set(ARCHIVE_OPTIONS.0, ARCHIVE_OPTIONS.1);
+        } else {
+            settings.set(STATE_DIR, "./state");
+            settings.set(SECRET_FILE, "./secret");
+            files.write(Path::new(name).join("secret"), secret, Mode::Secret);
+        }
+        if kind == Kind::Server {
+            settings.set(COMMITTEE_SECRET_FILE, "./committee-secret");
+        }
+        if let Some(address) = address.filter(|_| url.is_none()) {
+            let port = address.rsplit(':').next().unwrap_or_default();
+            // The advertised address may belong to a NAT, so the node listens on every interface, unless it is private.
+            let is_private = address.parse().is_ok_and(|address: SocketAddr| address.ip().is_loopback());
+            let local = |host: &str| if is_private { address.to_owned() } else { format!("{host}:{port}") };
+            settings.set(LISTEN, &local("[::]"));
+            settings.set(ADVERTISE, address);
+            // The number of the UDP port is unique on the machine.
+            settings.set(METRICS, &local("127.0.0.1"));
+        }
+        let (peer, stored) = (url.is_none().then_some(peer), Configuration::default());
+        Self { name: name.to_owned(), kind, peer, is_removed: false, is_new: true, stored, next }
+    }
+
+    /// Makes this the server that starts the log.
+    pub(crate) fn start_the_log(&mut self) {
+        let settings = &mut self.next.settings;
+        settings.comment("This server starts the log. Uncomment the next line after the first round,");
+        settings.comment("or it would start a second log if it lost its disk.");
+        settings.set_disabled(BOOTSTRAP, "");
+    }
+}

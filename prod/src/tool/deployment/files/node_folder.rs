@@ -1,0 +1,223 @@
+//! Reads and writes the folder of one node.
+
+use std::collections::BTreeMap;
+use std::path::{Component, Path, PathBuf};
+
+use zipnet_core::crypto::key::{Identity, NodeSecret};
+use zipnet_core::types::id::{PeerId, Role};
+use zipnet_core::types::instance::Instance;
+use zipnet_facts::variable::{DESCRIPTOR, INSTANCE, SECRET, SECRET_FILE};
+use zipnet_node::config::{parse_peer, read_files};
+
+use super::folder::APPLIED;
+use super::writes::{Files, Mode};
+use crate::error::{CliError, Context as _, bail};
+use crate::tool::deployment::rules::configuration::{Configuration, Parser};
+use crate::tool::deployment::rules::env_file::EnvFile;
+use crate::tool::deployment::rules::node::Kind;
+
+pub(crate) const SETTINGS: &str = "node.env";
+/// This file marks the folder of a removed node. The folder stays until the operator has wiped the node.
+pub(crate) const REMOVED: &str = "REMOVED";
+/// The public file of a node that has created its own secret.
+pub(crate) const REQUEST: &str = "request";
+/// This file counts the changes to the folder.
+pub(crate) const REVISION: &str = "revision";
+/// This file has a random id for each change, so that an installation can tell whether a copy includes the last one.
+pub(crate) const CHANGES: &str = "changes";
+
+const REMOVED_NOTE: &str = "This node was removed from the deployment. Wipe its state and destroy its secrets, then delete\n\
+     this folder.\n";
+
+#[derive(Clone)]
+pub(crate) struct NodeFolder {
+    pub(crate) name: String,
+    pub(crate) kind: Kind,
+    /// An archive has none, and neither has a client without a secret.
+    pub(crate) peer: Option<PeerId>,
+    pub(crate) is_removed: bool,
+    /// Whether nothing has been derived for it yet.
+    pub(crate) is_new: bool,
+    /// What its files have.
+    pub(crate) stored: Configuration,
+    /// What they will have.
+    pub(crate) next: Configuration,
+}
+
+impl NodeFolder {
+    /// `None` if the folder has no settings.
+    pub(crate) fn read(files: &Files, name: &str, parser: &mut Parser) -> Result<Option<Self>, CliError> {
+        let (folder, path) = (Path::new(name), Path::new(name).join(SETTINGS));
+        let Some(settings) = read_settings(files, &path)? else { return Ok(None) };
+        let is_removed = files.exists(folder.join(REMOVED));
+        let Some(kind) = Kind::named(name) else {
+            let reason = "the name of a node's folder must begin with its kind, as in server-1";
+            return if is_removed { Ok(None) } else { Err(files.unreadable(&path, reason)) };
+        };
+        // A missing file can be derived again, once the folder has a description.
+        let is_needed = |path: &PathBuf| files.exists(path) || !files.exists(APPLIED);
+        let read = |value: &str| {
+            inside(value)
+                .map(|it| folder.join(it))
+                .filter(is_needed)
+                .map(|it| named_text(files, &it))
+                .transpose()
+        };
+        let mut parse = || -> Result<_, CliError> {
+            let stored = parser.parse(settings.clone(), read)?;
+            match identify(files, folder, &stored)? {
+                None if kind.role() != Role::Client => {
+                    bail!("it has no comment with the peer id, and the secret is not here")
+                }
+                peer => Ok((stored, peer)),
+            }
+        };
+        let (stored, peer) = match parse() {
+            // Its operator may have begun to destroy its files.
+            Err(_) if is_removed => {
+                (Configuration { settings: settings.clone(), ..Configuration::default() }, heading(&settings))
+            }
+            parsed => parsed.path_context("failed to use", &files.root().join(&path))?,
+        };
+        let is_new = stored.settings.get(DESCRIPTOR).is_none() && files.exists(folder.join(REQUEST));
+        Ok(Some(Self { name: name.to_owned(), kind, peer, is_removed, is_new, next: stored.clone(), stored }))
+    }
+
+    /// Whether it has files that a node runs with.
+    pub(crate) const fn is_active(&self) -> bool {
+        !self.is_removed && !self.is_new
+    }
+
+    /// Whether it has such files once the planned change is saved.
+    pub(crate) fn is_in_use(&self) -> bool {
+        self.is_active() || self.next != self.stored
+    }
+
+    pub(crate) fn path(&self, file: impl AsRef<Path>) -> PathBuf {
+        Path::new(&self.name).join(file)
+    }
+
+    /// The file that a setting names, if it is in this folder.
+    pub(crate) fn file(&self, variable: &str) -> Option<PathBuf> {
+        Some(self.path(inside(self.next.settings.get(variable)?)?))
+    }
+
+    /// Where readers find an archive.
+    pub(crate) fn url(&self) -> Option<&str> {
+        url(&self.next.settings).filter(|_| self.kind == Kind::Archive)
+    }
+
+    pub(crate) fn mark(&mut self, files: &mut Files, is_removed: bool) {
+        self.is_removed = is_removed;
+        if is_removed {
+            files.write(self.path(REMOVED), REMOVED_NOTE, Mode::Public)
+        } else {
+            files.delete(self.path(REMOVED))
+        }
+    }
+
+    /// Writes what has changed. `descriptor` is the text of the deployment's, and `change` is the id of this change.
+    pub(crate) fn save(&self, files: &mut Files, descriptor: &str, change: &str) -> Result<(), CliError> {
+        files.update(
+            self.path("install"),
+            include_str!("install.sh").replace("@KIND@", self.kind.name()),
+            Mode::Script,
+        );
+        let Self { stored, next, .. } = self;
+        if stored == next {
+            return Ok(());
+        } else if stored.settings != next.settings {
+            files.write(self.path(SETTINGS), next.settings.text(), Mode::Public);
+        }
+        let lists = next.files.iter().filter(|(variable, list)| stored.files.get(*variable) != Some(list));
+        let descriptor = (stored.descriptor != next.descriptor).then_some((DESCRIPTOR, descriptor));
+        for (variable, text) in
+            lists.map(|(variable, list)| (*variable, list.text.as_str())).chain(descriptor)
+        {
+            self.file(variable).into_iter().for_each(|path| files.write(path, text, Mode::Public));
+        }
+        let revision = revision(files, &self.path(REVISION))?.saturating_add(1);
+        files.write(self.path(REVISION), format!("{revision}\n"), Mode::Public);
+        let changes = files.text(&self.path(CHANGES))?.unwrap_or_default();
+        files.write(
+            self.path(CHANGES),
+            format!("{}\n{change}\n", changes.trim_end()).trim_start(),
+            Mode::Public,
+        );
+        Ok(())
+    }
+}
+
+pub(crate) fn read_settings(files: &Files, path: &Path) -> Result<Option<EnvFile>, CliError> {
+    files
+        .read(path)?
+        .map(|bytes| EnvFile::parse(&bytes).map_err(|reason| files.unreadable(path, reason)))
+        .transpose()
+}
+
+/// The full path and the text of a file that must exist.
+pub(crate) fn named_text(files: &Files, path: &Path) -> Result<(String, String), CliError> {
+    let shown = files.root().join(path).display().to_string();
+    let text = files.text(path)?.ok_or_else(|| format!("{shown} is missing"))?;
+    Ok((shown, text))
+}
+
+/// A merge in git leaves the numbers of both sides.
+pub(crate) fn revision(files: &Files, path: &Path) -> Result<u32, CliError> {
+    let text = files.text(path)?.unwrap_or_default();
+    let highest =
+        text.split_whitespace().try_fold(0, |highest, word| word.parse().map(|it: u32| it.max(highest)));
+    highest.map_err(|_| files.unreadable(path, "it must contain a number"))
+}
+
+/// A relative path without `.`, unless it leads out of its folder.
+pub(crate) fn inside(value: &str) -> Option<PathBuf> {
+    let parts = Path::new(value).components().filter(|part| *part != Component::CurDir);
+    parts.map(|part| matches!(part, Component::Normal(_)).then_some(part)).collect()
+}
+
+/// The peer id in the comment at the top of the settings.
+pub(crate) fn heading(settings: &EnvFile) -> Option<PeerId> {
+    settings.comments().find_map(parse_peer)
+}
+
+/// The same for an archive's URL.
+pub(crate) fn url(settings: &EnvFile) -> Option<&str> {
+    settings.comments().find(|comment| comment.starts_with("http"))
+}
+
+/// The secret in a file. `None` if it is missing, or if a node would refuse it, for example because it is encrypted.
+pub(crate) fn secret(files: &Files, path: &Path) -> Option<String> {
+    let text = files.text(path).ok()??;
+    let mut variables = BTreeMap::from([(SECRET_FILE.to_owned(), "secret".to_owned())]);
+    read_files(&mut variables, |_| Ok(text.trim().to_owned())).ok()?;
+    variables.remove(SECRET)
+}
+
+/// A node's peer id. If both its heading and its secret are there, they must agree.
+pub(crate) fn identify(
+    files: &Files,
+    folder: &Path,
+    node: &Configuration,
+) -> Result<Option<PeerId>, CliError> {
+    let (settings, named) = (&node.settings, heading(&node.settings));
+    let stored = || secret(files, &folder.join(inside(settings.get(SECRET_FILE)?)?));
+    let Some(secret) = settings.get(SECRET).map(str::to_owned).or_else(stored) else { return Ok(named) };
+    let peer = |secret| Some(Identity::from_secret(&secret).peer());
+    if named == peer(NodeSecret::from_legacy_text(&secret)) {
+        return Ok(named);
+    }
+    let derived = peer(NodeSecret::from_text(&secret, &Instance::new(instance(node)?)?));
+    if named.is_some() && named != derived {
+        bail!(
+            "the node's secret does not belong to the peer id in its heading. If the secret is encrypted or damaged, move \
+             it out of the folder. To change a node's key, use zipnet deployment rotate"
+        );
+    }
+    Ok(derived)
+}
+
+pub(crate) fn instance(node: &Configuration) -> Result<&str, CliError> {
+    let described = node.descriptor.as_ref().map(|it| it.operators.instance().name());
+    Ok(node.settings.get(INSTANCE).or(described).ok_or("it names no instance")?)
+}

@@ -1,0 +1,113 @@
+//! What a command prints: its changes, what needs attention, and the steps that remain.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use crate::terminal;
+use crate::tool::deployment::rules::words::{fill, names};
+use crate::tool::shell::quoted;
+
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+
+#[derive(Default)]
+pub(crate) struct Report {
+    /// Each change, with the nodes or files that it concerns.
+    changes: Grouped,
+    /// The edits that were kept.
+    differences: Grouped,
+    notes: Grouped,
+    steps: Vec<String>,
+    /// The arguments with which a release without descriptions makes the same change in another folder.
+    pub(crate) equivalent: Option<String>,
+}
+
+#[derive(Default)]
+struct Grouped(Vec<(String, Vec<String>)>);
+
+impl Grouped {
+    fn add(&mut self, name: &str, text: String) {
+        match self.0.iter_mut().find(|(known, _)| *known == text) {
+            Some((_, names)) => names.push(name.to_owned()),
+            None => self.0.push((text, vec![name.to_owned()])),
+        }
+    }
+}
+
+impl Report {
+    pub(crate) fn changed(&mut self, name: &str, change: String) {
+        self.changes.add(name, change);
+    }
+
+    pub(crate) fn differs(&mut self, name: &str, difference: &str) {
+        self.differences.add(name, difference.to_owned());
+    }
+
+    /// Tells the operator something about a node that needs their attention.
+    pub(crate) fn note(&mut self, name: &str, note: &str) {
+        self.notes.add(name, note.to_owned());
+    }
+
+    /// Adds a step with its commands, which are never wrapped.
+    pub(crate) fn step(&mut self, text: &str, commands: &[&str]) {
+        let text = fill(text, &format!("{}. ", self.steps.len() + 1), "   ");
+        let commands =
+            commands.iter().flat_map(|command| command.lines()).map(|line| format!("\n     {line}"));
+        self.steps.push(text + &String::from_iter(commands));
+    }
+
+    pub(crate) fn append(&mut self, other: Self) {
+        self.changes.0.extend(other.changes.0);
+        self.differences.0.extend(other.differences.0);
+        self.notes.0.extend(other.notes.0);
+    }
+
+    pub(crate) const fn has_changes(&self) -> bool {
+        !self.changes.0.is_empty()
+    }
+
+    /// Whether it has at most notes.
+    pub(crate) const fn is_settled(&self) -> bool {
+        !self.has_changes() && self.differences.0.is_empty() && self.steps.is_empty()
+    }
+
+    pub(crate) fn text(&self, root: &Path, is_dry: bool) -> String {
+        let unchanged = if self.is_settled() { "Nothing needs to change." } else { "No file changes." };
+        let mut lines = Vec::from_iter((!self.has_changes()).then(|| unchanged.to_owned()));
+        for (heading, Grouped(entries)) in [
+            (
+                &*format!("{} in {}:", if is_dry { "Would change" } else { "Changed" }, quoted(root)),
+                &self.changes,
+            ),
+            ("\nDiffers from the description (apply --overwrite replaces such edits):", &self.differences),
+            ("\nCheck by hand:", &self.notes),
+        ] {
+            lines.extend((!entries.is_empty()).then(|| heading.to_owned()));
+            lines.extend(
+                entries
+                    .iter()
+                    .map(|(text, concerned)| fill(&format!("{}: {text}", names(concerned)), "  ", "    ")),
+            );
+        }
+        lines.join("\n") + "\n" + &self.steps()
+    }
+
+    pub(crate) fn steps(&self) -> String {
+        if self.steps.is_empty() {
+            String::new()
+        } else {
+            format!("\nNext, in that folder:\n{}\n", self.steps.join("\n"))
+        }
+    }
+}
+
+/// Passes on the items, and says how far it has come while that takes long.
+pub(crate) fn progress<T>(what: &str, items: impl ExactSizeIterator<Item = T>) -> impl Iterator<Item = T> {
+    let (all, mut last) = (items.len(), Instant::now());
+    items.enumerate().map(move |(done, item)| {
+        if last.elapsed() >= PROGRESS_INTERVAL {
+            terminal::to_stderr(&format!("{what}: {done} of {all}"));
+            last = Instant::now();
+        }
+        item
+    })
+}

@@ -1,0 +1,142 @@
+//! The files below a folder, with changes that are held in memory until they are written all or not at all.
+
+mod journal;
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use zipnet_input::FILE_BYTES_MAX;
+use zipnet_transport::file_lock::FileLock;
+
+pub(crate) use self::journal::is_half_written;
+use crate::error::{CliError, Context as _};
+
+/// The permissions of a new file, before the umask. A file that exists keeps its own.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Mode {
+    Public = 0o666,
+    Secret = 0o600,
+    Script = 0o700,
+    /// A service must be able to read it and its new folders, whatever the umask is.
+    Service = 0o644,
+}
+
+/// By path: the new content, or `None` to delete the file.
+type Changes = BTreeMap<PathBuf, Option<(Vec<u8>, Mode)>>;
+
+/// Paths are relative to the root.
+pub(crate) struct Files {
+    root: PathBuf,
+    changed: Changes,
+    _lock: Option<FileLock>,
+}
+
+impl Files {
+    /// A folder that is only read, or that no other command knows yet.
+    pub(crate) fn new(root: &Path) -> Self {
+        Self { root: root.to_owned(), changed: BTreeMap::new(), _lock: None }
+    }
+
+    /// Locks a folder against other commands, and completes or undoes an interrupted change.
+    pub(crate) fn lock(root: &Path) -> Result<Self, CliError> {
+        let folder = File::open(root).path_context("failed to open", root)?;
+        let lock = FileLock::exclusive(folder).with_context(|| {
+            format!("failed to lock {}, which another command may be changing", root.display())
+        })?;
+        journal::recover(root)?;
+        Ok(Self { _lock: Some(lock), ..Self::new(root) })
+    }
+
+    pub(crate) fn exists(&self, path: impl AsRef<Path>) -> bool {
+        self.changed.get(path.as_ref()).map_or_else(|| self.root.join(path).exists(), Option::is_some)
+    }
+
+    pub(crate) fn root(&self) -> &Path {
+        &self.root
+    }
+
+    /// A file's content after the changes so far, or `None` if it does not exist.
+    pub(crate) fn read(&self, path: &Path) -> Result<Option<Vec<u8>>, CliError> {
+        if let Some(change) = self.changed.get(path) {
+            return Ok(change.as_ref().map(|(content, _)| content.clone()));
+        }
+        match zipnet_input::bytes(&self.root.join(path), FILE_BYTES_MAX) {
+            Err(reason) if reason.kind() == ErrorKind::NotFound => Ok(None),
+            read => read.map(Some).map_err(|reason| self.unreadable(path, reason)),
+        }
+    }
+
+    /// Like [`Self::read`], for UTF-8.
+    pub(crate) fn text(&self, path: &Path) -> Result<Option<String>, CliError> {
+        self.read(path)?.map(zipnet_input::decode).transpose().map_err(|reason| self.unreadable(path, reason))
+    }
+
+    pub(crate) fn unreadable(&self, path: &Path, reason: impl Into<CliError>) -> CliError {
+        reason.into().context(format!("failed to read {}", self.root.join(path).display()))
+    }
+
+    /// The names in a folder on the disk, sorted, without hidden ones. A missing folder has none.
+    pub(crate) fn names(&self, folder: &Path) -> Result<Vec<PathBuf>, CliError> {
+        let entries = match fs::read_dir(self.root.join(folder)) {
+            Err(reason) if reason.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+            entries => {
+                entries.and_then(|entries| entries.map(|entry| Ok(entry?.file_name().into())).collect())
+            }
+        };
+        let mut names: Vec<PathBuf> = entries.map_err(|reason| self.unreadable(folder, reason))?;
+        names.retain(|name| !name.as_os_str().as_encoded_bytes().starts_with(b"."));
+        names.sort();
+        Ok(names)
+    }
+
+    /// The content of a file, or of each file in a folder, with the path that it has in a copy at `to`. Links are followed.
+    pub(crate) fn copies(&self, from: &Path, to: &Path) -> Result<Vec<(PathBuf, Vec<u8>)>, CliError> {
+        if !self.root.join(from).is_dir() {
+            let content =
+                self.read(from)?.ok_or_else(|| format!("{} is missing", self.root.join(from).display()))?;
+            return Ok(vec![(to.to_owned(), content)]);
+        }
+        let copies = self.names(from)?.into_iter().map(|name| self.copies(&from.join(&name), &to.join(name)));
+        Ok(copies.collect::<Result<Vec<_>, _>>()?.concat())
+    }
+
+    pub(crate) fn write(&mut self, path: impl Into<PathBuf>, content: impl Into<Vec<u8>>, mode: Mode) {
+        self.changed.insert(path.into(), Some((content.into(), mode)));
+    }
+
+    /// Writes a file unless it has this content, and returns whether it did.
+    pub(crate) fn update(&mut self, path: impl AsRef<Path>, content: impl AsRef<[u8]>, mode: Mode) -> bool {
+        let (path, content) = (path.as_ref(), content.as_ref());
+        let differs = !self.read(path).is_ok_and(|old| old.as_deref() == Some(content));
+        if differs {
+            self.write(path, content, mode);
+        }
+        differs
+    }
+
+    pub(crate) fn delete(&mut self, path: impl Into<PathBuf>) {
+        self.changed.insert(path.into(), None);
+    }
+
+    /// The new content of this file, or of the files in this folder, each with the rest of its path.
+    pub(crate) fn written_below(&self, path: &Path) -> impl Iterator<Item = (&Path, &[u8])> {
+        self.changed
+            .iter()
+            .filter_map(move |(file, it)| Some((file.strip_prefix(path).ok()?, &*it.as_ref()?.0)))
+    }
+
+    pub(crate) fn discard(&mut self) {
+        self.changed.clear();
+    }
+
+    /// Writes the changes. `last` runs just before the commit point, when every new file is on the disk.
+    pub(crate) fn commit(&mut self, last: impl FnOnce()) -> Result<(), CliError> {
+        if self.changed.is_empty() {
+            Ok(())
+        } else {
+            journal::commit(&self.root, &std::mem::take(&mut self.changed), last)
+        }
+    }
+}

@@ -1,0 +1,189 @@
+//! What one node runs with: its settings, and the lists and the descriptor that they name.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use zipnet_core::types::id::PeerId;
+use zipnet_facts::variable::{
+    AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, BOOTSTRAP, COMMITTEE_SECRET, COMMITTEE_SECRET_FILE,
+    DESCRIPTOR, MIN_PARTICIPANTS, RELAY_OF, RELAYS, SECRET, SECRET_FILE,
+};
+use zipnet_node::config::{
+    Build, Config, PeerAddress, content_key, is_path, list_lines, parse_allowed_clients,
+    parse_peer_addresses, parse_peer_line,
+};
+use zipnet_node::descriptor::Descriptor;
+
+use super::env_file::{EnvFile, line_end};
+use super::node::{Kind, list_value};
+use crate::error::{CliError, Context as _};
+
+#[derive(Clone, Default, PartialEq, Eq)]
+pub(crate) struct Configuration {
+    pub(crate) settings: EnvFile,
+    /// The lists that are files, by variable. Those that are elsewhere are missing.
+    pub(crate) files: BTreeMap<&'static str, Rc<ListFile>>,
+    pub(crate) descriptor: Option<Rc<Descriptor>>,
+}
+
+#[derive(Default, PartialEq, Eq)]
+pub(crate) struct ListFile {
+    pub(crate) text: String,
+    peers: BTreeSet<PeerId>,
+}
+
+/// A setting in which one kind of node names another.
+pub(crate) struct List {
+    pub(crate) keeper: Kind,
+    pub(crate) variable: &'static str,
+    pub(crate) members: Kind,
+    pub(crate) has_addresses: bool,
+}
+
+pub(crate) const LISTS: [List; 8] = {
+    const fn list(keeper: Kind, variable: &'static str, members: Kind) -> List {
+        List { keeper, variable, members, has_addresses: false }
+    }
+    [
+        list(Kind::Server, ALLOWED_CLIENTS, Kind::Client),
+        list(Kind::Aggregator, ALLOWED_CLIENTS, Kind::Client),
+        list(Kind::Relay, ALLOWED_CLIENTS, Kind::Client),
+        list(Kind::Server, AGGREGATOR, Kind::Aggregator),
+        list(Kind::Server, ALLOWED_SERVERS, Kind::Server),
+        List { has_addresses: true, ..list(Kind::Relay, RELAY_OF, Kind::Aggregator) },
+        list(Kind::Aggregator, RELAYS, Kind::Relay),
+        List { has_addresses: true, ..list(Kind::Client, RELAYS, Kind::Relay) },
+    ]
+};
+
+pub(crate) fn lists_of(keeper: Kind) -> impl Iterator<Item = &'static List> {
+    LISTS.iter().filter(move |list| list.keeper == keeper)
+}
+
+/// Parses each distinct file once, because thousands of nodes may have the same one.
+#[derive(Default)]
+pub(crate) struct Parser {
+    descriptors: BTreeMap<String, Rc<Descriptor>>,
+    lists: BTreeMap<String, Rc<ListFile>>,
+}
+
+impl Parser {
+    /// `read` takes the value of a setting, and returns the path and the text of its file, if that is available.
+    pub(crate) fn parse(
+        &mut self,
+        settings: EnvFile,
+        read: impl Fn(&str) -> Result<Option<(String, String)>, CliError>,
+    ) -> Result<Configuration, CliError> {
+        let mut parsed = Configuration { settings, ..Configuration::default() };
+        for variable in
+            [DESCRIPTOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, AGGREGATOR, RELAYS, RELAY_OF, BOOTSTRAP]
+        {
+            let Some(value) = parsed.settings.get(variable) else { continue };
+            if variable != DESCRIPTOR && !parsed.is_file(variable) {
+                parse_peer_addresses(value)
+                    .map_err(|form| format!("{variable} is invalid: expected {form}"))?;
+                continue;
+            }
+            let Some((path, text)) = read(value)? else { continue };
+            let failed = || format!("failed to read {path}");
+            if variable == DESCRIPTOR {
+                parsed.descriptor =
+                    Some(cached(&mut self.descriptors, text, Descriptor::parse).with_context(failed)?);
+            } else {
+                let parse = |text: &str| {
+                    parse_allowed_clients(text).map(|peers| ListFile { text: text.to_owned(), peers })
+                };
+                parsed.files.insert(variable, cached(&mut self.lists, text, parse).with_context(failed)?);
+            }
+        }
+        Ok(parsed)
+    }
+}
+
+fn cached<T, E>(
+    cache: &mut BTreeMap<String, Rc<T>>,
+    text: String,
+    parse: impl Fn(&str) -> Result<T, E>,
+) -> Result<Rc<T>, E> {
+    if let Some(known) = cache.get(&text) {
+        return Ok(Rc::clone(known));
+    }
+    let parsed = Rc::new(parse(&text)?);
+    cache.insert(text, Rc::clone(&parsed));
+    Ok(parsed)
+}
+
+impl Configuration {
+    /// Why a node of this release would refuse these settings. Its secrets are not checked, and neither is an archive or a
+    /// node with a file elsewhere.
+    pub(crate) fn mistake(&self, kind: Kind) -> Option<String> {
+        let own = self.settings.names().filter(|name| ![SECRET_FILE, COMMITTEE_SECRET_FILE].contains(name));
+        let mut variables = BTreeMap::from_iter(
+            own.filter_map(|name| Some((name.to_owned(), self.settings.get(name)?.to_owned()))),
+        );
+        variables.insert(SECRET.to_owned(), "12".repeat(32));
+        variables.extend((kind == Kind::Server).then(|| (COMMITTEE_SECRET.to_owned(), "34".repeat(32))));
+        variables.insert(
+            content_key(DESCRIPTOR),
+            self.descriptor.as_ref().filter(|_| kind != Kind::Archive)?.text(),
+        );
+        for List { variable, .. } in
+            lists_of(kind).filter(|it| self.settings.get(it.variable).is_some() && self.is_file(it.variable))
+        {
+            variables.insert(content_key(variable), self.files.get(variable)?.text.clone());
+        }
+        Config::from_env(kind.role(), &variables, Build::CURRENT).err()?.first().map(ToString::to_string)
+    }
+
+    /// Its fixed participant floor.
+    pub(crate) fn floor(&self) -> usize {
+        let own = self.settings.get(MIN_PARTICIPANTS).and_then(|it| it.parse().ok());
+        own.max(self.descriptor.as_ref().map(|it| it.min_participants as usize)).unwrap_or(1)
+    }
+
+    /// Whether a list is a file, and not the setting's value.
+    pub(crate) fn is_file(&self, variable: &str) -> bool {
+        variable == ALLOWED_CLIENTS
+            || variable == ALLOWED_SERVERS && self.settings.get(variable).is_some_and(is_path)
+    }
+
+    /// The entries of a list. `None` if its file is elsewhere, or if it is unset and therefore admits every node.
+    pub(crate) fn entries(&self, variable: &str) -> Option<Vec<PeerAddress>> {
+        match self.settings.get(variable) {
+            None => (variable == RELAYS).then(Vec::new),
+            Some(_) if self.is_file(variable) => {
+                let peers = self.files.get(variable)?.peers.iter();
+                Some(peers.map(|peer| PeerAddress { peer: *peer, address: None }).collect())
+            }
+            Some(value) => parse_peer_addresses(value).ok(),
+        }
+    }
+
+    /// Like [`Self::entries`], without order and addresses.
+    pub(crate) fn peers(&self, variable: &str) -> Option<BTreeSet<PeerId>> {
+        self.entries(variable).as_deref().map(ids)
+    }
+
+    /// Replaces the entries of a list. A file keeps its comments, and the lines of the entries that remain.
+    pub(crate) fn set_entries(&mut self, variable: &'static str, entries: &[PeerAddress]) {
+        if !self.is_file(variable) {
+            return self.settings.set(variable, &list_value(entries));
+        }
+        let (old, peers) = (self.files.remove(variable).unwrap_or_default(), ids(entries));
+        let is_dropped =
+            |line: &&str| parse_peer_line(line).ok().flatten().is_some_and(|it| !peers.contains(&it));
+        let (mut text, end) = (old.text.clone(), line_end(&old.text));
+        if !old.peers.is_subset(&peers) {
+            text = list_lines(&old.text).filter(|line| !is_dropped(line)).collect();
+        }
+        for peer in peers.difference(&old.peers) {
+            let gap = if text.is_empty() || text.ends_with(['\r', '\n']) { "" } else { end };
+            text += &format!("{gap}{peer}{end}");
+        }
+        self.files.insert(variable, Rc::new(ListFile { text, peers }));
+    }
+}
+
+pub(crate) fn ids(entries: &[PeerAddress]) -> BTreeSet<PeerId> {
+    entries.iter().map(|entry| entry.peer).collect()
+}

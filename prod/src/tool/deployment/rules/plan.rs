@@ -1,0 +1,212 @@
+//! The planner. It compares two descriptions, and does no I/O.
+//!
+//! - `protections` compares two configurations of one node, by the policies of its settings
+//! - `order` puts the steps in an order that keeps rounds running
+//! - `review` has the further checks for a description that another operator may have edited
+//! - `agreement` finds the changes that a receiver must confirm although they weaken no setting
+//! - `ownership` checks that an operator's own key names its servers
+
+pub(crate) mod agreement;
+pub(crate) mod order;
+pub(crate) mod ownership;
+pub(crate) mod protections;
+pub(crate) mod review;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use zipnet_core::types::id::PeerId;
+use zipnet_node::descriptor::Descriptor;
+
+pub(crate) use self::order::Step;
+pub(crate) use self::protections::{Difference, Effect};
+use super::derive;
+use super::description::Description;
+use super::node::Kind;
+use super::settings::SHARED;
+use super::words::{names, short_ids};
+use crate::tool::descriptor::changes;
+
+#[derive(Default)]
+pub(crate) struct Plan {
+    pub(crate) descriptor_changes: Vec<String>,
+    /// The other changes.
+    pub(crate) changes: Vec<String>,
+    /// How the change weakens or stops the instance.
+    pub(crate) risks: Vec<String>,
+    /// Consequences that need the operator's attention, but no `--force`.
+    pub(crate) notes: Vec<String>,
+    pub(crate) steps: Vec<Step>,
+}
+
+impl Plan {
+    /// `effects` is what the nodes of each kind need for other reasons, such as a replaced edit.
+    pub(crate) fn new(
+        before: &Description,
+        after: &Description,
+        mut effects: BTreeMap<Kind, Effect>,
+    ) -> Self {
+        for kind in Kind::ALL {
+            let needed =
+                Difference::new(kind, &derive::common(before, kind), &derive::common(after, kind)).effect;
+            let effect = effects.entry(kind).or_default();
+            *effect = needed.max(*effect);
+        }
+        let steps = order::steps(before, after, effects);
+        let mut plan = Self { steps, ..Self::default() };
+        plan.compare_settings(before, after);
+        plan.compare_nodes(before, after);
+        plan.compare_floors(before, after);
+        let ends_a_node = |step: &Step| {
+            matches!(step, Step::Retire(_) | Step::Stop(Kind::Aggregator, _) | Step::StopArchive(_))
+        };
+        if plan.steps.contains(&Step::StopAll) && plan.steps.iter().any(ends_a_node) {
+            plan.risks.push("this starts a new log, which the removed server, aggregator or archive cannot join. Finish that \
+                 removal first".to_owned());
+        }
+        // A change is not refused for a flaw that it did not cause.
+        let known = flaws(before);
+        plan.risks.extend(flaws(after).into_iter().filter(|flaw| !known.contains(flaw)));
+        plan
+    }
+
+    fn compare_settings(&mut self, before: &Description, after: &Description) {
+        self.descriptor_changes
+            .extend(changes::between(&before.descriptor, &after.descriptor).into_iter().map(|it| it.text));
+        self.risks.extend(changes::risks(&before.descriptor, &after.descriptor));
+        let planned = |it: &Description| {
+            changes::stall(&Descriptor { operators: it.planned.clone(), ..it.descriptor.clone() })
+        };
+        if let Some(stall) = planned(after).filter(|it| planned(before).is_none() && !self.risks.contains(it))
+        {
+            self.risks.push(format!(
+                "this stops all rounds, because then {stall}. Add another server first, or lower that floor with zipnet \
+                 deployment set --force and --min-operators or --min-servers"
+            ));
+        }
+        for shared in SHARED {
+            let [old, new] = [before, after].map(|it| it.settings.get(shared.variable).map(String::as_str));
+            let change =
+                format!("{}: {} -> {}", shared.key(), old.unwrap_or("unset"), new.unwrap_or("unset"));
+            if shared.weakens(old, new, after.listed()) {
+                self.risks.push(format!("this weakens the instance: {change}"));
+            }
+            self.changes.extend((old != new).then_some(change));
+        }
+    }
+
+    fn compare_nodes(&mut self, before: &Description, after: &Description) {
+        for (sign, one, other) in [('+', after, before), ('-', before, after)] {
+            for node in one.nodes.iter().filter(|it| other.kind_of(it.peer) != Some(it.kind)) {
+                self.changes.push(format!("{sign} {}, peer id {}", node.name, node.peer.short()));
+            }
+            let members = one.beyond(other, Kind::Client);
+            self.changes
+                .extend((!members.is_empty()).then(|| format!("{sign} client {}", short_ids(&members))));
+        }
+        for node in &after.nodes {
+            if let Some((old, new)) = after.move_since(before, node.peer) {
+                self.changes.push(format!("address of {}: {old} -> {new}", node.name));
+            }
+        }
+        let [old, new] =
+            [before, after].map(|copy| Vec::from_iter(copy.of_kind(Kind::Aggregator).map(|node| node.peer)));
+        if old != new && new.len() > 1 {
+            let order = Vec::from_iter(new.iter().map(|peer| after.name(*peer)));
+            self.changes.push(format!("order of the aggregators: {}", order.join(", ")));
+        }
+        self.risks.extend(unsigned_servers(before, after));
+        for statement in after.planned.statements().filter(|it| it.resigns()) {
+            if before.planned.get(&statement.operator).is_some_and(|it| !it.resigns()) {
+                self.notes.push(format!(
+                    "operator {} resigns with this statement: clients will require none of its servers",
+                    statement.operator.short()
+                ));
+            }
+        }
+        let returning = after.readmitted_since(before);
+        if !returning.is_empty() {
+            self.notes.push(format!(
+                "a machine that has dropped {} admits it again only with install --force",
+                short_ids(&returning)
+            ));
+        }
+    }
+
+    fn compare_floors(&mut self, before: &Description, after: &Description) {
+        // Neither of two servers can leave, because the other is no majority.
+        let counts = |it: &Description| {
+            [
+                (it.pins().len(), 2),
+                (it.of_kind(Kind::Aggregator).count(), 1),
+                (it.members.len(), it.floor() as usize),
+            ]
+        };
+        let kinds = [Kind::Server, Kind::Aggregator, Kind::Client].map(Kind::name);
+        for ((kind, (had, needed)), (count, floor)) in
+            kinds.into_iter().zip(counts(before)).zip(counts(after))
+        {
+            if count < floor && count < had {
+                self.risks.push(too_few(kind, count, floor));
+            } else if count < floor && floor > needed {
+                self.risks.push(format!(
+                    "this stops all rounds: the floor is {floor}, but there are only {count} {kind}s"
+                ));
+            }
+        }
+        let (listed, floor) = (after.listed(), after.floor());
+        if floor < before.floor() && listed < before.listed() {
+            self.notes.push(format!(
+                "a message then hides among {floor} clients instead of {}, so ask a member who only looks absent first",
+                before.floor()
+            ));
+        }
+        if before.members != after.members || floor != before.floor() {
+            let stall = match listed.saturating_sub(floor) {
+                0 => format!("unless all {listed} listed clients take part"),
+                most => format!("if more than {most} of the {listed} listed clients are absent"),
+            };
+            self.notes.push(format!(
+                "a client counts as absent while a server lists it and it does not run. Rounds stall {stall}."
+            ));
+        }
+    }
+}
+
+fn unsigned_servers(before: &Description, after: &Description) -> Vec<String> {
+    let pins = after.pins();
+    let is_signed = |peer: &PeerId| pins.contains(peer) || after.is_published(*peer);
+    let unsigned = after.beyond(before, Kind::Server).into_iter().filter(|it| !is_signed(it));
+    unsigned
+        .map(|it| format!("this gives a vote to {}, which no operator's statement names", after.name(it)))
+        .collect()
+}
+
+pub(crate) fn too_few(kind: &str, count: usize, floor: usize) -> String {
+    format!(
+        "this stops all rounds: the number of {kind}s would be {count}, and {floor} are needed. Add another one first"
+    )
+}
+
+/// Contradictions that only an edit or a merge can cause.
+pub(crate) fn flaws(description: &Description) -> Vec<String> {
+    let unlisted = description.pins().into_iter().filter(|server| description.node(*server).is_none());
+    let mut flaws = Vec::from_iter(unlisted.map(|server| {
+        format!(
+            "this stops all rounds: server {} is removed, but its operator's statement names it",
+            server.short()
+        )
+    }));
+    let addresses = BTreeSet::from_iter(
+        description.nodes.iter().filter_map(|node| Some(node.address.as_ref()?.to_lowercase())),
+    );
+    for address in addresses {
+        let there = description
+            .nodes
+            .iter()
+            .filter(|it| it.address.as_ref().is_some_and(|it| it.eq_ignore_ascii_case(&address)));
+        let there = Vec::from_iter(there.map(|node| node.name.clone()));
+        flaws
+            .extend((there.len() > 1).then(|| format!("{} have the same address, {address}", names(&there))));
+    }
+    flaws
+}

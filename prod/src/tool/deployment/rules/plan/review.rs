@@ -1,0 +1,126 @@
+//! Checks a description that did not come from a command in this folder: an edit, a merge or another operator's copy.
+
+use std::collections::BTreeSet;
+
+use zipnet_core::types::id::PeerId;
+
+use super::agreement::is_stricter_for_clients;
+use crate::tool::deployment::rules::description::Description;
+use crate::tool::deployment::rules::node::Kind;
+use crate::tool::deployment::rules::settings::SHARED;
+use crate::tool::deployment::rules::words::{names, short_ids};
+
+/// One change may admit this share of the members, and remove as many. It is that of the default `--max-absent`.
+const TURNOVER_DIVISOR: usize = 5;
+/// In a small group, it may admit and remove this many.
+const TURNOVER_MIN: usize = 2;
+
+/// A copy is not this many changes ahead. A count at its maximum would win every later merge.
+const COUNT_STEP_MAX: u32 = 10_000;
+
+/// The reasons not to accept it, besides those of its plan. `own` are the nodes whose folders are here.
+pub(crate) fn risks(accepted: &Description, received: &Description, own: &BTreeSet<PeerId>) -> Vec<String> {
+    let mut risks = Vec::new();
+    let older = Vec::from_iter(received.older_settings(accepted));
+    if !older.is_empty() {
+        risks.push(format!(
+            "the description has older settings than those that were applied here: {}",
+            names(&older)
+        ));
+    }
+    risks.extend(implausible_count(highest_count(accepted), received));
+    // A member's node has no list of clients or servers.
+    if !own.is_empty() && own.is_subset(&accepted.members) {
+        return risks;
+    }
+    let gone = Vec::from_iter(Kind::ALL.into_iter().flat_map(|kind| accepted.beyond(received, kind)));
+    let named =
+        |peers: Vec<&PeerId>| names(&Vec::from_iter(peers.into_iter().map(|peer| accepted.name(*peer))));
+    let lost = Vec::from_iter(gone.iter().filter(|peer| !received.is_removed(**peer)));
+    if !lost.is_empty() {
+        risks.push(format!(
+            "the description lacks {}, without an entry under `removed`, so it may be an outdated copy",
+            named(lost)
+        ));
+    }
+    let (mut back, pins) = (received.readmitted_since(accepted), received.pins());
+    // A server returns only with its operator's signature, which the plan checks.
+    back.retain(|peer| !pins.contains(peer));
+    if !back.is_empty() {
+        risks.push(format!("the description admits {} again, which was removed", short_ids(&back)));
+    }
+    for node in accepted.nodes.iter().filter(|node| own.contains(&node.peer)) {
+        match received.node(node.peer) {
+            None if node.kind != Kind::Server => {
+                risks.push(format!("the description removes {}, whose folder is here", node.name))
+            }
+            Some(other) if node.address.is_some() && other.address != node.address => {
+                risks.push(format!(
+                    "the description changes the address of {}, whose folder is here",
+                    node.name
+                ));
+            }
+            Some(_) | None => {}
+        }
+    }
+    let (listed, most) =
+        (accepted.members.len(), (accepted.members.len() / TURNOVER_DIVISOR).max(TURNOVER_MIN));
+    for (verb, peers) in [
+        ("admits", received.beyond(accepted, Kind::Client)),
+        ("removes", accepted.beyond(received, Kind::Client)),
+    ] {
+        if peers.len() > most {
+            risks.push(format!(
+                "the description {verb} {} clients at once, and there were {listed}. Messages hide only among honest \
+                 clients, so check them: {}",
+                peers.len(),
+                short_ids(&peers)
+            ));
+        }
+    }
+    risks
+}
+
+/// Where a folder's first description is weaker than the defaults, or could make a client stand out. There is nothing else to
+/// compare it with.
+pub(crate) fn unlike_defaults(description: &Description) -> Vec<String> {
+    let unusual = SHARED.iter().filter_map(|shared| {
+        let (value, default) = (description.settings.get(shared.variable).map(String::as_str), shared.recommended());
+        let setting = format!("{} is {}", shared.key(), value.unwrap_or("unset"));
+        if shared.weakens(Some(default), value, description.listed()) {
+            Some(format!("{setting}, which is weaker than the default of {default}"))
+        } else {
+            is_stricter_for_clients(shared, Some(default), value).then(|| {
+                format!("{setting} instead of the default of {default}: make sure that all members have this value")
+            })
+        }
+    });
+    unusual.collect()
+}
+
+/// The reasons not to accept a folder's first description.
+pub(crate) fn first(description: &Description, has_server: bool) -> Vec<String> {
+    let mut risks = super::flaws(description);
+    risks.extend(implausible_count(0, description));
+    if has_server {
+        risks.extend(super::unsigned_servers(&Description::new(description.descriptor.clone()), description));
+    }
+    risks.extend((description.floor() < 2).then(|| "a participant floor of 1 gives no anonymity".to_owned()));
+    risks
+}
+
+fn highest_count(description: &Description) -> u32 {
+    description
+        .removals
+        .values()
+        .map(|it| it.changes)
+        .chain(description.revisions.values().copied())
+        .max()
+        .unwrap_or(0)
+}
+
+fn implausible_count(known: u32, received: &Description) -> Option<String> {
+    let count = highest_count(received);
+    (count.saturating_sub(known) > COUNT_STEP_MAX)
+        .then(|| format!("the description counts {count} changes of one entry, which is not plausible"))
+}

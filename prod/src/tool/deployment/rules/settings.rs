@@ -1,0 +1,123 @@
+//! The flags and keys for the description's settings.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use clap::{Arg, ArgMatches};
+use zipnet_core::server::MaxAbsent;
+use zipnet_facts::Variable;
+use zipnet_facts::variable::{
+    KEY_LIFETIME, MAX_ABSENT, Origin, Policy, ROUND_PERIOD, Recommended, SEND_DELAY, SEND_DELAY_MOST,
+};
+use zipnet_link::config::tuning::{KEY_LIFETIME_MIN, Tuning};
+use zipnet_node::config::parse_duration;
+
+use super::node::Kind;
+use super::plan::protections::weakens;
+use crate::flags;
+
+pub(crate) struct Shared {
+    pub(crate) variable: &'static str,
+    pub(crate) flag: &'static str,
+    pub(crate) parse: fn(&str) -> Result<String, String>,
+    pub(crate) help: &'static str,
+}
+
+/// The syntax of each setting with [`Origin::Description`], in the order of the description's file.
+pub(crate) const SHARED: [Shared; 4] = [
+    Shared {
+        variable: MAX_ABSENT,
+        flag: "max-absent",
+        parse: |text| text.parse::<MaxAbsent>().map(|it| it.to_string()).map_err(|reason| reason.to_string()),
+        help: "Number or share of the listed clients that a round may lack",
+    },
+    Shared {
+        variable: SEND_DELAY,
+        flag: "send-delay",
+        parse: |text| {
+            let rounds = text.parse().ok().filter(|rounds: &u32| *rounds <= SEND_DELAY_MOST);
+            rounds
+                .map(|it| it.to_string())
+                .ok_or_else(|| format!("expected a number from 0 to {SEND_DELAY_MOST}"))
+        },
+        help: "Mean number of rounds that a message waits, at random",
+    },
+    Shared {
+        variable: KEY_LIFETIME,
+        flag: "key-lifetime",
+        parse: |text| duration(text, KEY_LIFETIME_MIN..=Tuning::default().rekey(), "from 2m to 24h"),
+        help: "Age at which servers and clients replace a round key",
+    },
+    Shared {
+        variable: ROUND_PERIOD,
+        flag: "round-period",
+        parse: |text| duration(text, Duration::from_secs(1)..=PERIOD_MAX, "from 1s to 30s"),
+        help: "Interval between rounds, on all servers",
+    },
+];
+
+/// The default timeouts of `zipnet publish` and `zipnet wait` do not suit a longer period, and it would save little.
+const PERIOD_MAX: Duration = Duration::from_secs(30);
+
+fn duration(text: &str, range: RangeInclusive<Duration>, in_words: &str) -> Result<String, String> {
+    let valid = parse_duration(text).filter(|time| range.contains(time));
+    valid.map(|_| text.split_whitespace().collect()).ok_or_else(|| format!("expected a duration {in_words}"))
+}
+
+/// Whether each operator chooses this setting, unless the description has it.
+pub(crate) fn is_optional(variable: &str) -> bool {
+    let policy = Policy::of(variable);
+    policy.origin == Origin::Description && policy.recommended == Recommended::Default
+}
+
+impl Shared {
+    fn entry(&self) -> &'static Variable {
+        Variable::named(self.variable).expect("the table has every variable")
+    }
+
+    /// Its value in a new deployment.
+    pub(crate) fn recommended(&self) -> &'static str {
+        self.entry().policy().recommended.fixed().or(self.entry().default()).unwrap_or_default()
+    }
+
+    /// Whether the description sets it on this kind of node.
+    pub(crate) fn is_for(&self, kind: Kind) -> bool {
+        kind != Kind::Archive && self.entry().roles.contains(&kind.role())
+    }
+
+    /// Whether the new value protects an instance with this many clients less.
+    pub(crate) fn weakens(&self, old: Option<&str>, new: Option<&str>, listed: u32) -> bool {
+        Kind::ALL.into_iter().any(|kind| self.is_for(kind) && weakens(kind, self.variable, old, new, listed))
+    }
+
+    /// Its name in the description's file.
+    pub(crate) fn key(&self) -> String {
+        self.flag.replace('-', "_")
+    }
+
+    pub(crate) fn argument(&self) -> Arg {
+        flags::option(self.flag, self.entry().holds.placeholder()).value_parser(self.parse).help(self.help)
+    }
+}
+
+/// The values of the flags, by variable.
+pub(crate) fn given(matches: &ArgMatches) -> BTreeMap<&'static str, String> {
+    SHARED.iter().filter_map(|it| Some((it.variable, matches.get_one::<String>(it.flag)?.clone()))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_description_has_the_settings_of_the_table() {
+        for variable in zipnet_facts::VARIABLES {
+            let (policy, shared) =
+                (variable.policy(), SHARED.iter().find(|shared| shared.variable == variable.name));
+            assert_eq!(shared.is_some(), policy.origin == Origin::Description, "{}", variable.name);
+            assert!(shared.is_some() || policy.recommended.fixed().is_none(), "init omits {}", variable.name);
+            assert!(shared.is_none_or(|shared| (shared.parse)(shared.recommended()).is_ok()));
+        }
+    }
+}

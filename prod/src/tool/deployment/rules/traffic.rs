@@ -1,0 +1,169 @@
+//! Estimates a client's traffic and a message's delay, and sizes rounds for a daily budget.
+
+use std::time::Duration;
+
+use zipnet_core::layout::params::RoundParams;
+use zipnet_facts::variable::{KEY_LIFETIME, ROUND_PERIOD, SEND_DELAY};
+use zipnet_link::config::parse_duration;
+use zipnet_link::config::tuning::Tuning;
+use zipnet_reports::words::counted_len;
+
+use super::description::Description;
+use super::node::Kind;
+
+const DAY_S: f64 = 86_400.0;
+
+// A client's IP bytes, fitted to the measurements in `docs/reference/performance.md`.
+/// For each byte of a vector, with its share of packet headers and acknowledgements.
+const PER_VECTOR_BYTE: f64 = 1.045;
+const PER_ROUND: f64 = 1_010.0;
+const PER_SERVER_AND_ROUND: f64 = 169.0;
+/// Keep-alives, and the renewals of the nodes' addresses.
+const PER_SECOND: f64 = 73.0;
+const PER_SERVER_AND_SECOND: f64 = 5.7;
+/// While a client repeats its next key, which it does for up to a period.
+const PER_SECOND_OF_A_KEY_CHANGE: f64 = 290.0;
+
+/// The periods to choose from, in seconds. The first is the default.
+const PERIODS_S: [f64; 6] = [3.0, 5.0, 10.0, 15.0, 20.0, 30.0];
+
+/// The default number of messages per member and day.
+pub(crate) const MESSAGES: u16 = 5;
+
+/// A day's messages are assumed to fall within this many hours.
+const BUSY_HOURS: f64 = 8.0;
+/// The share of them that may collide.
+const COLLISIONS_MAX: f64 = 0.05;
+/// The share of those hours in which a client may have a message queued. With more, its messages wait for each other.
+const QUEUED_MAX: f64 = 0.25;
+/// Messages come in bursts, as in a conversation, which fewer slots could not take.
+const SLOTS_MIN: u32 = 4;
+
+/// What traffic depends on, besides the size and period of rounds.
+#[derive(Clone, Copy)]
+pub(crate) struct Group {
+    servers: usize,
+    members: usize,
+    /// Per member and day.
+    messages: u16,
+    key_lifetime: Duration,
+    /// The mean number of rounds that a message waits.
+    send_delay: f64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Rounds {
+    pub(crate) params: RoundParams,
+    pub(crate) period_s: f64,
+}
+
+impl Rounds {
+    pub(crate) fn of(description: &Description) -> Self {
+        let period = description.settings.get(ROUND_PERIOD).and_then(|it| parse_duration(it));
+        Self {
+            params: description.descriptor.params,
+            period_s: period.map_or(PERIODS_S[0], |it| it.as_secs_f64()),
+        }
+    }
+}
+
+impl Group {
+    pub(crate) fn of(description: &Description, messages: u16) -> Self {
+        let setting = |variable| description.settings.get(variable).map(String::as_str);
+        Self {
+            servers: description.of_kind(Kind::Server).count(),
+            members: description.members.len(),
+            messages,
+            key_lifetime: setting(KEY_LIFETIME).and_then(parse_duration).unwrap_or(Tuning::default().rekey()),
+            send_delay: setting(SEND_DELAY).and_then(|it| it.parse().ok()).unwrap_or(0.0),
+        }
+    }
+
+    fn messages_per_day(self) -> f64 {
+        self.members as f64 * f64::from(self.messages)
+    }
+
+    fn messages_per_busy_round(self, period_s: f64) -> f64 {
+        self.messages_per_day() * period_s / (BUSY_HOURS * 3_600.0)
+    }
+
+    /// The megabytes that each client sends and receives per day, whether it writes or not.
+    pub(crate) fn megabytes(self, Rounds { params, period_s }: Rounds) -> f64 {
+        let (servers, rounds) = (self.servers as f64, DAY_S / period_s);
+        let proof = 32.0 * (self.members as f64).log2().ceil();
+        let sent = rounds * params.vector_bytes() as f64;
+        let read = sent.min(self.messages_per_day() * params.payload_bytes() as f64);
+        let fixed = rounds * (PER_ROUND + proof + servers * PER_SERVER_AND_ROUND);
+        let changing = period_s / self.key_lifetime.as_secs_f64();
+        let per_second = PER_SECOND + servers * PER_SERVER_AND_SECOND + changing * PER_SECOND_OF_A_KEY_CHANGE;
+        ((sent + read) * PER_VECTOR_BYTE + fixed + DAY_S * per_second) / 1e6
+    }
+
+    /// The most frequent rounds that stay within a budget of megabytes, with as many slots as it allows. They have the slot
+    /// size of `base`.
+    ///
+    /// # Errors
+    /// The smallest budget that would be enough, if any is.
+    pub(crate) fn fit(self, base: RoundParams, budget: f64) -> Result<Rounds, Option<f64>> {
+        let rounds = |slots, period_s| {
+            let params = RoundParams::new(slots, base.slot_bytes() as u32, base.tag_len() as u32).ok()?;
+            Some(Rounds { params, period_s })
+        };
+        let smallest = PERIODS_S.into_iter().filter_map(|period_s| {
+            let slots = (self.messages_per_busy_round(period_s) / -(-COLLISIONS_MAX).ln_1p()).ceil();
+            let queued =
+                self.messages_per_busy_round(period_s) / self.members as f64 * (self.send_delay + 1.0);
+            rounds((slots as u32).max(SLOTS_MIN), period_s).filter(|_| queued <= QUEUED_MAX)
+        });
+        let fits = |rounds: &Rounds| self.megabytes(*rounds) <= budget;
+        let least = || smallest.clone().map(|it| self.megabytes(it)).reduce(f64::min);
+        let first = smallest.clone().find(fits).ok_or_else(least)?;
+        let larger =
+            (first.params.num_slots()..=base.num_slots()).filter_map(|slots| rounds(slots, first.period_s));
+        Ok(larger.take_while(fits).last().unwrap_or(first))
+    }
+
+    /// What members can expect.
+    pub(crate) fn summary(self, rounds: Rounds) -> String {
+        let Rounds { params, period_s } = rounds;
+        // A message also waits half a period for the first header.
+        let delay = (self.send_delay + 0.5) * period_s;
+        let mut text = format!(
+            "With a round of {} bytes every {period_s} s, each client transfers about {:.0} MB per day, and a single message \
+             waits {delay:.0} s on average.",
+            params.vector_bytes(),
+            self.megabytes(rounds)
+        );
+        if params.code().is_none() {
+            let collisions =
+                -(-self.messages_per_busy_round(period_s) / f64::from(params.num_slots())).exp_m1();
+            text += &format!(
+                " If each member sends {} within {BUSY_HOURS} hours, {:.1}% collide in the {} slots.",
+                counted_len(self.messages.into(), "message"),
+                collisions * 100.0,
+                params.num_slots()
+            );
+        }
+        text
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_larger_budget_never_gives_slower_rounds_and_the_least_one_is_enough() {
+        for (servers, members, messages) in [(3, 2, 1), (3, 50, 10), (9, 50, 200), (3, 10_000, 10)] {
+            let group =
+                Group { servers, members, messages, key_lifetime: Duration::from_secs(900), send_delay: 3.0 };
+            let least = group.fit(RoundParams::DEFAULT, 0.0).unwrap_err().unwrap();
+            let periods = [1.0, 1.2, 2.0, 10.0, 1_000.0].map(|factor| {
+                let rounds = group.fit(RoundParams::DEFAULT, least * factor).unwrap();
+                assert!(group.megabytes(rounds) <= least * factor, "{rounds:?}");
+                rounds.period_s
+            });
+            assert!(periods.is_sorted_by(|one, next| one >= next) && periods[4] == 3.0, "{periods:?}");
+        }
+    }
+}

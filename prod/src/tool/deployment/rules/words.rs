@@ -1,0 +1,24 @@
+//! Lists and paragraphs for messages.
+
+use textwrap::{Options, WordSplitter};
+use zipnet_core::types::id::PeerId;
+
+const COLUMNS: usize = 80;
+/// Longer lists of nodes are abbreviated.
+const NAMES_MAX: usize = 8;
+
+pub(crate) fn short_ids<'a>(peers: impl IntoIterator<Item = &'a PeerId>) -> String {
+    names(&Vec::from_iter(peers.into_iter().map(PeerId::short)))
+}
+
+pub(crate) fn names(all: &[String]) -> String {
+    match all.split_at_checked(NAMES_MAX) {
+        Some((first, rest)) if !rest.is_empty() => format!("{} and {} more", first.join(", "), rest.len()),
+        _ => all.join(", "),
+    }
+}
+
+pub(crate) fn fill(text: &str, first: &str, others: &str) -> String {
+    let options = Options::new(COLUMNS).initial_indent(first).subsequent_indent(others).break_words(false);
+    textwrap::fill(text, options.word_splitter(WordSplitter::NoHyphenation))
+}
