@@ -162,10 +162,12 @@ fn half_done_changes_are_named() {
     let step = "do = [{ stop = { node = 'client-3' } }, \
                 { allow-clients = { node = 'aggregator-1', clients = ['client-1', 'client-2'] } }, \
                 { set-descriptor = { node = 'server-2', min_servers = 3 } }, \
+                { set-descriptor = { node = 'server-3', operators = ['server-2', 'server-3'] } }, \
                 { set-env = { node = 'client-1', env = { ZIPNET_CADENCE = '2' } } }]\n[hardened]\n";
     let mistakes = [
         "client allow-list differs: client-1..2 on aggregator-1;",
         "the descriptor's min_servers differs: 3 on server-2;",
+        "the descriptor's list of operators differs: server-2..3 on server-3;",
         "not restarted after set-descriptor: server-2",
         "ZIPNET_CADENCE differs: 2 on client-1;",
         "a procedure is unfinished",

@@ -286,7 +286,8 @@ variables! {
          when that file or the --config file changes",
         [Generated, Shared, Dropping, ContentOrValue, Membership];
     ALLOWED_CLIENTS = "ZIPNET_ALLOWED_CLIENTS", DIALLED, Holds::File, Unset::Words("any client"),
-        "File with the peer ids of the clients that may take part, one per line; reloaded when it changes",
+        "File with the peer ids of the clients that may take part, one per line; reloaded when it changes. \
+         An id after #zipnet:pending does not count toward a server's floor",
         [Generated, Shared, Dropping, Content, Membership];
     LAYOUT = "ZIPNET_LAYOUT", ALL, Holds::Layout, Unset::Value("slots"),
         "How messages share a round: random slots, or a code without collisions. Like the sizes, it must be \

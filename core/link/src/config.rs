@@ -47,7 +47,7 @@ use zipnet_core::server::MaxAbsent;
 use zipnet_core::types::id::{Digest, GroupId, LogId, PeerId, Role, Round, UniqueId};
 use zipnet_core::types::instance::Instance;
 use zipnet_core::wire::message::Floors;
-use zipnet_facts::variable::{ANNOUNCE_INTERVAL, AUDIT_LOG, LISTEN, RUST_LOG, STATE_DIR};
+use zipnet_facts::variable::{ANNOUNCE_INTERVAL, AUDIT_LOG, CADENCE, LISTEN, RUST_LOG, STATE_DIR};
 
 pub use self::attesting::{GateFiles, Wanted};
 pub use self::derivation::{Derivation, Derivations};
@@ -55,7 +55,8 @@ pub use self::files::{content_key, read_files};
 pub use self::mistake::{ConfigError, Warning};
 pub use self::parameters::{PARAMETER_VARIABLES, parameter_differences, parameter_settings, read_parameters};
 pub use self::peer_list::{
-    list_lines, parse_allowed_clients, parse_allowed_servers, parse_peer_line, parse_peer_list,
+    ClientList, PENDING_PREFIX, list_lines, parse_allowed_clients, parse_allowed_servers, parse_client_list,
+    parse_peer_line, parse_peer_list,
 };
 pub use self::plain::{is_harmless, is_hidden, is_path, is_plain_name, is_plain_value};
 use self::reader::Reader;
@@ -126,10 +127,12 @@ pub struct Config {
     pub announce_interval: Duration,
     /// `ZIPNET_STRANGERS_MAX`: see [`crate::connection::limits`].
     pub strangers_max: u32,
-    /// The content of `ZIPNET_ALLOWED_CLIENTS`; `None`: any client may take part.
+    /// The counted clients in `ZIPNET_ALLOWED_CLIENTS`; `None`: any client may take part.
     pub allowed_clients: Option<Arc<BTreeSet<PeerId>>>,
     /// The path of that file, which the caller watches.
     pub allowed_clients_file: Option<String>,
+    /// The pending clients in that file.
+    pub pending_clients: BTreeSet<PeerId>,
     /// `ZIPNET_METRICS`; `None`: off.
     pub metrics: Option<Address>,
     /// `RUST_LOG`.
@@ -282,7 +285,9 @@ impl Config {
         let audit_log = reader.text(AUDIT_LOG).filter(|_| role != Role::Client).map(str::to_owned);
         let announce_interval = reader.duration(ANNOUNCE_INTERVAL);
         let strangers_max = reader.strangers_max();
-        let (allowed_clients_file, allowed_clients) = reader.allowed_clients().unzip();
+        let (allowed_clients_file, clients) = reader.allowed_clients().unzip();
+        let (allowed_clients, pending_clients) =
+            clients.map(|list| (Arc::new(list.counted), list.pending)).unzip();
         let metrics = reader.metrics();
         let log_filter = reader.text(RUST_LOG).unwrap_or_default().to_owned();
         let format = reader.format();
@@ -294,7 +299,11 @@ impl Config {
             Role::Client => Some(Part::Client(reader.client(params.as_ref()))),
         };
 
-        let Reader { errors, warnings, derivations, .. } = reader;
+        let Reader { errors, mut warnings, derivations, .. } = reader;
+        // The descriptor's cadence is that of all clients, and any other has its own warning.
+        if descriptor.as_ref().is_some_and(|descriptor| descriptor.client_settings.get(CADENCE).is_some()) {
+            warnings.retain(|warning| !matches!(warning, Warning::Cadence { .. }));
+        }
         match (instance, part, listen, params) {
             (Some(instance), Some(part), Some(listen), Some(params)) if errors.is_empty() => Ok((
                 Self {
@@ -314,6 +323,7 @@ impl Config {
                     strangers_max,
                     allowed_clients,
                     allowed_clients_file,
+                    pending_clients: pending_clients.unwrap_or_default(),
                     metrics,
                     log_filter,
                     format,
@@ -337,7 +347,9 @@ impl Config {
         build: Build,
     ) -> Result<(Self, Vec<Warning>), Vec<ConfigError>> {
         let (config, mut warnings) = Self::from_env(Role::Client, env, build)?;
-        warnings.retain(|warning| !matches!(warning, Warning::Cadence { .. }));
+        warnings.retain(|warning| {
+            !matches!(warning, Warning::Cadence { .. } | Warning::OverridesDescriptor { .. })
+        });
         for warning in &mut warnings {
             if *warning == Warning::NoPins {
                 *warning = Warning::NoPinsToRead;
@@ -373,6 +385,15 @@ impl Config {
         let Part::Client(part) = &self.part else { return None };
         let floor = part.min_servers.and_then(|floor| usize::try_from(floor).ok());
         floor.max(Some(part.pins.len()).filter(|pins| *pins > 0))
+    }
+
+    /// The content of `ZIPNET_ALLOWED_CLIENTS`, if that is set.
+    #[must_use]
+    pub fn client_list(&self) -> Option<ClientList> {
+        Some(ClientList {
+            counted: self.allowed_clients.as_deref()?.clone(),
+            pending: self.pending_clients.clone(),
+        })
     }
 
     /// The role on the wire, where a reader is a client.

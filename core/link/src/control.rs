@@ -24,6 +24,7 @@ use zipnet_facts::ExitCode;
 
 use crate::committee::consensus::Fault;
 use crate::committee::members::{NoRemoval, may_retire};
+use crate::config::ClientList;
 use crate::connection::admit::edition::Older;
 use crate::status::{Nodes, View};
 
@@ -42,6 +43,7 @@ pub enum Control {
     Approve(PeerId),
     Refuse(BTreeSet<PeerId>),
     AllowClients(Arc<BTreeSet<PeerId>>),
+    ListClients(ClientList),
     AllowServers(BTreeSet<PeerId>),
     ShowCheckpoint(Checkpoint, Signature),
     Clients { begins: String, reply: oneshot::Sender<Vec<PeerId>> },
@@ -290,6 +292,11 @@ impl Handle {
     /// client.
     pub fn allow_clients(&self, clients: BTreeSet<PeerId>) {
         self.send(Control::AllowClients(Arc::new(clients)));
+    }
+
+    /// Like [`Handle::allow_clients`], for a list that may have pending clients.
+    pub fn list_clients(&self, list: ClientList) {
+        self.send(Control::ListClients(list));
     }
 
     /// Replaces the server allow-list of a server, for the lifetime of the process. Voters keep their votes.

@@ -374,6 +374,7 @@ impl<H: Host> Endpoint<H> {
             | Control::Approve(_)
             | Control::Refuse(_)
             | Control::AllowClients(_)
+            | Control::ListClients(_)
             | Control::AllowServers(_)
             | Control::ShowCheckpoint(..) => {}
         }

@@ -55,7 +55,7 @@ pub(crate) use self::notes::{no_participant_floor, start_ahead_of_log};
 pub use self::reader::ReaderView;
 pub use self::relay::RelayView;
 pub use self::round::{Awaits, Finalized, OpenRound, Progress, RecordView, RoundView, announced_repeat};
-pub use self::server::{AggregatorChoice, ConsensusView, Exclusions, ServerView};
+pub use self::server::{Admission, AggregatorChoice, ConsensusView, Exclusions, ServerView};
 pub use self::view::{Relaying, View};
 use crate::committee::members::ServerState;
 
@@ -132,10 +132,12 @@ pub struct Status {
     pub refusals: BTreeMap<String, usize>,
     /// The participant floor.
     pub min_participants: u32,
-    /// The number of clients in a server's `ZIPNET_ALLOWED_CLIENTS`, if that is set.
+    /// The number of counted clients in a server's `ZIPNET_ALLOWED_CLIENTS`, if that is set.
     pub listed_clients: Option<u32>,
     /// How many listed clients a server's `ZIPNET_MAX_ABSENT` allows to be absent, if that is set.
     pub max_absent: Option<u32>,
+    /// A server's pending clients by their peer id, and whether each took part in the last round.
+    pub pending_clients: BTreeMap<String, bool>,
     /// In how many consecutive first rounds a client has taken part. It is 0 after any absence.
     pub rounds_in_a_row: Option<u64>,
     /// A client's `ZIPNET_SEND_DELAY`.
@@ -282,6 +284,12 @@ impl Status {
             min_participants: view.min_participants,
             listed_clients: view.listed_clients,
             max_absent: view.max_absent,
+            pending_clients: view
+                .admission
+                .pending
+                .iter()
+                .map(|(client, is_present)| (client.to_string(), *is_present))
+                .collect(),
             rounds_in_a_row: is_client.then_some(view.rounds_in_a_row),
             send_delay: is_client.then_some(view.send_delay),
             min_servers: view.min_servers,

@@ -118,6 +118,7 @@ async fn play(clients: usize, rounds: u64) -> Took {
         strangers_max: zipnet_node::slots::STRANGERS_MAX,
         allowed_clients: None,
         allowed_clients_file: None,
+        pending_clients: [].into(),
         attestation: Attestation::default(),
         wanted: Wanted::default(),
         tuning: Tuning::default(),

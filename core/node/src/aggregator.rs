@@ -66,8 +66,8 @@ pub(crate) async fn run<W: Observer, C: Checks>(
     if !part.relays.is_empty() {
         driver.runner.machine.use_relays(part.relays.clone(), config.attestation.asks().clients);
     }
-    if let Some(clients) = &config.allowed_clients {
-        driver.allow_clients(host, Arc::clone(clients));
+    if let Some(list) = config.client_list() {
+        driver.allow_clients(host, Arc::new(list.admitted()));
     }
     let mut node = startup.listening(Gossip::new).finish(part.pins.iter().copied().collect()).await?;
     Ok(node.run(&mut driver, controls).await)
@@ -182,6 +182,9 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
                 witness::send(node, &self.servers(), &checkpoint, signature)
             }
             Control::Nodes(reply) => drop(reply.send(self.survey.nodes(node, &node.view(self), None))),
+            Control::ListClients(list) => {
+                return self.control(node, Control::AllowClients(Arc::new(list.admitted())));
+            }
             Control::AllowClients(clients) => {
                 self.allow_clients(&node.host, clients);
                 self.step(&node.host, Input::Tick);
@@ -345,6 +348,7 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for AggregatorDriver<W, C> {
             untrusted_round: aggregator.untrusted_round(),
             declines: aggregator.declines(),
             absent: aggregator.absent_clients(),
+            unlisted_applicants: aggregator.unlisted_applicants(),
             relays: aggregator.relays(),
             records: records.collect(),
             with_client_list: node.peers_with_list(|lists| lists.clients, |peer| round.roster.contains(peer)),

@@ -114,6 +114,8 @@ pub struct State {
     pub followers: BTreeMap<RaftId, Follower>,
     /// The voters whose last round trip reached the longest reply timeout of a heartbeat.
     pub far: BTreeSet<RaftId>,
+    /// On the leader: the followers that lack entries which they have acknowledged in this term.
+    pub restored: BTreeSet<RaftId>,
     /// The error that stopped consensus, if any.
     pub failure: Option<String>,
 }
@@ -315,6 +317,11 @@ impl<W: World, M: Machine, T: Transport> Consensus<W, M, T> {
             members_committed: metrics.membership_config.log_id()
                 == metrics.committed_membership_config.log_id(),
             quorum_acked: if alone { Some(Duration::ZERO) } else { quorum_acked },
+            restored: followers
+                .keys()
+                .filter(|id| self.0.rpc.has_lost_entries(id, metrics.vote))
+                .copied()
+                .collect(),
             followers,
             far,
             failure,

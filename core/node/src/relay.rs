@@ -50,8 +50,8 @@ pub(crate) async fn run<W: Observer, C: Checks>(
         serves: true,
         quotes: Forwarding::default(),
     };
-    if let Some(clients) = &config.allowed_clients {
-        driver.runner.machine.allow_clients(Arc::clone(clients));
+    if let Some(list) = config.client_list() {
+        driver.runner.machine.allow_clients(Arc::new(list.admitted()));
     }
     let mut node = startup.unannounced().finish(Vec::new()).await?;
     node.uplinks.clone_from(&part.relay_of);
@@ -115,6 +115,9 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for RelayDriver<C> {
     }
 
     fn control(&mut self, node: &mut Node<W, C>, control: Control) -> Option<Control> {
+        if let Control::ListClients(list) = control {
+            return self.control(node, Control::AllowClients(Arc::new(list.admitted())));
+        }
         let Control::AllowClients(clients) = control else { return Some(control) };
         self.runner.machine.allow_clients(clients);
         self.step(&node.host, Input::Tick);

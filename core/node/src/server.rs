@@ -37,7 +37,6 @@ use futures_util::future::BoxFuture;
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::machine::{Effect, Input};
 use zipnet_core::signatures::checkpoint::{Checkpoint, Origin};
-use zipnet_core::step::Step;
 use zipnet_core::types::id::{LogId, PeerId, RaftId};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::{Command, Message};
@@ -57,7 +56,7 @@ use self::membership::Strangers;
 use self::state_machine::Member;
 use self::unjoined::Founding;
 use crate::admit::{ConnectionId, YIELDS_MAX};
-use crate::config::{Config, PeerAddress, ServerPart};
+use crate::config::{ClientList, Config, PeerAddress, ServerPart};
 use crate::consensus::{self, Consensus, Fault};
 use crate::event::{Event, Observer};
 use crate::frame::{Farewell, Frame, Refusal};
@@ -127,6 +126,7 @@ pub(crate) async fn run<W: Observer, C: Checks>(
             let Some(restart) = driver.restart.take() else { return Ok(exit) };
             config.attestation.gate = node.config.attestation.gate.take();
             config.allowed_clients = node.config.allowed_clients.take();
+            config.pending_clients = core::mem::take(&mut node.config.pending_clients);
             part.allowed = driver.part.allowed.take();
             orders = core::mem::take(&mut driver.orders);
             (driver.me, restart)
@@ -309,11 +309,15 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
                 lock(&self.member).handle(server::Input::Refuse { clients });
             }
             Control::AllowClients(clients) => {
+                let list = ClientList { counted: Arc::unwrap_or_clone(clients), pending: BTreeSet::new() };
+                return self.control(node, Control::ListClients(list));
+            }
+            Control::ListClients(list) => {
                 // A restart within this process continues with the new list.
-                node.config.allowed_clients = Some(Arc::clone(&clients));
+                node.config.allowed_clients = Some(Arc::new(list.counted));
+                node.config.pending_clients = list.pending;
                 let mut member = lock(&self.member);
-                node.host.follow(Step::Allows(&clients));
-                member.server.allow_clients(clients);
+                start::list_clients(&node.host, &node.config, &mut member.server);
                 member.handle(Input::Tick);
             }
             Control::AllowServers(servers) => self.allow_servers(node, servers),

@@ -22,6 +22,8 @@ use self::failure_detector::FailureDetector;
 use self::held_registrations::HeldRegistrations;
 use self::late_servers::LateServers;
 pub use self::max_absent::MaxAbsent;
+use self::pending_clients::PendingClients;
+pub use self::pending_clients::Shortfall;
 use self::presence::Presence;
 use self::promises::Promises;
 use self::rate_limiter::{RateLimiter, RequestKind};
@@ -54,6 +56,7 @@ mod invariants;
 mod late_servers;
 mod max_absent;
 mod membership;
+mod pending_clients;
 mod presence;
 mod promises;
 mod publication;
@@ -299,6 +302,7 @@ pub struct Server<C> {
     judged: BTreeMap<PadParty, bool>,
     /// `None`: any client may take part.
     allow_list: Option<AllowList>,
+    pending_clients: PendingClients,
     /// Other servers' departures and farewells, which this server proposes on their behalf once their links are gone.
     entrusted: BTreeMap<PeerId, Verified<Announcement>>,
     stopping: Option<Stopping>,
@@ -393,6 +397,7 @@ impl<C: Checks> Server<C> {
             unwanted: BTreeSet::new(),
             judged: BTreeMap::new(),
             allow_list: None,
+            pending_clients: PendingClients::default(),
             entrusted: BTreeMap::new(),
             stopping: None,
             tried: BTreeMap::new(),

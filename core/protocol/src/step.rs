@@ -28,8 +28,10 @@ pub enum Step<'a> {
     Resumed(LogId, Round, Digest),
     /// A client or reader was given these pins.
     Pinned(&'a Pins),
-    /// A server or aggregator was given this client allow-list.
+    /// A server or aggregator was given this client allow-list. On a server, it omits the pending clients.
     Allows(&'a BTreeSet<PeerId>),
+    /// A server's list also has these pending clients. It follows every [`Step::Allows`] of a server.
+    Pending(&'a BTreeSet<PeerId>),
     /// The machine has handled an input.
     Took {
         /// The time on the node's own clock.

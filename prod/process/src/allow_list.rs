@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS};
-use zipnet_node::config::{parse_allowed_clients, parse_allowed_servers, parse_peer_addresses};
+use zipnet_node::config::{ClientList, parse_allowed_servers, parse_client_list, parse_peer_addresses};
 use zipnet_node::node::Handle;
 use zipnet_transport::settings;
 
@@ -15,6 +15,13 @@ const POLL: Duration = Duration::from_secs(1);
 
 /// The text of the list, or why it cannot be read.
 type Content = Result<String, String>;
+
+/// The peers in a list.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum List {
+    Clients(ClientList),
+    Servers(BTreeSet<PeerId>),
+}
 
 /// Where a list is stored.
 #[derive(Clone, Debug)]
@@ -41,12 +48,12 @@ impl Source {
         }
     }
 
-    fn parse(&self, text: &str) -> Result<BTreeSet<PeerId>, String> {
+    fn parse(&self, text: &str) -> Result<List, String> {
         match self {
-            Self::Clients(_) => parse_allowed_clients(text),
-            Self::Servers(_) => parse_allowed_servers(text),
+            Self::Clients(_) => parse_client_list(text).map(List::Clients),
+            Self::Servers(_) => parse_allowed_servers(text).map(List::Servers),
             Self::Settings(_) => parse_peer_addresses(text)
-                .map(|servers| servers.into_iter().map(|server| server.peer).collect())
+                .map(|servers| List::Servers(servers.into_iter().map(|server| server.peer).collect()))
                 .map_err(|form| format!("expected {form}")),
         }
     }
@@ -61,15 +68,10 @@ impl Source {
 }
 
 /// Gives the node each new valid list, for as long as the process runs. `peers` is the list that it started with.
-pub(crate) async fn watch(
-    source: Source,
-    mut peers: BTreeSet<PeerId>,
-    handle: Handle,
-    warn: impl Fn(String),
-) {
+pub(crate) async fn watch(source: Source, mut peers: List, handle: Handle, warn: impl Fn(String)) {
     let name = source.name();
-    let warn_if_empty = |peers: &BTreeSet<PeerId>| {
-        if peers.is_empty() {
+    let warn_if_empty = |peers: &List| {
+        if *peers == List::Clients(ClientList::default()) {
             warn(format!("{name} is empty, so no client may take part"));
         }
     };
@@ -85,9 +87,9 @@ pub(crate) async fn watch(
             Ok(new) => {
                 warn_if_empty(&new);
                 peers = new;
-                match source {
-                    Source::Clients(_) => handle.allow_clients(peers.clone()),
-                    Source::Servers(_) | Source::Settings(_) => handle.allow_servers(peers.clone()),
+                match peers.clone() {
+                    List::Clients(list) => handle.list_clients(list),
+                    List::Servers(servers) => handle.allow_servers(servers),
                 }
             }
             Err(why) => warn(format!("failed to reload {name}: {why}; the previous list remains in effect")),

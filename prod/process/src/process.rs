@@ -31,7 +31,7 @@ use self::stdin::{Stdin, publish_lines};
 use self::supervisor::Signals;
 use crate::about::About;
 use crate::admin::Listening;
-use crate::allow_list::Source;
+use crate::allow_list::{List, Source};
 use crate::journal::Journal;
 use crate::observation::{self, Observed, pages};
 use crate::refusals::Refusals;
@@ -429,12 +429,13 @@ async fn start_endpoints(
 /// Reloads each allow-list that came from a file when that file changes.
 fn watch_allow_lists(config: &Config, server_list: Option<Source>, handle: &Handle, journal: &Journal) {
     let client_list = config.allowed_clients_file.as_ref().map(|path| Source::Clients(path.into()));
-    let servers = if let Part::Server(part) = &config.part { part.allowed.as_ref() } else { None };
+    let servers =
+        if let Part::Server(part) = &config.part { part.allowed.clone().map(List::Servers) } else { None };
     for (source, peers) in
-        client_list.zip(config.allowed_clients.as_deref()).into_iter().chain(server_list.zip(servers))
+        client_list.zip(config.client_list().map(List::Clients)).into_iter().chain(server_list.zip(servers))
     {
         let warn = warn_in(journal.clone());
-        drop(tokio::spawn(allow_list::watch(source, peers.clone(), handle.clone(), warn)));
+        drop(tokio::spawn(allow_list::watch(source, peers, handle.clone(), warn)));
     }
 }
 

@@ -11,13 +11,14 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use litemap::LiteMap;
+use zipnet_core::step::Step;
 use zipnet_core::types::id::{PeerId, Role, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::{Fact, Refusal};
 
 use self::divergence::Divergence;
 use self::freezes::Freezes;
-use self::health::Health;
+use self::health::{Health, SETTLED};
 use self::votes::Votes;
 use super::faults::Faults;
 use super::{Property, Seen, Subject};
@@ -56,6 +57,8 @@ pub struct Blame {
     mismatched: BTreeSet<(PeerId, PeerId)>,
     /// The last round that each server has finalized.
     finalized: LiteMap<PeerId, Round>,
+    /// Until when each server had pending clients, for which it may withhold a partial.
+    pending_until: LiteMap<PeerId, Time>,
     divergence: Divergence,
     freezes: Freezes,
     votes: Votes,
@@ -71,8 +74,12 @@ impl Blame {
         let is_wrong_pin = cause == "declines"
             && self.clients.contains_key(peer)
             && pins.is_some_and(|pins| pins.contains(peer) || self.stated.contains(peer));
-        let is_explained =
-            is_wrong_pin || self.faults.affect(peer) || self.mismatched.contains(&(subject.peer, *peer));
+        let may_withhold = cause == "missing-partial"
+            && self.pending_until.get(peer).is_some_and(|until| now.since(*until) < SETTLED);
+        let is_explained = is_wrong_pin
+            || may_withhold
+            || self.faults.affect(peer)
+            || self.mismatched.contains(&(subject.peer, *peer));
         match self.health.well_for(peer, now).filter(|_| !is_explained) {
             Some(time) => Err(format!(
                 "{} blames {} for {cause}, but that node has had no fault for {} s",
@@ -136,6 +143,10 @@ impl Property for Blame {
             Seen::Started(_) if subject.role == Role::Client => {
                 self.clients.insert(subject.peer, BTreeSet::new());
             }
+            Seen::Step(Step::Pending(clients)) if clients.is_empty() => {
+                self.pending_until.entry(subject.peer).and_modify(|until| *until = now.min(*until));
+            }
+            Seen::Step(Step::Pending(_)) => _ = self.pending_until.insert(subject.peer, Time::NEVER),
             Seen::Insists { pins, .. } => _ = self.clients.insert(subject.peer, pins.clone()),
             Seen::Described { operators, .. } => {
                 self.stated.extend(operators.statements().flat_map(|it| &it.declares.servers));
@@ -184,7 +195,6 @@ mod tests {
     use zipnet_core::types::refused::Refused;
 
     use super::super::sample::{Judge, opened, peer, record, started};
-    use super::health::SETTLED;
     use super::*;
 
     fn stalled(cause: &'static str, by: &str) -> Fact {

@@ -10,11 +10,13 @@ use zipnet_core::types::id::{PeerId, StoreId};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
+use super::faults::Faults;
 use super::{Property, Seen, Subject};
 
 /// Checks that a server with an intact disk restarts with every log entry that it has acknowledged, and its last vote.
 #[derive(Debug, Default)]
 pub struct Durability {
+    faults: Faults,
     store: LiteMap<PeerId, StoreId>,
     /// The last entry that each store has acknowledged. Indexes start at zero, so `None` differs from `Some(0)`.
     acknowledged: LiteMap<(PeerId, StoreId), Option<u64>>,
@@ -44,8 +46,9 @@ impl Property for Durability {
         "What a server has acknowledged survives its crash."
     }
 
-    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         let peer = subject.peer;
+        self.faults.see(now, subject, seen);
         if let Seen::DiskLost = seen {
             self.acknowledged.retain(|(owner, _), _| *owner != peer);
             self.lost.extend(self.store.remove(&peer).map(|store| (peer, store)));
@@ -94,6 +97,13 @@ impl Property for Durability {
                 self.acknowledge(peer, |last| last.max(Some(*index)));
             }
             Some(Fact::SnapshotInstalled { index }) => self.acknowledge(peer, |last| last.max(Some(*index))),
+            // A real loss is found earlier, when the server opens its store.
+            Some(Fact::Stalled { causes })
+                if self.faults.are_benign()
+                    && causes.iter().any(|stall| stall.cause == "restored-server") =>
+            {
+                return Err(format!("{} reports that a server has lost acknowledged entries", subject.name));
+            }
             // Entries that the leader replaced were never committed.
             Some(Fact::Truncated { after }) => self.acknowledge(peer, |last| last.min(*after)),
             // During the gap, entries or even the disk may have been replaced.

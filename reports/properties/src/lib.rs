@@ -178,7 +178,7 @@ pub enum Seen<'a> {
     },
     /// A server's operator allows only these servers from now on.
     AllowsServers(&'a BTreeSet<PeerId>),
-    /// The operator of a running server or aggregator allows only these clients from now on.
+    /// The operator of a running server or aggregator allows only these clients from now on, besides pending ones.
     AllowsClients(&'a BTreeSet<PeerId>),
     /// The node's `ZIPNET_STRANGERS_MAX` has no room for all nodes of the scenario.
     Cramped,
@@ -422,7 +422,7 @@ impl<'a> Seen<'a> {
     /// Whether a property receives this observation. Most observations are steps, which few properties need.
     fn is_for(self, follows_steps: bool) -> bool {
         follows_steps
-            || matches!(self, Self::Step(Step::Allows(_) | Step::Installed(..)))
+            || matches!(self, Self::Step(Step::Allows(_) | Step::Pending(_) | Step::Installed(..)))
             || !matches!(
                 self,
                 Self::Step(_) | Self::Traffic(_) | Self::Acknowledges { .. } | Self::Delayed(_)

@@ -112,6 +112,7 @@ impl Model {
             }
             (Step::Serves(log, registry), Machine::Aggregator(aggregator)) => aggregator.serve(log, registry),
             (Step::Allows(clients), Machine::Server(server)) => server.allow(clients),
+            (Step::Pending(clients), Machine::Server(server)) => server.admit_pending(clients),
             (Step::Allows(clients), Machine::Aggregator(aggregator)) => aggregator.allow(clients),
             (Step::Pinned(pins), Machine::Client(client)) => client.pin(pins),
             (Step::Pinned(pins), Machine::Reader(reader)) => reader.pin(pins),

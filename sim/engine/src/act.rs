@@ -207,14 +207,15 @@ impl<S: Site> Run<'_, S> {
                 signed.map_err(|refusal| self.impossible(act.verb(), line, refusal))?;
                 Ok(Effect::Had)
             }
-            Do::SetDescriptor { node, min_operators, min_servers, min_participants } => {
+            Do::SetDescriptor { node, min_operators, min_servers, min_participants, operators } => {
+                let operators = self.choose_listed(operators.as_ref()).await?;
                 let floors = Floors {
                     operators: *min_operators,
                     servers: *min_servers,
                     participants: *min_participants,
                 };
                 for node in self.choose(node, Purpose::Install).await? {
-                    let given = self.site.cast_mut().set_descriptor(node, floors);
+                    let given = self.site.cast_mut().set_descriptor(node, floors, &operators);
                     let is_new = given.map_err(|why| self.impossible(act.verb(), line, why))?;
                     effects.push(self.effect_of_descriptor(node, is_new));
                 }
@@ -261,13 +262,18 @@ impl<S: Site> Run<'_, S> {
                 self.replace(node, "signatures");
                 Ok(Effect::awaiting(Use::Withholding, node, "signatures"))
             }
-            Do::AllowClients { node, clients } => {
+            Do::AllowClients { node, clients, pending } => {
                 let clients = self.choose_listed(clients.as_ref()).await?;
+                let pending = self.choose_listed(pending.as_ref()).await?;
                 for node in self.choose(node, Purpose::Install).await? {
                     let before = self.site.cast().allow_list(node, Role::Client).unwrap_or_default();
-                    let list = self.site.cast_mut().allow_clients(node, &clients);
-                    effects.push(self.effect_of_list(node, Role::Client, &before, &list));
-                    self.site.allow_clients(node, list).map_err(|stop| self.stopped(stop))?;
+                    let were_pending = self.site.cast().pending_clients(node);
+                    let list = self.site.cast_mut().allow_clients(node, &clients, &pending);
+                    effects.push(self.effect_of_list(node, Role::Client, &before, &list.admitted()));
+                    if list.pending != were_pending {
+                        effects.push(self.effect_of_list(node, Role::Client, &were_pending, &list.pending));
+                    }
+                    self.site.allow_clients(node, list.counted).map_err(|stop| self.stopped(stop))?;
                 }
                 Ok(Effect::any(effects))
             }
@@ -607,7 +613,7 @@ impl<S: Site> Run<'_, S> {
         self.take_in()?;
         self.hints.insert(node, hint.clone());
         self.machines.unbooted.remove(&node);
-        self.machines.floors.insert(node, self.site.cast().descriptor_floors(node));
+        self.machines.descriptors.insert(node, self.site.cast().descriptor_terms(node));
         let started = self.site.start(node, hint);
         let started = started.map_err(|refusal| self.impossible("start", self.line(), refusal))?;
         let peer = self.site.cast().peer(node);

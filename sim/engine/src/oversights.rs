@@ -17,6 +17,9 @@ use crate::leftover::{Note, grouped};
 use crate::site::cast::{Cast, NodeId};
 use crate::site::{Site, Upgrade};
 
+/// The floors and the operators of a descriptor.
+type DescriptorTerms = ([u32; 3], Vec<NodeId>);
+
 /// How many nodes a list names.
 const NAMED_MAX: usize = 3;
 
@@ -47,8 +50,8 @@ pub(super) struct Machines {
     pub(super) collateral: LiteMap<NodeId, u64>,
     /// By node: the verb that changed its platform or binary, which takes effect at its next start.
     pub(super) unbooted: LiteMap<NodeId, &'static str>,
-    /// By node: the floors of the descriptor with which its latest process started.
-    pub(super) floors: LiteMap<NodeId, Option<[u32; 3]>>,
+    /// By node: the terms of the descriptor with which its latest process started.
+    pub(super) descriptors: LiteMap<NodeId, Option<DescriptorTerms>>,
     /// The last server that a step has stopped on its own, until a step has waited after its start.
     pub(super) restarting: Option<NodeId>,
     archives: Vec<NodeId>,
@@ -151,9 +154,9 @@ impl<S: Site> Run<'_, S> {
         let is_down = |node| cast.is_kept_down(node) && !self.site.is_up(node) && is_missed(node);
         // A rolling restart may not have reached the node yet.
         let is_stale = |node| self.each.is_none() && self.has_stale_settings(node);
-        let has_old_floors = |node| {
+        let has_old_descriptor = |node| {
             let has_changed =
-                self.machines.floors.get(&node).is_some_and(|read| *read != cast.descriptor_floors(node));
+                self.machines.descriptors.get(&node).is_some_and(|read| *read != cast.descriptor_terms(node));
             self.each.is_none() && self.site.is_up(node) && has_changed
         };
         let is_leaving = |node| self.witness.has_left(node) && self.site.is_up(node);
@@ -162,7 +165,7 @@ impl<S: Site> Run<'_, S> {
             line(Leftover::StoppedNode, "stopped and not started again", &is_down)
                 .map(|note| self.with_votes(note)),
             line(Leftover::NotRestarted, "not restarted after set-env", &is_stale),
-            line(Leftover::NotRestarted, "not restarted after set-descriptor", &has_old_floors),
+            line(Leftover::NotRestarted, "not restarted after set-descriptor", &has_old_descriptor),
         ];
         let unbooted =
             self.machines.unbooted.iter().filter(|(node, _)| self.each.is_none() && self.site.is_up(**node));

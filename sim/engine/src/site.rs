@@ -307,7 +307,7 @@ pub trait Site {
     /// Why that is not possible here.
     fn equivocate(&mut self, operator: NodeId, servers: &[NodeId], except: &[NodeId]) -> Result<(), Refusal>;
 
-    /// Replaces a node's file of allowed clients.
+    /// Replaces a node's file of allowed clients with these counted ones and [`Cast::pending_clients`].
     ///
     /// # Errors
     /// If the file cannot be written.

@@ -9,6 +9,7 @@ use openraft_rt::AsyncRuntime;
 use zipnet_core::machine::RequestId;
 use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::types::time::Time;
+use zipnet_node::config::ClientList;
 use zipnet_node::node::Exit;
 use zipnet_node::server::plan::{Plan, Step};
 use zipnet_node::status::Status;
@@ -449,7 +450,7 @@ impl Site for Machines {
     fn allow_clients(&mut self, node: NodeId, clients: BTreeSet<PeerId>) -> Result<(), Stop> {
         if let Some(handle) = &self.get(node).handle {
             self.collector.look(node, self.simulation.now(), Seen::AllowsClients(&clients));
-            handle.allow_clients(clients);
+            handle.list_clients(ClientList { counted: clients, pending: self.cast().pending_clients(node) });
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! Files with one peer id per line: the allow-lists and a server's refused clients.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::fmt;
 
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS};
@@ -14,6 +14,33 @@ use super::value::parse_peer_address;
 
 /// The most line numbers in an error.
 const LINES_NAMED: usize = 5;
+
+/// Begins the line of a pending client. Earlier releases read it as a comment, so they neither admit nor count the client.
+pub const PENDING_PREFIX: &str = "#zipnet:pending";
+
+/// The clients in the file that `ZIPNET_ALLOWED_CLIENTS` names. It is displayed as such a file.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClientList {
+    /// The clients from which a server derives its participant floor, and which alone can meet it.
+    pub counted: BTreeSet<PeerId>,
+    /// The other clients that may take part.
+    pub pending: BTreeSet<PeerId>,
+}
+
+impl ClientList {
+    /// All clients that may take part.
+    #[must_use]
+    pub fn admitted(&self) -> BTreeSet<PeerId> {
+        &self.counted | &self.pending
+    }
+}
+
+impl fmt::Display for ClientList {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.counted.iter().try_for_each(|client| writeln!(f, "{client}"))?;
+        self.pending.iter().try_for_each(|client| writeln!(f, "{PENDING_PREFIX} {client}"))
+    }
+}
 
 /// The lines of a list, each with its line break. Every kind of line break counts, or a comment would hide the next entry.
 pub fn list_lines(text: &str) -> impl Iterator<Item = &str> {
@@ -55,7 +82,20 @@ pub fn parse_peer_list(text: &str) -> Result<BTreeSet<PeerId>, Vec<(usize, Strin
     if invalid.is_empty() { Ok(peers) } else { Err(invalid) }
 }
 
-/// Parses the file that `ZIPNET_ALLOWED_CLIENTS` names.
+/// Parses the file that `ZIPNET_ALLOWED_CLIENTS` names. A client that is listed in both ways counts.
+///
+/// # Errors
+/// As [`parse_allowed_clients`].
+pub fn parse_client_list(text: &str) -> Result<ClientList, String> {
+    let unmarked = list_lines(text).map(|line| {
+        line.trim_start_matches('\u{feff}').trim_start().strip_prefix(PENDING_PREFIX).unwrap_or(line)
+    });
+    let admitted = parse_allowed_clients(&String::from_iter(unmarked))?;
+    let counted = parse_allowed_clients(text)?;
+    Ok(ClientList { pending: admitted.difference(&counted).copied().collect(), counted })
+}
+
+/// Like [`parse_client_list`], but ignores the pending clients.
 ///
 /// # Errors
 /// A message that names the invalid lines. It does not quote them, because the path may lead to a secret by mistake.
@@ -92,11 +132,11 @@ impl Reader<'_> {
     }
 
     /// The path and content of the allow-list, if this role has one.
-    pub(super) fn allowed_clients(&mut self) -> Option<(String, Arc<BTreeSet<PeerId>>)> {
+    pub(super) fn allowed_clients(&mut self) -> Option<(String, ClientList)> {
         let (path, text) = content(self.env, ALLOWED_CLIENTS).filter(|_| self.role != Role::Client)?;
         let path = path.to_owned();
-        match parse_allowed_clients(text) {
-            Ok(clients) => Some((path, Arc::new(clients))),
+        match parse_client_list(text) {
+            Ok(clients) => Some((path, clients)),
             Err(why) => {
                 self.errors.push(ConfigError::Unreadable { file: ALLOWED_CLIENTS, path, why });
                 None
@@ -135,6 +175,19 @@ mod tests {
             let error = parse_allowed_clients(&format!("# staff{end}x{end}")).unwrap_err();
             assert!(error.starts_with("line 2: "), "{end:?}: {error}");
         }
+    }
+
+    #[test]
+    fn only_the_prefix_makes_a_client_pending() {
+        let [one, two, three] = [1, 2, 3].map(peer);
+        let text = format!(
+            "\u{feff} #zipnet:pending {two} # Ann\r{one} # pending\n# pending {three}\n#zipnet:pending {one}"
+        );
+        let list = ClientList { counted: [one].into(), pending: [two].into() };
+        assert_eq!(parse_client_list(&text).as_ref(), Ok(&list));
+        assert_eq!(parse_client_list(&list.to_string()).as_ref(), Ok(&list));
+        assert_eq!(parse_peer_list(&list.to_string()), Ok(list.counted), "as earlier releases read it");
+        assert!(parse_client_list("\n#zipnet:pending Ann").unwrap_err().starts_with("line 2: "));
     }
 
     #[test]

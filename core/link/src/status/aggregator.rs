@@ -29,6 +29,8 @@ pub struct AggregatorView {
     pub declines: Vec<(Refused, u32)>,
     /// The listed or registered clients that the last attempt at a round lacked.
     pub absent: Vec<PeerId>,
+    /// How many linked clients ask to be registered but are not on its allow-list.
+    pub unlisted_applicants: usize,
     /// The configured relays, each with its number of clients if it is linked and accepted.
     pub relays: Vec<(PeerId, Option<usize>)>,
     /// The newest finalized rounds, oldest first.

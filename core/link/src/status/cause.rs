@@ -13,6 +13,7 @@ pub(super) mod text;
 
 use std::collections::BTreeMap;
 
+use zipnet_core::server::Shortfall;
 use zipnet_core::types::id::{PeerId, Round};
 use zipnet_core::types::refused::Refused;
 use zipnet_core::wire::message::Turnout;
@@ -200,11 +201,24 @@ pub enum Cause {
     DeadlineTooShort,
     /// This node was frozen or suspended a moment ago, which can explain the links or messages that it lacks.
     Resuming { lacks_consensus: bool },
+    /// A server withholds its partial, because a round reaches its floor only with pending clients.
+    TooFewCounted(Shortfall),
+    /// Rounds lack clients while the servers disagree about them.
+    ListsDiffer {
+        /// The servers that exclude a client that this server counts.
+        excluding: Vec<PeerId>,
+        /// This server's participant floor.
+        floor: u32,
+        /// The servers that have another one.
+        other_floors: Vec<(PeerId, u32)>,
+    },
+    /// These servers lack log entries that they have acknowledged to this leader.
+    RestoredServer(Vec<PeerId>),
 }
 
 impl Cause {
     /// All names, in the order of the documentation.
-    pub const NAMES: [&'static str; 48] = [
+    pub const NAMES: [&'static str; 51] = [
         "not-in-committee",
         "no-quorum",
         "election",
@@ -253,6 +267,9 @@ impl Cause {
         "diverged",
         "deadline-too-short",
         "resuming",
+        "too-few-counted",
+        "lists-differ",
+        "restored-server",
     ];
 
     /// The stable name used in metrics, scripts and scenarios.
@@ -307,6 +324,9 @@ impl Cause {
             Self::Diverged(_) => "diverged",
             Self::DeadlineTooShort => "deadline-too-short",
             Self::Resuming { .. } => "resuming",
+            Self::TooFewCounted(_) => "too-few-counted",
+            Self::ListsDiffer { .. } => "lists-differ",
+            Self::RestoredServer(_) => "restored-server",
         }
     }
 
@@ -328,6 +348,7 @@ impl Cause {
             Self::AggregatorNotNamed { in_log, named } => vec![*in_log, *named],
             Self::BundlesMissing(missing)
             | Self::MajorityLost(missing)
+            | Self::RestoredServer(missing)
             | Self::RelayUnused(missing)
             | Self::NoUsableRelay(missing)
             | Self::NotCountersigned { missing, .. }
@@ -344,6 +365,10 @@ impl Cause {
                 vec![*peer]
             }
             Self::NotInCommittee { astray: Some(Step::Wait { missing, .. }), .. } => missing.clone(),
+            Self::ListsDiffer { excluding, other_floors, .. } if excluding.is_empty() => {
+                other_floors.iter().map(|(server, _)| *server).collect()
+            }
+            Self::ListsDiffer { excluding, .. } => excluding.clone(),
             Self::Election { far } => far.clone(),
             Self::MaybeUnlisted(client) => vec![*client],
             Self::NotInCommittee { .. }
@@ -355,6 +380,7 @@ impl Cause {
             | Self::FirstVoters { .. }
             | Self::NoAggregator
             | Self::TooFewClients { .. }
+            | Self::TooFewCounted(_)
             | Self::UnfitClients(_)
             | Self::UnlistedClients { .. }
             | Self::TooFewServers { .. }
@@ -438,6 +464,9 @@ mod tests {
             Cause::Diverged(round),
             Cause::DeadlineTooShort,
             Cause::Resuming { lacks_consensus: false },
+            Cause::TooFewCounted(Shortfall { round, counted: 3, floor: 4 }),
+            Cause::ListsDiffer { excluding: vec![peer(2)], floor: 5, other_floors: vec![(peer(2), 4)] },
+            Cause::RestoredServer(vec![peer(2)]),
         ]
     }
 

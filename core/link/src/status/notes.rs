@@ -62,7 +62,23 @@ impl Notes {
 
 fn of_server(view: &ServerView, notes: &mut Notes) {
     notes.0.extend(view.damage.note());
-    if let Some(listed) = view.listed_clients.filter(|listed| *listed < view.round.min_participants) {
+    if !view.common.progress.is_stalled() {
+        notes.0.extend(view.restored_server().as_ref().map(Diagnostic::of));
+    }
+    let pending = u32::try_from(view.admission.pending.len()).unwrap_or(u32::MAX);
+    if pending > 0 {
+        let present = view.admission.pending.values().filter(|is_present| **is_present).count();
+        let text = format!(
+            "{present} of {pending} pending clients took part in the last round. They do not count toward this \
+             server's floor until its operator makes them count"
+        );
+        notes.add("clients-pending", &[], text);
+    }
+    // Pending clients can meet another server's floor.
+    let is_too_short = |listed: &u32| {
+        *listed < view.own_floor || listed.saturating_add(pending) < view.round.min_participants
+    };
+    if let Some(listed) = view.listed_clients.filter(is_too_short) {
         let advice = if view.own_floor > listed {
             "check that the list is complete"
         } else {
@@ -211,6 +227,14 @@ fn of_aggregator(view: &AggregatorView, notes: &mut Notes) {
         }
     }
     notes.client_list_missing(&view.with_client_list);
+    if view.unlisted_applicants > 0 && view.common.progress.is_stalled() {
+        let text = format!(
+            "{} linked clients are not in this aggregator's {ALLOWED_CLIENTS}. If a server counts them, they are \
+             absent until both have the same list",
+            view.unlisted_applicants
+        );
+        notes.add("clients-unlisted", &[], text);
+    }
     let declines = || view.declines.iter().filter(|(reason, _)| *reason != Refused::NotInRegistry);
     if !view.absent.is_empty() {
         let (named, others) = view.absent.split_at(view.absent.len().min(ABSENT_NAMED_MAX));

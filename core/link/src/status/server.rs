@@ -3,8 +3,10 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
+use zipnet_core::server::Shortfall;
 use zipnet_core::types::id::{GroupId, LogId, PeerId, Round};
 
+use super::cause::Cause;
 use super::common::CommonView;
 use super::damage::RecentDamage;
 use super::round::{OpenRound, RecordView, RoundView};
@@ -42,10 +44,12 @@ pub struct ServerView {
     pub aggregators: AggregatorChoice,
     /// The participant floor that this server enforces, whatever the others do.
     pub own_floor: u32,
-    /// The number of clients in `ZIPNET_ALLOWED_CLIENTS`, if that is set.
+    /// The number of counted clients in `ZIPNET_ALLOWED_CLIENTS`, if that is set.
     pub listed_clients: Option<u32>,
     /// How many listed clients `ZIPNET_MAX_ABSENT` allows to be absent, if that is set.
     pub max_absent: Option<u32>,
+    /// The pending clients, and how the other servers' lists differ.
+    pub admission: Admission,
     /// The clients that are kept out of rounds.
     pub exclusions: Exclusions,
     /// The current round.
@@ -87,6 +91,8 @@ pub struct ConsensusView {
     pub first_voters: u32,
     /// The voters whose latency to this server is too high for either of the two to lead.
     pub slow_voters: BTreeSet<PeerId>,
+    /// On the leader: the linked servers that lack log entries which they have acknowledged.
+    pub restored: BTreeSet<PeerId>,
     /// The voters that got their vote a moment ago, and have had no time to register.
     pub new_voters: BTreeSet<PeerId>,
     /// The pairs of voters that have been unable to reach each other for some time, the lower id first.
@@ -108,6 +114,19 @@ pub struct AggregatorChoice {
     pub rejects_current: bool,
 }
 
+/// What a server knows about changes to the client lists that are under way.
+#[derive(Clone, Debug, Default)]
+pub struct Admission {
+    /// Each pending client, and whether it was in the newest aggregate.
+    pub pending: BTreeMap<PeerId, bool>,
+    /// What the newest aggregate lacked, if it had too few counted clients.
+    pub shortfall: Option<Shortfall>,
+    /// The other servers that exclude from the open round a client that this server counts.
+    pub excluding: Vec<PeerId>,
+    /// The other active servers whose participant floor differs from this server's, with that floor.
+    pub other_floors: Vec<(PeerId, u32)>,
+}
+
 /// The clients that servers keep out of rounds, or should.
 #[derive(Clone, Debug)]
 pub struct Exclusions {
@@ -127,6 +146,12 @@ impl ServerView {
     /// Whether a peer is this server or is linked with it.
     pub(super) fn reaches(&self, peer: &PeerId) -> bool {
         *peer == self.common.me || self.linked.contains(peer)
+    }
+
+    /// The diagnosis of restored servers, if there are any. It is a cause while rounds stall, and otherwise a note.
+    pub(super) fn restored_server(&self) -> Option<Cause> {
+        let restored = &self.consensus.restored;
+        (!restored.is_empty()).then(|| Cause::RestoredServer(restored.iter().copied().collect()))
     }
 
     /// Whether the voters that still have their disks can never be a majority again.

@@ -693,6 +693,8 @@ fn the_flat_and_the_typed_form_agree_for_each_role() {
         votes: true,
         first_voters: 5,
         far: set(34),
+        restored: set(62),
+        admission: Admission { excluding: vec![peer(63)], ..Admission::default() },
         new_voters: set(60),
         cut: [(peer(2), peer(3))].into(),
         diverged_at: Some(Round(19)),
@@ -727,6 +729,7 @@ fn the_flat_and_the_typed_form_agree_for_each_role() {
         declines: vec![(Refused::PinMissing, 2)],
         relays: vec![(peer(8), Some(3))],
         absent: vec![peer(42)],
+        unlisted_applicants: 2,
         ..running_rounds(Role::Aggregator)
     };
     let relaying = Some(Relaying { clients: 3, unaccepted_by: vec![peer(8)] });
@@ -847,7 +850,7 @@ fn data_for_scripts_is_stable() {
     assert_eq!(json["open_round"], serde_json::Value::Null);
     assert_eq!(json["parameters"]["num_slots"], 64);
     let names: Vec<_> = json.as_object().unwrap().keys().map(String::as_str).collect();
-    assert_eq!(names.len(), 31, "{names:?}");
+    assert_eq!(names.len(), 32, "{names:?}");
     let cause = serde_json::to_value(Diagnostic::of(&Cause::Election { far: Vec::new() })).unwrap();
     assert_eq!((&cause["name"], &cause["peers"]), (&"election".into(), &serde_json::json!([])));
 }

@@ -13,6 +13,7 @@ use zipnet_core::wire::message::{Record, Turnout};
 use super::client::Declined;
 use super::damage::RecentDamage;
 use super::round::{Finalized, OpenRound, Progress, RecordView, announced_repeat};
+use super::server::Admission;
 use crate::committee::founding::Step;
 use crate::committee::members::{Removal, ServerState};
 
@@ -104,7 +105,7 @@ pub struct View {
     pub absent: Vec<PeerId>,
     /// The participant floor that a server enforces, whatever the others do.
     pub own_floor: u32,
-    /// The number of clients in a server's `ZIPNET_ALLOWED_CLIENTS`, if that is set.
+    /// The number of counted clients in a server's `ZIPNET_ALLOWED_CLIENTS`, if that is set.
     pub listed_clients: Option<u32>,
     /// How many listed clients a server's `ZIPNET_MAX_ABSENT` allows to be absent, if that is set.
     pub max_absent: Option<u32>,
@@ -130,6 +131,12 @@ pub struct View {
     pub unfit_clients: Option<u32>,
     /// The number of registered clients that the allow-list excludes, if they keep this server from rounds.
     pub unlisted_clients: Option<u32>,
+    /// How many linked clients ask an aggregator to register them but are not on its allow-list.
+    pub unlisted_applicants: usize,
+    /// A server's pending clients, and how the other servers' lists differ.
+    pub admission: Admission,
+    /// On the leader: the linked servers that lack log entries which they have acknowledged.
+    pub restored: BTreeSet<PeerId>,
     /// The round whose opening first showed that a server's state differs from the leader's.
     pub diverged_at: Option<Round>,
     /// How many clients one server may exclude.
@@ -265,6 +272,9 @@ impl View {
             unrefused: BTreeSet::new(),
             unfit_clients: None,
             unlisted_clients: None,
+            unlisted_applicants: 0,
+            admission: Admission::default(),
+            restored: BTreeSet::new(),
             diverged_at: None,
             refused_max: 0,
             min_participants: 1,

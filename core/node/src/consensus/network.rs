@@ -91,6 +91,8 @@ struct State {
     round_trips: BTreeMap<RaftId, RoundTrip>,
     /// The last entry that each peer has acknowledged under this node's vote.
     acknowledged: Option<(Vote, BTreeMap<RaftId, LogId>)>,
+    /// The index of an entry that a peer has acknowledged under that vote, and has since reported as missing.
+    lost: BTreeMap<RaftId, u64>,
 }
 
 /// The round-trip times of small requests over the current link to a peer, including its disk writes.
@@ -131,6 +133,7 @@ impl<T: Transport> Rpc<T> {
             accepted_senders: AcceptedSenders::default(),
             round_trips: BTreeMap::new(),
             acknowledged: None,
+            lost: BTreeMap::new(),
         };
         Self(Arc::new(Inner {
             me,

@@ -97,10 +97,7 @@ pub(super) async fn start<W: Observer, C: Checks>(
     if let Some(aggregator) = inherited.as_ref().and_then(|inherited| inherited.aggregator) {
         server.expect_aggregator(aggregator);
     }
-    if let Some(clients) = &config.allowed_clients {
-        host.follow(Step::Allows(clients));
-        server.allow_clients(Arc::clone(clients));
-    }
+    list_clients(host, config, &mut server);
     let (mailbox, routes) = (startup.mailbox(), Routes(Arc::default()));
     let member = Arc::new(Mutex::new(Member::new(host.clone(), me, server, mailbox.clone())));
     let on_event = on_event(host.clone(), mailbox.clone());
@@ -156,6 +153,19 @@ pub(super) async fn start<W: Observer, C: Checks>(
     let node = startup.listening(Gossip::new).finish(part.aggregators().collect()).await?;
     driver.update_trusted(&node);
     Ok((node, driver))
+}
+
+/// Gives a server the client list of its configuration, if there is one.
+pub(super) fn list_clients<W: Observer, C: Checks>(
+    host: &NodeHost<W, C>,
+    config: &Config,
+    server: &mut Server<C>,
+) {
+    if let Some(counted) = &config.allowed_clients {
+        host.follow(Step::Allows(counted));
+        host.follow(Step::Pending(&config.pending_clients));
+        server.list_clients(Arc::clone(counted), &config.pending_clients);
+    }
 }
 
 /// Reads which server this disk belongs to, or claims it for this one.

@@ -20,7 +20,7 @@ use crate::event::Observer;
 use crate::host::{Node, NodeHost};
 use crate::server::members::ServerState;
 use crate::status::{
-    AggregatorChoice, Awaits, ConsensusView, Exclusions, Finalized, NodeView, OpenRound, Progress,
+    Admission, AggregatorChoice, Awaits, ConsensusView, Exclusions, Finalized, NodeView, OpenRound, Progress,
     RecordView, RoundView, ServerView, announced_repeat,
 };
 
@@ -80,6 +80,12 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for ServerDriver<W, C> {
             own_floor: server.participant_floor(),
             listed_clients: listed,
             max_absent: self.part.max_absent.zip(listed).map(|(most, listed)| most.of(listed)),
+            admission: node
+                .config
+                .allowed_clients
+                .as_ref()
+                .map(|counted| admission(server, node.own.peer, counted))
+                .unwrap_or_default(),
             exclusions: exclusions(server),
             abandoned: self.abandoned(node, server, now),
             unexplained_for: now.since(node.stalls.explained_at),
@@ -137,7 +143,7 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         let state = self.raft.state();
         let is_agreed = state.members_committed && !state.members.joint;
         let linked = self.servers.values().map(|it| it.id);
-        let old_disks = old_disks(&state.members.voters, linked.chain([self.me]));
+        let old_disks = old_disks(&state.members.voters, linked.clone().chain([self.me]));
         let is_new =
             |voter: &&RaftId| self.told_voters.get(*voter).is_none_or(|since| now.since(*since) < LATE);
         ConsensusView {
@@ -153,6 +159,7 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
             old_disks,
             first_voters: u32::try_from(self.first_voters).unwrap_or(u32::MAX).min(self.part.first_voters),
             slow_voters: state.far.iter().map(|voter| voter.peer).collect(),
+            restored: linked.filter(|id| state.restored.contains(id)).map(|id| id.peer).collect(),
             new_voters: state.members.voters.iter().filter(is_new).map(|voter| voter.peer).collect(),
             cut_links: self.reach.cut(now),
         }
@@ -194,6 +201,21 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
 fn server_floors<C: Checks>(committee: &committee::Committee<C>) -> BTreeMap<PeerId, u32> {
     let active = committee.servers().iter().filter(|(_, entry)| entry.takes_part());
     active.filter_map(|(peer, entry)| Some((*peer, entry.bundle.floors?.servers?))).collect()
+}
+
+fn admission<C: Checks>(server: &Server<C>, me: PeerId, counted: &BTreeSet<PeerId>) -> Admission {
+    let committee = server.committee();
+    let mut excluding = Vec::new();
+    if let Some(open) = committee.open() {
+        let counts = |place| open.clients.at(place).is_some_and(|(client, _)| counted.contains(client));
+        for (peer, signature) in open.signatures.iter().filter(|(peer, _)| **peer != me) {
+            excluding.extend(signature.refused.iter_ones().any(counts).then_some(*peer));
+        }
+    }
+    let others = committee.servers().iter().filter(|(peer, entry)| **peer != me && entry.takes_part());
+    let floors = others.map(|(peer, _)| (*peer, committee.participant_floor([peer])));
+    let other_floors = floors.filter(|(_, floor)| *floor != server.participant_floor()).collect();
+    Admission { pending: server.pending_clients(), shortfall: server.shortfall(), excluding, other_floors }
 }
 
 fn exclusions<C: Checks>(server: &Server<C>) -> Exclusions {

@@ -9,7 +9,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use super::LiveRound;
 use crate::checks::{Check, Checks};
 use crate::machine::{Outbox, Report};
-use crate::types::id::PeerId;
+use crate::types::id::{PeerId, Round};
 
 /// How many first rounds a client is left out of after it has missed a repeat.
 pub const ROUNDS_LEFT_OUT: u32 = 16;
@@ -30,6 +30,14 @@ impl Absentees {
         for client in missing {
             self.0.insert(client, ROUNDS_LEFT_OUT);
             out.report(Report::RepeatMissed { client, round: ended.header().round });
+        }
+    }
+
+    /// Ends all penalties if the servers have not finalized an aggregate that lacked the penalized clients. They may need
+    /// those clients although the header's floor was reached, because they do not count pending ones.
+    pub(super) fn waive_if_needed(&mut self, ended: &LiveRound, finalized: Round) {
+        if ended.has_left_out() && finalized < ended.header().round {
+            self.0.clear();
         }
     }
 

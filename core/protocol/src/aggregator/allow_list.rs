@@ -62,6 +62,15 @@ impl<C: Checks> Aggregator<C> {
         self.review_clients();
     }
 
+    /// How many linked clients ask to be registered but are not on the allow-list. It visits every client.
+    #[must_use]
+    pub fn unlisted_applicants(&self) -> usize {
+        self.clients
+            .iter()
+            .filter(|(peer, client)| client.bundle.is_some() && !self.allow_list.allows(peer))
+            .count()
+    }
+
     /// Tells a linked client if it is unlisted. Clients of every release understand the reason `barred`.
     pub(super) fn notify_if_unlisted(&self, client: PeerId, out: &mut Outbox) {
         if !self.allow_list.allows(&client) && self.clients.contains_key(&client) {

@@ -75,6 +75,7 @@ impl<C: Checks> Aggregator<C> {
         self.relays.iter_mut().for_each(|relays| relays.open(&live));
         let previous = self.current.take();
         if let Some(previous) = &previous {
+            self.absentees.waive_if_needed(previous, live.header.previous.round);
             self.absentees.add(previous, &self.checks, out);
         }
         let mut current =

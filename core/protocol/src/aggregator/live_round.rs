@@ -161,6 +161,11 @@ impl LiveRound {
         }
     }
 
+    /// Whether the fold has ended while clients were left out.
+    pub(crate) fn has_left_out(&self) -> bool {
+        !self.left_out.is_empty() && !self.is_folding()
+    }
+
     /// Makes a repeat wait for exactly the participants of the previous round of its series. If this process has not
     /// folded that round, the repeat takes no envelope, and its turnout counts every client as absent.
     pub(crate) fn continue_series(&mut self, previous: Option<Self>, checks: &impl Checks) {

@@ -61,6 +61,14 @@ impl<C: Checks> Server<C> {
     /// Admits only these clients to the rounds whose headers this server has not signed yet, and derives the floor of
     /// those rounds from them. On a running server, follow it with a tick.
     pub fn allow_clients(&mut self, clients: Arc<BTreeSet<PeerId>>) {
+        self.list_clients(clients, &BTreeSet::new());
+    }
+
+    /// Like [`Server::allow_clients`], but also admits `pending` clients, which neither raise the floor nor count toward
+    /// it. A client in both sets counts.
+    pub fn list_clients(&mut self, counted: Arc<BTreeSet<PeerId>>, pending: &BTreeSet<PeerId>) {
+        self.pending_clients.listed = Arc::new(pending.difference(&counted).copied().collect());
+        let clients = if pending.is_empty() { counted } else { Arc::new(pending | &counted) };
         let reviews = self.allow_list.take().map(|list| list.reviews).unwrap_or_default();
         self.allow_list = Some(AllowList { clients, reviews });
         // The open round may be waiting for this list.
@@ -70,12 +78,13 @@ impl<C: Checks> Server<C> {
     }
 
     /// The fewest participants that a header must demand for this server to sign it: the configured floor or, if that is
-    /// more, the listed clients less those that may be absent.
+    /// more, the counted clients less those that may be absent.
     #[must_use]
     pub fn participant_floor(&self) -> u32 {
         let listed = self.allow_list.as_ref().map_or(0, |list| list.clients.len());
+        let counted = listed.saturating_sub(self.pending_clients.listed.len());
         let max_absent = self.config.max_absent.filter(|_| self.checks.enforce(Check::FloorFollowsList));
-        let derived = max_absent.map_or(0, |most| most.floor(u32::try_from(listed).unwrap_or(u32::MAX)));
+        let derived = max_absent.map_or(0, |most| most.floor(u32::try_from(counted).unwrap_or(u32::MAX)));
         derived.max(self.config.floors.participants)
     }
 

@@ -113,6 +113,7 @@ impl<C: Checks> Server<C> {
                 self.abandoned.take_if(|last| last.reason != Abandonment::MissingPartial);
                 self.pending = None;
                 self.failover.aggregate_applied();
+                self.review_aggregate();
                 if let Some(aggregator) = self.linked_aggregator() {
                     let (round, header) = (*round, *header);
                     out.send(aggregator, &Message::AggregateApplied { round, header });

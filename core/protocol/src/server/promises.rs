@@ -27,6 +27,8 @@ pub(super) struct Promises {
     signed: Option<(LogId, Round)>,
     /// This server's participant floor when it last began to sign a first round. It also applies to the repeats.
     pub(super) floor: u32,
+    /// The clients that were pending at that time, and so do not count toward that floor.
+    pub(super) pending: Arc<BTreeSet<PeerId>>,
     /// The newest records that this process began to sign, by round.
     records_signed: BTreeMap<Round, Digest>,
     /// Headers for which a disclaimer is being signed.

@@ -1,6 +1,7 @@
 //! A server's part in a round: it validates and signs the header and contributes its partial. The leader also decides
 //! when to open or abandon a round, and chooses its roster.
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -106,7 +107,7 @@ impl<C: Checks> Server<C> {
             // hold the aggregate before the keyring has returned this process's own signature.
             let as_signed =
                 promise.signature.as_ref().is_some_and(|own| applied.participants.is_disjoint(&own.refused));
-            if !open.partials.contains_key(&me) && enough && as_signed {
+            if !open.partials.contains_key(&me) && enough && as_signed && self.shortfall_of(open).is_none() {
                 wanted.push(Want::Partial(open.digest));
             }
         }
@@ -210,7 +211,8 @@ impl<C: Checks> Server<C> {
                 };
                 let Some(refused) = refused else { return };
                 let key_epoch = promise.key_epoch;
-                if !is_repeat {
+                if !is_repeat && !self.promises.has_signed(open) {
+                    self.promises.pending = Arc::clone(&self.pending_clients.listed);
                     self.promises.floor = self.participant_floor();
                 }
                 self.promises.signs_header(log, round);

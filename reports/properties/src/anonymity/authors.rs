@@ -2,7 +2,8 @@
 //!
 //! If an honest server lists n clients and allows m to be absent, a round that it unmasks lacks at most m of them. If d
 //! of them are dishonest or have other settings than an author, its message hides among at least n − m − d. The numbers
-//! come from the operator's list and settings, and never from a floor that a node has derived.
+//! come from the operator's list and settings, and never from a floor that a node has derived. Pending clients are not
+//! among the n, and hide no message as far as the promise goes.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -100,7 +101,7 @@ impl Anonymity {
                 .honest(&self.liars)
                 .filter(|it| rule(it) != (sender.settings.cadence, sender.settings.floor));
             let d = others.map(|it| &it.client).chain(&self.liars).filter(|it| list.contains(it)).count();
-            let among = if authors.contains(client) { authors.len() } else { 0 };
+            let among = if authors.contains(client) { authors.intersection(list).count() } else { 0 };
             if among + m + d < n {
                 return Err(format!(
                     "the message of {} in {round} hides among {among} clients, but {name} promises {}: it lists {n} and \
@@ -180,6 +181,19 @@ mod tests {
         sign(&mut judge, 3);
         judge.partial("server-1", 2, &FIVE[..3]).expect("the server had not read the longer list");
         judge.partial("server-1", 3, &FIVE[..3]).expect_err("it has had a whole round for that");
+    }
+
+    #[test]
+    fn a_pending_client_hides_no_message() {
+        let (mut judge, pending) = (judge(), [peer("client-5")].into());
+        judge.see("server-1", Seen::Step(Step::Pending(&pending))).unwrap();
+        for round in [1, 2] {
+            sign(&mut judge, round);
+            judge.envelope("client-5", round, Some(&round.to_be_bytes())).unwrap();
+        }
+        judge.partial("server-1", 1, &FIVE[1..]).expect("three counted clients take part");
+        let said = judge.partial("server-1", 2, &FIVE[2..]).unwrap_err();
+        assert!(said.contains("hides among 2 clients"), "{said}");
     }
 
     #[test]

@@ -425,7 +425,9 @@ impl Aggregator {
             if header.repeat.is_none() {
                 self.relays.begin_series(self.clients.keys());
             }
-            previous.iter().try_for_each(|previous| self.absentees.note(previous, turn))?;
+            previous
+                .iter()
+                .try_for_each(|previous| self.absentees.note(previous, header.previous.round, turn))?;
             if header.repeat.is_some() {
                 fold.clients = fold.repeat(previous);
                 fold.shows(self.clients.keys().filter(|client| !self.relays.has_served(client)), turn)?;

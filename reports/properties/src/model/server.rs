@@ -81,6 +81,7 @@ struct Told {
     stop: Option<Time>,
     unwanted: BTreeSet<PeerId>,
     allowed: Option<BTreeSet<PeerId>>,
+    pending: BTreeSet<PeerId>,
     verdicts: LiteMap<PadParty, bool>,
     /// The servers that its operator has declared dead, and since when other servers have reported each as dead.
     dead: BTreeSet<PeerId>,
@@ -113,6 +114,8 @@ struct Own {
     promise: Option<Promise>,
     /// The last header that it has begun to sign.
     signed: Option<Digest>,
+    /// The counted clients and the floor with which it has last signed a first round, if any client was pending.
+    required: Option<(BTreeSet<PeerId>, u32)>,
     /// The `previous` field of the last header that it has signed.
     past: Option<Previous>,
     followed: Option<Round>,
@@ -164,6 +167,10 @@ impl Server {
     pub(super) fn allow(&mut self, clients: &BTreeSet<PeerId>) {
         self.told.allowed = Some(clients.clone());
         self.hurry_signature();
+    }
+
+    pub(super) fn admit_pending(&mut self, clients: &BTreeSet<PeerId>) {
+        self.told.pending.clone_from(clients);
     }
 
     /// A header signature that has waited for news about clients is due again.
@@ -544,6 +551,10 @@ impl Server {
     fn judge_job(&mut self, job: &Job, now: Time) -> Verdict {
         match (job, &self.log.open) {
             (Job::SignHeader { refused, .. }, Some(open)) => {
+                if open.header.repeat.is_none() && self.own.signed != Some(open.digest) {
+                    let counted = self.told.allowed.as_ref().filter(|_| !self.told.pending.is_empty());
+                    self.own.required = counted.map(|counted| (counted.clone(), self.floor()));
+                }
                 (self.own.signed, self.own.past) = (Some(open.digest), Some(open.header.previous));
                 if open.header.repeat.is_some() {
                     return need(refused.is_empty(), "excludes a client from a repeat");

@@ -17,14 +17,17 @@ use super::{Matters, Reading, matters, same};
 const HIDING: [&str; 6] =
     ["catching-up", "diverged", "evidence-refused", "not-in-committee", "resuming", "retired"];
 /// The causes that only a lack of rounds shows.
-const OF_STALLS: [&str; 8] = [
+const OF_STALLS: [&str; 11] = [
     "aggregator-away",
     "deadline-too-short",
+    "lists-differ",
     "missing-partial",
     "no-aggregate",
     "no-broadcast",
     "no-header",
     "no-rounds",
+    "restored-server",
+    "too-few-counted",
     "unsigned",
 ];
 
@@ -142,6 +145,8 @@ fn check_server(reading: &Reading<'_>, part: &ServerPart, shown: &Matters<'_>) -
                 && active < view.roster_floor
         }
         "unlisted-clients" => own.has_client_list && ["registered", "leaving"].contains(&standing(me)),
+        "too-few-counted" => own.has_had_pending && was_awaited(Stage::Partials, &[*me].into()),
+        "lists-differ" => own.has_client_list && !peers.is_empty() && !peers.contains(me),
         "unsigned" => !peers.is_empty() && was_awaited(Stage::Signatures, peers),
         "missing-partial" => !peers.is_empty() && was_awaited(Stage::Partials, peers),
         "no-aggregate" => !is_aggregator_away && was_awaited(Stage::Aggregate, &BTreeSet::new()),

@@ -60,8 +60,11 @@ fn of_server(
     let voters = view.voters.len();
     expected.note("few-voters", voters == 1 || voters == 2);
     expected.note("even-voters", voters > 2 && voters % 2 == 0);
-    expected
-        .note("floor-exceeds-list", own.listed_clients.is_some_and(|it| it < view.min_participants as usize));
+    let needed =
+        (view.min_participants as usize).saturating_sub(own.pending_clients).max(view.own_floor as usize);
+    expected.note("floor-exceeds-list", own.listed_clients.is_some_and(|listed| listed < needed));
+    expected.note("clients-pending", own.pending_clients > 0);
+    expected.about("restored-server", view.restored.iter().copied().filter(|_| !is_overdue(view)));
     expected.note("new-log-set", part.new_log);
     expected.about("vote-of-old-disk", view.old_disks.iter().copied().filter(|it| *it != own.peer));
     for voter in view.voters.iter().filter(|voter| !own.reaches(voter)) {
@@ -101,6 +104,8 @@ fn of_aggregator(
     expected: &mut Expected<'_>,
 ) {
     expected.about("standby", view.aggregator.filter(|in_use| *in_use != own.peer));
+    expected
+        .note("clients-unlisted", own.has_client_list && view.unlisted_applicants > 0 && is_overdue(view));
     expected.about("clients-absent", view.absent.iter().copied().take(16));
     for relay in &part.relays {
         // A linked relay may not be accepted.

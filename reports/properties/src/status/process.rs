@@ -24,6 +24,8 @@ pub(super) struct Process {
     pub(super) has_client_list: bool,
     /// The number of clients on a server's current list.
     pub(super) listed_clients: Option<usize>,
+    pub(super) pending_clients: usize,
+    pub(super) has_had_pending: bool,
     /// The time of its last fact.
     pub(super) reported_at: Time,
     /// Whether a fault has affected it.
@@ -146,6 +148,8 @@ impl Process {
             part: config.part.clone(),
             has_descriptor: config.descriptor.is_some(),
             has_client_list: config.allowed_clients.is_some(),
+            pending_clients: config.pending_clients.len(),
+            has_had_pending: !config.pending_clients.is_empty(),
             listed_clients: config.allowed_clients.as_ref().map(|list| list.len()),
             reported_at: Time::default(),
             was_hindered: false,
@@ -180,6 +184,10 @@ impl Process {
             Seen::Fact(Fact::ServerRegistered { server, .. }) => self.has_registered |= *server == self.peer,
             Seen::Step(Step::Allows(list)) => {
                 (self.listed_clients, self.reported_at) = (Some(list.len()), now)
+            }
+            Seen::Step(Step::Pending(list)) => {
+                self.pending_clients = list.len();
+                self.has_had_pending |= !list.is_empty();
             }
             // The state changes at once, but the server logs the snapshot only when it is on disk.
             Seen::Step(Step::Installed(..)) => self.applied = Applied::default(),

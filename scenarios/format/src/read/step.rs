@@ -294,12 +294,16 @@ fn act_fits(reader: &mut Reader<'_>, call: &Value<'_>, act: &Do) {
             expect_role(Role::Client, &client.0);
             expect_role(Role::Server, &node.0);
         }
+        Do::SetDescriptor { operators, .. } => {
+            expect_role(Role::Server, operators.as_ref().map_or(&[], |operators| &operators.0));
+        }
         Do::PublishStatement { operator, servers, aggregators, .. } => {
             expect_role(Role::Aggregator, aggregators.as_ref().map_or(&[], |aggregators| &aggregators.0));
             expect_role(Role::Server, slice::from_ref(operator));
             expect_role(Role::Server, servers.as_ref().map_or(&[], |servers| &servers.0));
         }
-        Do::AllowClients { node, clients } => {
+        Do::AllowClients { node, clients, pending } => {
+            expect_role(Role::Client, pending.as_ref().map_or(&[], |pending| &pending.0));
             expect_role(Role::Client, clients.as_ref().map_or(&[], |clients| &clients.0));
             if let Some(client) = node.0.iter().find(|node| node.role == Role::Client) {
                 reader.error(
@@ -329,7 +333,6 @@ fn act_fits(reader: &mut Reader<'_>, call: &Value<'_>, act: &Do) {
         | Do::Pause { .. }
         | Do::Suspend { .. }
         | Do::SetEnv { .. }
-        | Do::SetDescriptor { .. }
         | Do::Wipe { .. }
         | Do::ChangeAddress { .. }
         | Do::Partition { .. }

@@ -279,6 +279,9 @@ verbs! {
             min_servers: Option<MinServers>,
             /// The participant floor.
             min_participants: Option<MinParticipants>,
+            /// The operators, each named by its first server. Any other server gets a new operator, whose first
+            /// statement names only that server. If omitted, the original operators.
+            operators: Option<Nodes>,
         }
         /// Makes operators publish statements that tell readers where the earlier logs end. It needs the
         /// hardened configuration.
@@ -347,10 +350,13 @@ verbs! {
         AllowClients = "allow-clients" {
             /// The servers and aggregators, up or down.
             node: Nodes,
-            /// The whole new list. If omitted, no client is admitted.
+            /// The whole new list. If omitted, only pending clients are admitted.
             ///
             /// The list has only the current identity of each client.
             clients: Option<Nodes>,
+            /// Pending clients, which may take part but do not count toward a server's floor. They are pending even if
+            /// `clients` names them too.
+            pending: Option<Nodes>,
         }
         /// Replaces the allow-list of servers, without a restart. It needs the hardened configuration.
         ///

@@ -255,6 +255,12 @@ words! {
         DeadlineTooShort = "deadline-too-short",
         /// The node was frozen or suspended a moment ago. It reports this instead of calling its peers absent or late.
         Resuming = "resuming",
+        /// A server withholds its partial, because the round reaches its floor only with pending clients.
+        TooFewCounted = "too-few-counted",
+        /// Rounds lack clients, and other servers exclude a client that this one counts, or have another floor.
+        ListsDiffer = "lists-differ",
+        /// The leader finds that a server lacks log entries which it has acknowledged.
+        RestoredServer = "restored-server",
         /// Noise has spoiled at least five of the last eight rounds that a server has seen finalized. The status lists
         /// this as a note, not as a stall cause.
         RoundsSpoiled = "rounds-spoiled",

@@ -10,13 +10,14 @@ use zipnet_core::machine::RequestId;
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
+use zipnet_node::config::ClientList;
 use zipnet_node::status::Status;
 use zipnet_reports::Counts;
 use zipnet_reports::properties::Seen;
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::verbs::Always;
 use zipnet_scenarios_format::words::{self, Apply, Deviation, DiskFate, Word as _};
-use zipnet_sim_engine::site::cast::{Cast, Hint, NodeId, list_text};
+use zipnet_sim_engine::site::cast::{Cast, Hint, NodeId};
 use zipnet_sim_engine::site::wires::Paths;
 use zipnet_sim_engine::site::{
     Ended, Foreseen, Heard, Judged, Later, NodeFault, Order, Outcome, PlatformChange, Refusal, Retired, Site,
@@ -293,7 +294,8 @@ impl Site for Machines<'_> {
     }
 
     fn allow_clients(&mut self, node: NodeId, clients: BTreeSet<PeerId>) -> Result<(), Stop> {
-        let written = self.put_file(node, zipnet_facts::variable::ALLOWED_CLIENTS, &list_text(&clients));
+        let list = ClientList { counted: clients, pending: self.cast().pending_clients(node) };
+        let written = self.put_file(node, zipnet_facts::variable::ALLOWED_CLIENTS, &list.to_string());
         written.map(drop).map_err(|reason| broken("write an allow-list", &reason))
     }
 

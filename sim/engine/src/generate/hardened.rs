@@ -158,6 +158,34 @@ impl Committee {
         true
     }
 
+    /// A new client is pending at first, and counts later. Some nodes are late with each of the two changes.
+    pub(super) fn admit(&mut self, client: (Role, u32)) {
+        let running = Vec::from_iter(self.clients().into_iter().filter(|member| self.up[member]));
+        self.up.insert(client, true);
+        self.spare.remove(&client);
+        let start = self.starts(client, ", identity = \"fresh\", state = \"empty\"");
+        self.step("join", &format!("{} is new.", name(client)), &format!("do.{start}"));
+        self.list_in_two_steps("admit", &format!("Some nodes list {} as pending.", name(client)), &[client]);
+        self.perhaps_restart(&self.servers());
+        if let Some(&member) = self.random.pick(&running).filter(|_| !self.is_hurried) {
+            let say = format!("{} is frozen, and {} must not fill in for it.", name(member), name(client));
+            self.pausing(
+                "absent",
+                &say,
+                &format!("{{ pause = {{ node = \"{}\", for = \"8s\" }} }}", name(member)),
+            );
+        }
+        self.list_in_two_steps("count", &format!("Some nodes make {} count.", name(client)), &[]);
+    }
+
+    fn list_in_two_steps(&mut self, id: &str, say: &str, pending: &[(Role, u32)]) {
+        let mut nodes = self.list_keepers();
+        self.random.shuffle(&mut nodes);
+        for group in nodes.chunks(nodes.len().div_ceil(2)) {
+            self.pausing(id, say, &self.allow_with_pending(group, pending, pending));
+        }
+    }
+
     /// The action that gives every node the present list of clients, if there are allow-lists.
     pub(super) fn update_allow_lists(&self) -> Option<String> {
         self.operators.as_ref().map(|_| self.allow(&self.list_keepers(), &[]))
@@ -179,10 +207,21 @@ impl Committee {
     }
 
     pub(super) fn allow(&self, nodes: &[(Role, u32)], except: &[(Role, u32)]) -> String {
+        self.allow_with_pending(nodes, except, &[])
+    }
+
+    fn allow_with_pending(
+        &self,
+        nodes: &[(Role, u32)],
+        except: &[(Role, u32)],
+        pending: &[(Role, u32)],
+    ) -> String {
+        let pending =
+            if pending.is_empty() { String::new() } else { format!(", pending = {}", names(pending)) };
         let clients = self.up.keys().copied().filter(|node| self.is_client(*node) && !except.contains(node));
         let clients = Some(Vec::from_iter(clients)).filter(|clients| !clients.is_empty());
         let list = clients.map(|clients| format!(", clients = {}", names(&clients))).unwrap_or_default();
-        format!("{{ allow-clients = {{ node = {}{list} }} }}", names(nodes))
+        format!("{{ allow-clients = {{ node = {}{list}{pending} }} }}", names(nodes))
     }
 }
 

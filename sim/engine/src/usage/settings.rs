@@ -19,7 +19,7 @@ impl<S: Site> Run<'_, S> {
     pub(super) fn settings_of(&self, node: NodeId) -> impl Iterator<Item = Given> {
         let variables = VARIABLES.iter().map(move |variable| self.variable(node, variable));
         let others = [self.binary(node), self.manifest(node), self.collateral(node)];
-        variables.chain(others).flatten().chain(self.floors(node))
+        variables.chain(others).flatten().chain(self.descriptor_terms(node))
     }
 
     fn variable(&self, node: NodeId, variable: &Variable) -> Option<Given> {
@@ -50,14 +50,18 @@ impl<S: Site> Run<'_, S> {
     }
 
     /// The statements in descriptors may differ, because nodes pass the newest ones on.
-    fn floors(&self, node: NodeId) -> impl Iterator<Item = Given> {
+    fn descriptor_terms(&self, node: NodeId) -> impl Iterator<Item = Given> {
         let names = [
             "the descriptor's min_operators",
             "the descriptor's min_servers",
             "the descriptor's min_participants",
+            "the descriptor's list of operators",
         ];
-        self.site.cast().descriptor_floors(node).into_iter().flatten().zip(names).map(move |(floor, what)| {
-            Given::new(what, self.same_role(node), Some(DifferingSettings), floor.to_string()).in_a_sentence()
+        let values = self.site.cast().descriptor_terms(node).map(|(floors, operators)| {
+            floors.map(|floor| floor.to_string()).into_iter().chain([self.ranges(operators)])
+        });
+        values.into_iter().flatten().zip(names).map(move |(value, what)| {
+            Given::new(what, self.same_role(node), Some(DifferingSettings), value).in_a_sentence()
         })
     }
 

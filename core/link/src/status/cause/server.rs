@@ -8,7 +8,7 @@ use super::Cause;
 use super::shared::{late, too_few_clients, too_few_envelopes};
 use crate::committee::members::{ServerState, majority};
 use crate::status::round::{Awaits, OpenRound};
-use crate::status::server::{ConsensusView, ServerView};
+use crate::status::server::{Admission, ConsensusView, ServerView};
 
 pub(super) fn causes(view: &ServerView) -> Vec<Cause> {
     if let Some(cause) = overriding(view) {
@@ -25,6 +25,11 @@ pub(super) fn causes(view: &ServerView) -> Vec<Cause> {
     // Without consensus, no single peer is at fault for a waiting round.
     if has_consensus && view.common.progress.is_stalled() {
         add_stalled_round(view, &mut causes);
+        add_differing_lists(view, &mut causes);
+    }
+    if view.common.progress.is_stalled() {
+        // It comes first, because the other causes follow from it.
+        causes.splice(..0, view.restored_server());
     }
     if view.round.min_participants < 2 {
         causes.push(Cause::NoAnonymity);
@@ -131,6 +136,25 @@ fn add_stalled_round(view: &ServerView, causes: &mut Vec<Cause>) {
     }
 }
 
+/// Names the servers whose lists of clients seem to differ from this one's, if that can explain the other causes.
+fn add_differing_lists(view: &ServerView, causes: &mut Vec<Cause>) {
+    // A leader opens no round if it lists too few of the registered clients.
+    let lacks_clients = |cause: &Cause| {
+        matches!(
+            cause,
+            Cause::TooFewClients { .. }
+                | Cause::TooFewEnvelopes { .. }
+                | Cause::TooFewCounted(_)
+                | Cause::NoRounds
+        )
+    };
+    let Admission { excluding, other_floors, .. } = &view.admission;
+    if causes.iter().any(lacks_clients) && !(excluding.is_empty() && other_floors.is_empty()) {
+        let (excluding, other_floors) = (excluding.clone(), other_floors.clone());
+        causes.push(Cause::ListsDiffer { excluding, floor: view.own_floor, other_floors });
+    }
+}
+
 /// Names the nodes that a round waits for.
 fn awaited(view: &ServerView, open: &OpenRound) -> Vec<Cause> {
     let (common, consensus, round) = (&view.common, &view.consensus, open.round);
@@ -168,9 +192,10 @@ fn awaited(view: &ServerView, open: &OpenRound) -> Vec<Cause> {
         Awaits::HeaderSignatures(missing) => {
             servers(Cause::Unsigned { round, missing: linked(missing) }, missing)
         }
-        Awaits::Partials(missing) => {
-            servers(Cause::MissingPartial { round, missing: linked(missing) }, missing)
-        }
+        Awaits::Partials(missing) => match view.admission.shortfall {
+            Some(shortfall) if shortfall.round >= round => vec![Cause::TooFewCounted(shortfall)],
+            _ => servers(Cause::MissingPartial { round, missing: linked(missing) }, missing),
+        },
         Awaits::Aggregate => match &view.round.turnout {
             // Ignore the turnout of an earlier round. After an abandoned round, the next one may already have the same
             // shortfall.

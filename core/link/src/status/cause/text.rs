@@ -2,6 +2,7 @@
 
 use core::fmt;
 
+use zipnet_core::server::Shortfall;
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::refused::Refused;
 use zipnet_core::wire::message::Turnout;
@@ -94,6 +95,28 @@ impl fmt::Display for Cause {
                  ZIPNET_ALLOWED_CLIENTS or have invalid bundles, and either that exceeds its quota of {quota} \
                  exclusions, refusals included, or too few would remain: add them to this server's list, or \
                  give the aggregator a list without them"
+            ),
+            Self::TooFewCounted(Shortfall { round, counted, floor }) => write!(
+                f,
+                "round {round} has {counted} of the {floor} counted clients that this server requires, and \
+                 pending ones do not fill in: see the aggregator's status for the absent members"
+            ),
+            Self::ListsDiffer { excluding, floor, other_floors } => {
+                f.write_str("the servers disagree about the clients: ")?;
+                if !excluding.is_empty() {
+                    write!(f, "clients that count here are excluded by {}; ", names(excluding))?;
+                }
+                for (server, other) in other_floors {
+                    write!(f, "{} requires {other} participants instead of {floor}; ", names([server]))?;
+                }
+                f.write_str("every server and the aggregator must apply the newest list of members")
+            }
+            Self::RestoredServer(servers) => write!(
+                f,
+                "acknowledged log entries are missing on {}: its state folder was restored from an old copy, \
+                 or its disk has lost writes. Its operator must stop it and start it with an empty state \
+                 folder (docs/procedures/replace-a-lost-disk.md)",
+                names(servers)
             ),
             Self::TooFewServers { servers, floor } => write!(
                 f,

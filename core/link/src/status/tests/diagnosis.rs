@@ -25,6 +25,26 @@ fn a_server_reports_its_consensus_and_membership() {
 }
 
 #[test]
+fn differing_lists_and_restored_servers_are_causes_only_of_stalls() {
+    let excluded = || Admission { excluding: vec![peer(3)], ..Admission::default() };
+    let stricter = Admission { other_floors: vec![(peer(2), 9)], ..Admission::default() };
+    assert_causes([
+        (View { admission: excluded(), restored: peers(&[3]), ..healthy() }, ""),
+        (View { admission: excluded(), ..unsigned(&[2]) }, "unsigned 2"),
+        (
+            View { admission: excluded(), clients: 1, ..unsigned(&[2]) },
+            "too-few-clients, unsigned 2, lists-differ 3",
+        ),
+        (
+            View { admission: stricter, clients: 1, ..unsigned(&[2]) },
+            "too-few-clients, unsigned 2, lists-differ 2",
+        ),
+        (View { restored: peers(&[2]), ..unsigned(&[2]) }, "restored-server 2, unsigned 2"),
+    ]);
+    assert_eq!(Status::of(&View { restored: peers(&[3]), ..healthy() }).notes[0].name, "restored-server");
+}
+
+#[test]
 fn a_server_reports_a_precondition_only_if_it_stops_rounds() {
     let first = || View { finalized: None, uptime: Duration::ZERO, ..healthy() };
     assert_causes([

@@ -96,6 +96,8 @@ impl<T: Transport> Client<T> {
         let (bytes, is_heartbeat) = (entries.iter().map(command_len).sum(), entries.is_empty());
         let usual = self.rpc.timeout(self.to.0).min(self.rpc.0.reply_max);
         let timeout = if is_heartbeat { usual } else { self.pace.timeout(usual) };
+        // A conflict shows a loss only if the acknowledgement came before the request, because replies can be reordered.
+        let was_acknowledged = prev.is_some_and(|prev| self.rpc.has_acknowledged(self.to.0, vote, &prev));
         let begun = R::Instant::now();
         let request = Request::Append { vote, prev, entries, commit };
         let answer = self.rpc.call::<R>(self.to.0, request, timeout).await;
@@ -130,6 +132,11 @@ impl<T: Transport> Client<T> {
             // openraft assumes that no conflict occurs at the start of the log or at an acknowledged entry.
             (Reply::Conflict, Some(prev)) if !self.rpc.has_acknowledged(self.to.0, vote, &prev) => {
                 Ok(Err(AppendError::Conflict { log_id: prev, hint: None }))
+            }
+            // The peer may have forgotten a vote as well, so its log is not repaired.
+            (Reply::Conflict, Some(prev)) if was_acknowledged => {
+                self.rpc.lost(self.to.0, &prev);
+                Err(unexpected(&Reply::Conflict))
             }
             (Reply::HigherVote(vote), _) => Ok(Err(AppendError::HigherVote(vote))),
             (other, _) => Err(unexpected(&other)),

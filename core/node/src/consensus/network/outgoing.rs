@@ -105,14 +105,27 @@ impl<T> Rpc<T> {
     /// Records that a peer has acknowledged the entries up to `upto` under this node's `vote`.
     pub(super) fn acknowledged(&self, peer: RaftId, vote: Vote, upto: Option<LogId>) {
         let Some(upto) = upto else { return };
-        let mut state = lock(&self.0.state);
+        let state = &mut *lock(&self.0.state);
         let (of, known) = state.acknowledged.get_or_insert_with(|| (vote, BTreeMap::new()));
         if *of != vote {
             *of = vote;
             known.clear();
+            state.lost.clear();
         }
         let last = known.entry(peer).or_insert(upto);
         *last = upto.max(*last);
+        state.lost.retain(|other, index| *other != peer || *index > upto.index);
+    }
+
+    /// Records that a peer lacks an entry that it has acknowledged.
+    pub(super) fn lost(&self, peer: RaftId, id: &LogId) {
+        lock(&self.0.state).lost.insert(peer, id.index);
+    }
+
+    /// Whether a peer lacks an entry that it has acknowledged under this node's `vote`.
+    pub(in crate::consensus) fn has_lost_entries(&self, peer: &RaftId, vote: Vote) -> bool {
+        let state = lock(&self.0.state);
+        state.lost.contains_key(peer) && state.acknowledged.as_ref().is_some_and(|(of, _)| *of == vote)
     }
 
     pub(super) fn has_acknowledged(&self, peer: RaftId, vote: Vote, id: &LogId) -> bool {

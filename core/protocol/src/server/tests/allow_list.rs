@@ -68,6 +68,39 @@ fn a_leader_opens_a_round_once_enough_clients_are_listed() {
     assert_eq!(opened(&allow(&mut play, &[0, 1])).len(), 1);
 }
 
+#[test]
+fn a_pending_client_takes_part_but_never_fills_in() {
+    // The list under which the header was signed decides, whatever becomes of the pending client afterwards.
+    for later in [None, Some(&[0, 1][..]), Some(&[0, 1, 2])] {
+        for (participants, is_unmasked) in [(&[0, 1][..], true), (&[0, 1, 2], true), (&[0, 2], false)] {
+            let mut play = Play::at(Step::Enrolled);
+            let [one, two, newcomer] = [0, 1, 2].map(|client| play.cast.client(client));
+            play.server.config.max_absent = Some(MaxAbsent::Clients(0));
+            play.server.list_clients(Arc::new([one, two].into()), &[two, newcomer].into());
+            play.feed(machine::Input::Tick);
+            assert_eq!(play.server.participant_floor(), 2);
+            play.go(Step::Live);
+            if let Some(clients) = later {
+                allow(&mut play, clients);
+            }
+            let open = play.open();
+            let aggregate = play.cast.fold(&open, participants, b"message");
+            let effects = play.commit(&Command::SubmitAggregate(aggregate));
+            assert_eq!(
+                kinds(&effects).contains(&"submit-partial"),
+                is_unmasked,
+                "{participants:?}, {later:?}"
+            );
+            let shortfall = Shortfall { round: open.header.round, counted: 1, floor: 2 };
+            assert_eq!(play.server.shortfall(), (!is_unmasked).then_some(shortfall));
+            if later.is_none() {
+                assert_eq!(play.server.pending_clients(), [(newcomer, participants.contains(&2))].into());
+                assert_reported!(usize::from(!is_unmasked), play.open_next(), Report::Disclaimed { .. });
+            }
+        }
+    }
+}
+
 /// Counts the verifications of one peer's signatures.
 #[derive(Clone, Debug)]
 struct Counting(PeerId, Arc<AtomicUsize>);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::machine::Report;
-use zipnet_core::types::id::{Digest, PeerId};
+use zipnet_core::types::id::{Digest, PeerId, Round};
 use zipnet_core::wire::message::Message;
 use zipnet_core::wire::registry::ClientRegistry;
 
@@ -17,7 +17,11 @@ pub(super) struct Absentees(BTreeMap<PeerId, u64>);
 
 impl Absentees {
     /// Checks which clients are penalized when another round replaces `fold`.
-    pub(super) fn note(&mut self, fold: &Fold, turn: &Turn<'_>) -> Verdict {
+    pub(super) fn note(&mut self, fold: &Fold, finalized: Round, turn: &Turn<'_>) -> Verdict {
+        // A penalty ends once it may have cost a round.
+        if !fold.left_out.is_empty() && fold.stage != Stage::Folding && finalized < fold.header.round {
+            self.0.clear();
+        }
         let is_missed = fold.header.repeat.is_some() && fold.stage == Stage::Folding && fold.is_late;
         let is_silent = |place: &u32| !fold.heard.contains(place) && !fold.declined.contains_key(place);
         let silent = fold.eligible().filter(|(place, _)| is_missed && is_silent(place));

@@ -262,6 +262,7 @@ impl Server {
                 &[
                     promised,
                     (is_folded, "the log has no aggregate"),
+                    (self.has_enough_counted(), "too few of the participants count"),
                     (open.blinding.contains(&config.me), "the log does not lack its partial"),
                 ],
                 Deed::Partial(open.digest),

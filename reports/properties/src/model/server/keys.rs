@@ -56,7 +56,7 @@ impl Keys {
 
 impl Server {
     /// The fewest participants that a first round's header must demand.
-    fn floor(&self) -> u32 {
+    pub(super) fn floor(&self) -> u32 {
         let listed = self.told.allowed.as_ref().map_or(0, BTreeSet::len);
         let absent = self.config.max_absent.map_or(listed, |setting| allowed_absences(setting, listed));
         u32::try_from(listed.saturating_sub(absent)).unwrap_or(u32::MAX).max(self.config.floors.participants)
@@ -66,6 +66,14 @@ impl Server {
     pub(super) fn is_below_floor(&self) -> bool {
         let mut first = self.log.open.iter().filter(|open| open.header.repeat.is_none());
         first.any(|open| open.header.min_participants < self.floor())
+    }
+
+    /// Whether the open round's aggregate meets its floor without pending clients.
+    pub(super) fn has_enough_counted(&self) -> bool {
+        let (Some(open), Some((counted, floor))) = (&self.log.open, &self.own.required) else { return true };
+        let places = open.aggregate.iter().flat_map(|(_, participants)| participants.iter_ones());
+        let participants = places.filter_map(|place| open.clients.at(place));
+        participants.filter(|(client, _)| counted.contains(client)).count() >= *floor as usize
     }
 
     /// Takes a key that replaces all others. The first one lives between half and all of the lifetime.

@@ -62,6 +62,7 @@ impl Server {
         }
         let is_unfit = |client: &&Bundle| {
             told.allowed.as_ref().is_some_and(|allowed| !allowed.contains(&client.peer))
+                && !told.pending.contains(&client.peer)
                 || gates && told.verdicts.get(&PadParty::from(*client)) != Some(&true)
         };
         let (before, quota) = (self.log.kept_out(&self.config.me), refused_max(clients.len()));

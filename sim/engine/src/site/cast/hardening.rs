@@ -19,7 +19,8 @@ use zipnet_facts::variable::{
     AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, DESCRIPTOR, INSTANCE, MAX_ABSENT, MIN_PARTICIPANTS, Policy,
     SERVERS, UNIVERSE,
 };
-use zipnet_node::descriptor::Descriptor;
+use zipnet_node::config::ClientList;
+use zipnet_node::descriptor::{ClientSettings, Descriptor};
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::Floors;
@@ -38,6 +39,10 @@ pub(super) struct Hardening {
     founders: LiteMap<NodeId, PeerId>,
     /// The servers in the first statement of each operator, keyed by the first of them.
     operators: LiteMap<NodeId, Vec<NodeId>>,
+    /// The only server in the first statement of each operator that a step has added.
+    added: LiteMap<NodeId, PeerId>,
+    /// By deployment: the operators of the [`Revision`] that a step has given out last.
+    current: LiteMap<usize, Vec<NodeId>>,
     /// The number of later statements of each operator, keyed by its first server.
     signed: LiteMap<NodeId, u64>,
     /// The servers in the last of these statements.
@@ -55,6 +60,8 @@ pub(super) struct Hardening {
     lists: LiteMap<NodeId, BTreeSet<PeerId>>,
     /// The same for the server allow-lists.
     server_lists: LiteMap<NodeId, BTreeSet<PeerId>>,
+    /// The clients in `lists` that are pending.
+    pending: LiteMap<NodeId, BTreeSet<PeerId>>,
     /// Whether the allow-lists have no spare identities.
     exact_lists: bool,
     /// The aggregators in an operator's later statements, if they are not the founders.
@@ -71,6 +78,8 @@ pub(super) struct Hardening {
 #[derive(Clone, Debug, Default)]
 struct Revision {
     floors: Floors,
+    /// The first server of each operator. It is empty for the original operators.
+    operators: Vec<NodeId>,
     /// By the first server of their operator.
     statements: LiteMap<NodeId, Statement>,
 }
@@ -186,12 +195,9 @@ impl Cast {
         let home = self.deployments.iter().position(is_joined).unwrap_or(self.get(node).home);
         let revision = hardening.revisions.get(&node).cloned().unwrap_or_default();
         let mut files = vec![(DESCRIPTOR, self.descriptor(home, &revision, params, address).text())];
-        if self.get(node).role != Role::Client {
-            let original = || self.first_list(node, Role::Client);
-            files.push((
-                ALLOWED_CLIENTS,
-                list_text(&hardening.lists.get(&node).cloned().unwrap_or_else(original)),
-            ));
+        if let Some(admitted) = self.allow_list(node, Role::Client) {
+            let pending = self.pending_clients(node);
+            files.push((ALLOWED_CLIENTS, ClientList { counted: &admitted - &pending, pending }.to_string()));
         }
         files
     }
@@ -200,7 +206,7 @@ impl Cast {
     fn descriptor(
         &self,
         home: usize,
-        Revision { floors, statements }: &Revision,
+        revision @ Revision { operators, statements, .. }: &Revision,
         params: RoundParams,
         address: &dyn Fn(NodeId) -> String,
     ) -> Descriptor {
@@ -211,8 +217,8 @@ impl Cast {
                 .cloned()
                 .unwrap_or_else(|| self.statement(operator, 1, &servers, address))
         };
-        let statements: Vec<_> = self.first_statements(home).map(statement).collect();
-        let [min_operators, min_servers, min_participants] = self.floors_in(home, *floors);
+        let statements: Vec<_> = self.first_statements_of(home, operators).map(statement).collect();
+        let [min_operators, min_servers, min_participants] = self.floors_in(home, revision);
         let instance = Instance::new(&instance_of(deployment)).expect("a hardened instance has a valid name");
         let env = deployment.env_of(Role::Server);
         let universe = env.get(UNIVERSE).or_else(|| Variable::named(UNIVERSE)?.default());
@@ -225,24 +231,25 @@ impl Cast {
             min_servers: Some(min_servers).filter(|floor| *floor > 0),
             attestation: None,
             archives: Vec::new(),
+            client_settings: ClientSettings::default(),
         }
     }
 
-    /// The operator, server and participant floors in the descriptor that a node was given last.
-    pub(crate) fn descriptor_floors(&self, node: NodeId) -> Option<[u32; 3]> {
-        let revision = self.hardening.as_ref()?.revisions.get(&node);
-        Some(
-            self.floors_in(self.get(node).home, revision.map(|revision| revision.floors).unwrap_or_default()),
-        )
+    /// The operator, server and participant floors in the descriptor that a node was given last, and its operators.
+    pub(crate) fn descriptor_terms(&self, node: NodeId) -> Option<([u32; 3], Vec<NodeId>)> {
+        let (home, original) = (self.get(node).home, Revision::default());
+        let revision = self.hardening.as_ref()?.revisions.get(&node).unwrap_or(&original);
+        let operators = self.first_statements_of(home, &revision.operators).map(|(first, _)| first);
+        Some((self.floors_in(home, revision), operators.collect()))
     }
 
-    /// These floors, with a deployment's original ones in place of those that are omitted. 0 stands for none.
-    fn floors_in(&self, home: usize, floors: Floors) -> [u32; 3] {
+    /// A revision's floors, with the original ones in place of those that are omitted. 0 stands for none.
+    fn floors_in(&self, home: usize, Revision { floors, operators, .. }: &Revision) -> [u32; 3] {
         let original = self.hardening.as_ref().filter(|_| home == 0).map(|hardening| hardening.floors);
         let floors = floors.or(original.unwrap_or_default());
         let small = |floor: u64| u32::try_from(floor).ok();
-        let (operators, servers) =
-            (self.first_statements(home).count() as u64, self.founders(home, Role::Server).count() as u64);
+        let operators = self.first_statements_of(home, operators).count() as u64;
+        let servers = self.founders(home, Role::Server).count() as u64;
         // A swarm may have drawn fewer operators than the file has.
         let min_operators =
             small(floors.operators.map_or(operators / 2 + 1, |floor| floor.get().min(operators)));
@@ -257,11 +264,26 @@ impl Cast {
         ]
     }
 
-    /// Gives a node a descriptor with these floors and the newest statements. Returns whether it had another.
-    pub(crate) fn set_descriptor(&mut self, node: NodeId, floors: Floors) -> Result<bool, Refusal> {
-        let operators = self.first_statements(self.get(node).home).count() as u64;
-        if floors.operators.is_some_and(|floor| floor.get() > operators) {
-            return Err(Refusal(format!("`min_operators` is above {operators}, the number of operators")));
+    /// Gives a node a descriptor with these floors and the newest statements of these operators, or of the original
+    /// ones if none is named. Returns whether it had another.
+    pub(crate) fn set_descriptor(
+        &mut self,
+        node: NodeId,
+        floors: Floors,
+        operators: &[NodeId],
+    ) -> Result<bool, Refusal> {
+        let home = self.get(node).home;
+        for &first in operators {
+            let (peer, is_new) = (self.peer(first), !self.has_operator(first));
+            if self.get(first).home != home {
+                return Err(Refusal(format!("{} belongs to another instance", self.name(first))));
+            } else if let Some(hardening) = self.hardening.as_mut().filter(|_| is_new) {
+                hardening.added.insert(first, peer);
+            }
+        }
+        let count = self.first_statements_of(home, operators).count() as u64;
+        if floors.operators.is_some_and(|floor| floor.get() > count) {
+            return Err(Refusal(format!("`min_operators` is above {count}, the number of operators")));
         }
         let text = |cast: &Self| {
             cast.files(node, &BTreeMap::new(), crate::site::round_params(cast.deployment(node)), &|_| {
@@ -270,7 +292,9 @@ impl Cast {
         };
         let before = text(self);
         if let Some(hardening) = &mut self.hardening {
-            hardening.revisions.insert(node, Revision { floors, statements: hardening.newest.clone() });
+            let (operators, statements) = (operators.to_vec(), hardening.newest.clone());
+            hardening.current.insert(home, operators.clone());
+            hardening.revisions.insert(node, Revision { floors, operators, statements });
         }
         Ok(text(self) != before)
     }
@@ -315,10 +339,24 @@ impl Cast {
             .collect()
     }
 
-    /// Each operator of a deployment by its first server, with the servers and identities in its first statement.
+    /// Each current operator by its first server, with the servers and identities in its first statement.
     fn first_statements(&self, home: usize) -> impl Iterator<Item = (NodeId, Vec<(NodeId, PeerId)>)> {
+        let current = self.hardening.as_ref().and_then(|hardening| hardening.current.get(&home));
+        self.first_statements_of(home, current.map_or(&[], Vec::as_slice))
+    }
+
+    /// The same for these operators, or for the original ones if none is named.
+    fn first_statements_of(
+        &self,
+        home: usize,
+        named: &[NodeId],
+    ) -> impl Iterator<Item = (NodeId, Vec<(NodeId, PeerId)>)> {
         self.of_role(home, Role::Server).filter_map(move |first| {
-            let own = self.hardening.as_ref()?.operators.get(&first)?;
+            let hardening = self.hardening.as_ref().filter(|_| named.is_empty() || named.contains(&first))?;
+            if let Some(peer) = hardening.added.get(&first).filter(|_| !named.is_empty()) {
+                return Some((first, vec![(first, *peer)]));
+            }
+            let own = hardening.operators.get(&first)?;
             Some((first, self.founders(home, Role::Server).filter(|(node, _)| own.contains(node)).collect()))
         })
     }
@@ -327,9 +365,11 @@ impl Cast {
         identity_of(&self.secret(&format!("operator of {}", self.name(operator))))
     }
 
-    /// Whether this server is the first one of an operator in the descriptor.
+    /// Whether this server is the first one of an operator in any descriptor.
     pub(crate) fn has_operator(&self, server: NodeId) -> bool {
-        self.hardening.as_ref().is_some_and(|hardening| hardening.operators.contains_key(&server))
+        self.hardening.as_ref().is_some_and(|hardening| {
+            hardening.operators.contains_key(&server) || hardening.added.contains_key(&server)
+        })
     }
 
     /// The next statement of the operator whose first server is `operator`.
@@ -398,10 +438,29 @@ impl Cast {
     }
 
     /// Replaces the client allow-list of a node, and returns it.
-    pub(crate) fn allow_clients(&mut self, node: NodeId, clients: &[NodeId]) -> BTreeSet<PeerId> {
-        let list: BTreeSet<_> = clients.iter().map(|client| self.peer(*client)).collect();
-        self.hardening.as_mut().expect("only then is there a list").lists.insert(node, list.clone());
+    pub(crate) fn allow_clients(
+        &mut self,
+        node: NodeId,
+        clients: &[NodeId],
+        pending: &[NodeId],
+    ) -> ClientList {
+        let [clients, pending] = [clients, pending]
+            .map(|nodes| BTreeSet::from_iter(nodes.iter().map(|client| self.peer(*client))));
+        let list = ClientList { counted: &clients - &pending, pending };
+        let hardening = self.hardening.as_mut().expect("only then is there a list");
+        hardening.lists.insert(node, list.admitted());
+        hardening.pending.insert(node, list.pending.clone());
         list
+    }
+
+    /// The pending clients on a node's allow-list.
+    #[must_use]
+    pub fn pending_clients(&self, node: NodeId) -> BTreeSet<PeerId> {
+        self.hardening
+            .as_ref()
+            .and_then(|hardening| hardening.pending.get(&node))
+            .cloned()
+            .unwrap_or_default()
     }
 
     /// Replaces the server allow-list of a node, and returns it. An operator lists a new identity before it starts.
