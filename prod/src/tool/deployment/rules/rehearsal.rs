@@ -1,11 +1,12 @@
 //! Translates a change into a scenario for `zipnet-sim`.
 //!
 //! - `topology`: the simulated nodes and their names; `setup`: what each of them runs with
-//! - `procedure`: the steps; `limits`: what cannot be simulated
-//! - `toml`: the syntax
+//! - `procedure`: what the operators do; `script`: after which of those steps rounds are required
+//! - `limits`: what cannot be simulated; `toml`: the syntax
 
 mod limits;
 mod procedure;
+mod script;
 mod setup;
 mod toml;
 mod topology;
@@ -14,15 +15,18 @@ use std::collections::BTreeMap;
 
 use zipnet_core::types::id::{PeerId, Role};
 
-use self::procedure::Procedure;
+use self::limits::Limit;
+use self::procedure::{Procedure, named};
+use self::script::Pace;
 use self::toml::{list, quoted, span};
 use self::topology::Topology;
 use super::configuration::Configuration;
 use super::derive::{Derivation, Overrides};
 use super::description::Description;
+use super::error::Error;
 use super::node::Kind;
+use super::plan::pauses::pauses;
 use super::plan::{Effect, Plan, Step};
-use crate::error::{CliError, bail};
 
 /// The first line of every rehearsal.
 pub(crate) const HEADING: &str =
@@ -45,7 +49,7 @@ pub(crate) struct Rehearsal {
 }
 
 impl Rehearsal {
-    pub(crate) fn new(before: &State, after: &State, steps: &[Step]) -> Result<Self, CliError> {
+    pub(crate) fn new(before: &State, after: &State, steps: &[Step]) -> Result<Self, Limit> {
         // A removal is cancelled before its first step, so the nodes still run as they will afterwards.
         let added = after.description.beyond(&before.description, Kind::Server);
         let is_cancelled = added.iter().any(|server| before.description.is_published(*server));
@@ -54,33 +58,38 @@ impl Rehearsal {
                 matches!(it, Step::Share | Step::Publish(_) | Step::Update { effect: Effect::Reload, .. })
             })
         {
-            bail!(
-                "the change also cancels the removal of a server, and the state of that removal is unknown"
-            );
+            return Err(Limit::CancelledRemoval);
         }
         let before = if is_cancelled { after } else { before };
         let topology = Topology::new(before, after, steps);
         let mut procedure = Procedure::new(&topology, before, after);
-        limits::check(&topology, before, after, procedure.pace)?;
+        limits::check(&topology, before, after, procedure.script.pace)?;
         procedure.begin(before, after, steps);
-        procedure.change(after, &with_published(&before.description, &after.description, steps));
+        let mut notes = vec![conditions(&topology, procedure.absent.len())];
+        let complete = with_published(&before.description, &after.description, steps);
+        procedure.change(after, &complete, &pauses(&before.description, &after.description, &complete));
         let mut state = after.clone();
-        for step in steps {
-            if let Step::Remove(peer) = step {
-                let removal = state.remove(*peer, steps)?;
-                procedure.change(&state, &removal);
-            }
+        for step in steps.iter().filter(|step| matches!(step, Step::Remove(_) | Step::Count(_))) {
+            state.description.descriptor.operators = state.description.planned.clone();
+            let (earlier, further) = (state.description.clone(), state.follow_up(step, steps)?);
+            procedure.change(&state, &further, &pauses(&earlier, &state.description, &further));
         }
-        let disturbed = list(&procedure.ids);
+        let disturbed = list(&procedure.script.ids);
         procedure.end();
 
-        let notes =
-            [limits::notes(&topology, before, after), topology.renamed(), procedure.pauses()].concat();
+        let script = procedure.script;
+        if !script.paused.is_empty() {
+            notes.push(format!(
+                "rounds pause only where a plan says so, after these steps: {}",
+                script.paused.join(", ")
+            ));
+        }
+        notes.extend([limits::notes(&topology, before, after), topology.renamed()].concat());
         let tables = [
             introduction(&before.description, &notes),
             deployment(&topology, before),
-            disturbances(&procedure, &disturbed, &before.description),
-            procedure.text,
+            disturbances(script.pace, &disturbed, &before.description),
+            script.text,
             leftovers(&topology, &state.description),
         ];
         Ok(Self { scenario: tables.join("\n"), notes })
@@ -88,19 +97,22 @@ impl Rehearsal {
 }
 
 impl State {
-    /// Removes a replaced node once the `earlier` steps are done, and returns the steps of that change.
-    fn remove(&mut self, peer: PeerId, earlier: &[Step]) -> Result<Vec<Step>, CliError> {
+    /// Makes the change that a step asks for once the `earlier` steps are done, and returns its own steps.
+    fn follow_up(&mut self, step: &Step, earlier: &[Step]) -> Result<Vec<Step>, Error> {
         let after = &mut self.description;
-        after.descriptor.operators = after.planned.clone();
         let (before, overrides) = (after.clone(), Overrides::default());
-        after.remove(peer, "");
+        if let Step::Remove(peer) = step {
+            after.remove(*peer, "");
+        } else if let Step::Count(members) = step {
+            members.iter().try_for_each(|member| after.count(*member))?;
+        }
         let derivation = Derivation::new(&before, after, &overrides);
         for (peer, node) in &mut self.local {
             after.kind_of(*peer).map_or(Ok(()), |kind| derivation.update(kind, Some(*peer), node))?;
         }
         let mut steps = Plan::new(&before, after, BTreeMap::new()).steps;
         // The command would also sign a statement without the aggregator's address.
-        if before.kind_of(peer) == Some(Kind::Aggregator) {
+        if !before.beyond(after, Kind::Aggregator).is_empty() {
             steps.extend(earlier.iter().filter(|step| matches!(step, Step::Publish(_))).cloned());
         }
         Ok(steps)
@@ -115,6 +127,18 @@ fn with_published(before: &Description, after: &Description, steps: &[Step]) -> 
     let missing = new.map(|it| Step::Publish(it.operator)).filter(|step| !steps.contains(step));
     let (first, last) = steps.split_at(steps.iter().take_while(|it| !matches!(it, Step::Retire(_))).count());
     [first, &Vec::from_iter(missing), last].concat()
+}
+
+fn conditions(topology: &Topology, absent: usize) -> String {
+    let absent = match absent + topology.omitted_absent as usize {
+        0 => "no member can be absent".to_owned(),
+        1 => "1 member is absent".to_owned(),
+        count => format!("{count} members are absent"),
+    };
+    match topology.select(|node| node.is_late).as_slice() {
+        [] => absent,
+        late => format!("{absent}, and the operator of the simulated {} is late", named(late)),
+    }
 }
 
 fn introduction(description: &Description, notes: &[String]) -> String {
@@ -168,9 +192,9 @@ fn deployment(topology: &Topology, before: &State) -> String {
 }
 
 /// The network, and the traffic and faults in the steps `during`.
-fn disturbances(procedure: &Procedure<'_>, during: &str, before: &Description) -> String {
+fn disturbances(pace: Pace, during: &str, before: &Description) -> String {
     // Messages expire before the last one is sent, so that none collides with it.
-    let [deadline, gap] = [3, 5].map(|rounds| span(procedure.pace.period * rounds));
+    let [deadline, gap] = [3, 5].map(|rounds| span(pace.period * rounds));
     let bytes = before.descriptor.params.payload_bytes().min(200);
     format!(
         r#"[network]

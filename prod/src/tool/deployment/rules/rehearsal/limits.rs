@@ -6,13 +6,13 @@ use std::time::Duration;
 use zipnet_facts::variable::{ALLOWED_SERVERS, Recommended, SEND_DELAY};
 
 use super::State;
-use super::procedure::Pace;
+use super::script::Pace;
 use super::setup::{self, SEND_DELAY_MAX};
 use super::topology::Topology;
-use crate::error::{CliError, bail};
 use crate::tool::deployment::rules::configuration::{Configuration, lists_of};
 use crate::tool::deployment::rules::derive;
 use crate::tool::deployment::rules::description::Description;
+use crate::tool::deployment::rules::error::Error;
 use crate::tool::deployment::rules::group::is_fixed_by_descriptor;
 use crate::tool::deployment::rules::node::{ARCHIVE_OPTIONS, Kind};
 
@@ -23,7 +23,28 @@ const VECTOR_BYTES_MAX: usize = 1 << 20;
 /// With longer rounds, a rehearsal may not fit into the day that a scenario can last.
 const ROUND_MAX: Duration = Duration::from_secs(600);
 
-pub(super) fn check(topology: &Topology, before: &State, after: &State, pace: Pace) -> Result<(), CliError> {
+/// Why a change cannot be rehearsed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Limit {
+    #[error("the change also cancels the removal of a server, and the state of that removal is unknown")]
+    CancelledRemoval,
+    #[error("a rehearsal needs at least one {} before and after the change", .0.name())]
+    NoNode(Kind),
+    #[error("fewer operators have a server than the descriptor requires")]
+    TooFewOperators,
+    #[error("{ALLOWED_SERVERS} of {0} names no server of the description")]
+    ForeignServers(String),
+    #[error("a rehearsal has {least} to {most} {what}, and this one would have {count}")]
+    Size { what: &'static str, count: usize, least: usize, most: usize },
+    #[error("a rehearsal has a round period and deadline of at most {} seconds", ROUND_MAX.as_secs())]
+    LongRounds,
+    #[error("the simulator can give a first server only to a new operator, and only one")]
+    FirstServer,
+    #[error(transparent)]
+    FollowUp(#[from] Error),
+}
+
+pub(super) fn check(topology: &Topology, before: &State, after: &State, pace: Pace) -> Result<(), Limit> {
     let (old, new) = (&before.description, &after.description);
     let servers = topology.select(|node| node.kind == Kind::Server).len();
     let mut sizes =
@@ -39,34 +60,30 @@ pub(super) fn check(topology: &Topology, before: &State, after: &State, pace: Pa
         }
         for kind in [Kind::Server, Kind::Aggregator, Kind::Client] {
             if description.entries(kind).is_empty() {
-                bail!("a rehearsal needs at least one {} before and after the change", kind.name());
+                return Err(Limit::NoNode(kind));
             }
         }
-        if description.planned.min_operators() as usize > topology.operators.len() {
-            bail!("fewer operators have a server than the descriptor requires");
+        if description.planned.min_operators() as usize > topology.operators_of(&description.descriptor).len()
+        {
+            return Err(Limit::TooFewOperators);
         }
     }
     for state in [before, after] {
         let lists = state.local.iter().filter_map(|(peer, node)| Some((*peer, node.peers(ALLOWED_SERVERS)?)));
         for (peer, listed) in lists {
             if listed.iter().all(|it| state.description.node(*it).is_none()) {
-                bail!(
-                    "{ALLOWED_SERVERS} of {} names no server of the description",
-                    state.description.name(peer)
-                );
+                return Err(Limit::ForeignServers(state.description.name(peer)));
             }
         }
     }
     if let Some((what, count, least, most)) =
         sizes.into_iter().find(|(_, count, least, most)| count < least || count > most)
     {
-        bail!("a rehearsal has {least} to {most} {what}, and this one would have {count}");
+        return Err(Limit::Size { what, count, least, most });
     } else if pace.period.max(pace.deadline) > ROUND_MAX {
-        bail!("a rehearsal has a round period and deadline of at most {} seconds", ROUND_MAX.as_secs());
-    } else if !old.planned.sequences().keys().eq(new.planned.sequences().keys()) {
-        bail!("the simulator cannot change the operators in a descriptor");
+        return Err(Limit::LongRounds);
     } else if new.planned.active().any(|it| topology.first_server(it.operator).is_none()) {
-        bail!("the simulator cannot add a server for an operator that has none");
+        return Err(Limit::FirstServer);
     }
     Ok(())
 }
@@ -91,7 +108,7 @@ pub(super) fn notes(topology: &Topology, before: &State, after: &State) -> Vec<S
             ignored.extend(unknown.map(|name| format!("a {name} that is unset or elsewhere")));
         }
     }
-    ignored.extend(has_moved.then(|| "the change of an address".to_owned()));
+    ignored.extend(has_moved.then(|| "the addresses in the nodes' settings".to_owned()));
     ignored.extend(
         (old.descriptor.universe != new.descriptor.universe).then(|| "the change of the universe".to_owned()),
     );
@@ -104,10 +121,10 @@ pub(super) fn notes(topology: &Topology, before: &State, after: &State) -> Vec<S
     let Topology { omitted, listed, .. } = topology;
     let is_partial = new.nodes.iter().any(|node| !after.local.contains_key(&node.peer));
     let notes = [
-        (true, format!("not simulated: your network and machines; members that are absent{ignored}")),
+        (true, format!("not simulated: your network and machines{ignored}")),
         (
             *omitted > 0,
-            format!("{omitted} of the {listed} clients are left out, and count as present for the floors"),
+            format!("{omitted} of the {listed} clients are left out, and the floors are lowered to match"),
         ),
         (has_long_delay, format!("the send delay is cut to {SEND_DELAY_MAX} rounds")),
         (

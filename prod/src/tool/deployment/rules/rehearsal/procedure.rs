@@ -1,7 +1,7 @@
-//! The steps of the scenario. Rounds must be finalized after each one, because an operator may stop there.
+//! What the operators and members do. As many members are absent as the floors allow, and one operator is late.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::mem::take;
 
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::Role;
@@ -10,52 +10,33 @@ use zipnet_facts::variable::{
 };
 
 use super::State;
+use super::script::{Pace, Script, Task};
 use super::setup::Setup;
-use super::toml::{list, on, quoted, span, verb};
+use super::toml::{list, on, span, verb};
 use super::topology::{Simulated, Topology};
 use crate::tool::deployment::rules::description::Description;
 use crate::tool::deployment::rules::node::Kind;
+use crate::tool::deployment::rules::plan::pauses::{Cause, Pause};
 use crate::tool::deployment::rules::plan::{Effect, Step};
 use crate::tool::deployment::rules::words::names;
 
 pub(super) struct Procedure<'a> {
     topology: &'a Topology,
-    pub(super) pace: Pace,
+    pub(super) script: Script,
     installed: BTreeMap<&'a Simulated, Setup<'a>>,
     /// The nodes that have been started and not removed.
     in_service: BTreeSet<&'a Simulated>,
     /// Those that the current change has started, and that need no update.
     added: Vec<&'a Simulated>,
-    phase: Phase,
+    /// The members among them that are offline.
+    pub(super) absent: Vec<&'a Simulated>,
+    is_all_stopped: bool,
     /// How many statements have been published.
     statements: usize,
-    /// The steps after which too few clients can take part.
-    paused: Vec<String>,
-    pub(super) ids: Vec<String>,
-    pub(super) text: String,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Phase {
-    Changing,
-    /// All nodes are stopped.
-    Maintenance,
-    /// The change is complete, so no pause is expected.
-    Verifying,
-}
-
-/// The longest round period and deadline of any server.
-#[derive(Clone, Copy)]
-pub(super) struct Pace {
-    pub(super) period: Duration,
-    pub(super) deadline: Duration,
-}
-
-impl Pace {
-    /// The time for a step: an election or a reconnection, an abandoned round for the step and each fault, and five rounds.
-    fn patience(self) -> Duration {
-        Duration::from_secs(30) + self.deadline * 3 + self.period * 5
-    }
+    /// The index of the planner's step that is being carried out.
+    planned: Option<usize>,
+    /// What the script has not been given yet.
+    tasks: Vec<Task>,
 }
 
 impl<'a> Procedure<'a> {
@@ -68,15 +49,15 @@ impl<'a> Procedure<'a> {
         let initial = BTreeMap::from(Role::ALL.map(|role| (role, Setup::initial(topology, before, role))));
         Self {
             topology,
-            pace: Pace { period: longest(ROUND_PERIOD), deadline: longest(ROUND_DEADLINE) },
+            script: Script::new(Pace { period: longest(ROUND_PERIOD), deadline: longest(ROUND_DEADLINE) }),
             installed: topology.nodes.iter().map(|node| (node, initial[&node.kind.role()].clone())).collect(),
             in_service: topology.nodes.iter().filter(|node| node.is_in(&before.description)).collect(),
             added: Vec::new(),
-            phase: Phase::Changing,
+            absent: Vec::new(),
+            is_all_stopped: false,
             statements: 0,
-            paused: Vec::new(),
-            ids: Vec::new(),
-            text: String::new(),
+            planned: Some(0),
+            tasks: Vec::new(),
         }
     }
 
@@ -100,53 +81,99 @@ impl<'a> Procedure<'a> {
                 published.filter(|it| is_open && it.declares.servers.is_subset(&servers)).or(planned);
             self.publish("baseline-statement", old, current.filter(|it| it.declares.servers != servers));
         }
+        self.absent = self.dispensable(&after.description, steps);
+        let say = "As many members go offline as the floors allow.";
+        let stop = verb("stop", &format!("node = {}, signal = \"KILL\"", list(&self.absent)));
+        self.step("absence", say, (!self.absent.is_empty()).then_some(stop).as_slice(), &[]);
+        self.script.extend(take(&mut self.tasks), &[]);
     }
 
-    /// Carries out the planner's steps toward a state.
-    pub(super) fn change(&mut self, state: &State, steps: &[Step]) {
+    /// Carries out the planner's steps toward a state. The others update their nodes without waiting for the late
+    /// operator, and members come and go. Every other step waits.
+    pub(super) fn change(&mut self, state: &State, steps: &[Step], pauses: &[Pause]) {
         self.added.clear();
-        let topology = self.topology;
-        let archive = |url: &str| topology.select(|node| node.kind == Kind::Archive && node.label == url);
-        for step in steps {
-            match step {
-                Step::StopAll => {
-                    self.phase = Phase::Maintenance;
-                    let stop =
-                        |role| on("stop", self.in_service.iter().filter(|node| node.kind.role() == role));
-                    let actions = [Role::Client, Role::Aggregator, Role::Server].map(stop);
-                    self.step("stop-all", "Stop every node.", &actions, &[]);
-                }
-                Step::StartAll => {
-                    self.phase = Phase::Changing;
-                    let say = "Start every node. The servers begin a new log.";
-                    self.step("start-all", say, &[on("start", &self.in_service)], &[self.voters()]);
-                }
-                Step::Update { kind, effect } => self.update(state, *kind, *effect),
-                Step::Start(kind, peers) => self.start(state, *kind, &topology.find(peers.iter().copied())),
-                Step::Stop(kind, peers) => self.stop(*kind, &topology.find(peers.iter().copied())),
-                Step::StartArchive(url) => self.start(state, Kind::Archive, &archive(url)),
-                Step::StopArchive(url) => self.stop(Kind::Archive, &archive(url)),
-                Step::Publish(operator) => {
-                    self.publish("publish", &state.description, state.description.planned.get(operator));
-                }
-                Step::Retire(peer) => topology.find([*peer]).into_iter().for_each(|node| self.retire(node)),
-                Step::Approve(peer) => {
-                    for node in topology.find([*peer]) {
-                        let approve =
-                            verb("approve", &format!("node = \"server:all\", aggregator = \"{node}\""));
-                        self.step("approve", &format!("Approve {node} on every server."), &[approve], &[]);
-                    }
-                }
-                // These affect no node. The simulator signs a history with every statement, and a
-                // removal is a change of its own.
-                Step::Share | Step::Announce | Step::SignHistory | Step::Remove(_) => {}
+        let mut late = Vec::new();
+        for (index, step) in steps.iter().enumerate().filter(|(_, step)| **step != Step::Share) {
+            self.planned = Some(index);
+            self.lose_servers(steps);
+            if !matches!(
+                step,
+                Step::Update { .. } | Step::Start(Kind::Client, _) | Step::Stop(Kind::Client, _)
+            ) {
+                self.tasks.append(&mut late);
             }
+            self.carry_out(state, step);
+            if let Step::Update { kind, effect } = step {
+                let done = self.tasks.len();
+                self.update(state, *kind, *effect, true);
+                late.extend(self.tasks.drain(done..));
+            }
+        }
+        self.tasks.append(&mut late);
+        self.script.extend(take(&mut self.tasks), pauses);
+        if pauses.iter().any(|pause| pause.cause == Cause::Absences) {
+            self.end_absence();
         }
     }
 
-    /// Fails the leader and every aggregator, and then sends a message.
+    fn carry_out(&mut self, state: &State, step: &Step) {
+        let topology = self.topology;
+        let archive = |url: &str| topology.select(|node| node.kind == Kind::Archive && node.label == url);
+        match step {
+            Step::StopAll => {
+                self.is_all_stopped = true;
+                let nodes = self.online(&self.serving(&Kind::ALL));
+                let stop = |role| on("stop", nodes.iter().filter(|node| node.kind.role() == role));
+                let actions = [Role::Client, Role::Aggregator, Role::Server].map(stop);
+                self.step("stop-all", "Stop every node.", &actions, &[]);
+            }
+            Step::StartAll => {
+                self.is_all_stopped = false;
+                let start = on("start", self.online(&self.serving(&Kind::ALL)));
+                self.step(
+                    "start-all",
+                    "Start every node. The servers begin a new log.",
+                    &[start],
+                    &[self.voters()],
+                );
+            }
+            Step::Update { kind, effect } => self.update(state, *kind, *effect, false),
+            Step::Start(kind, peers) => self.start(state, *kind, &topology.find(peers.iter().copied())),
+            Step::Stop(kind, peers) => self.stop(*kind, &topology.find(peers.iter().copied())),
+            Step::StartArchive(url) => self.start(state, Kind::Archive, &archive(url)),
+            Step::StopArchive(url) => self.stop(Kind::Archive, &archive(url)),
+            Step::Move(peer) => {
+                let nodes = topology.find([*peer]);
+                let mut actions = self.install(state, &nodes, &nodes);
+                actions.extend(["stop", "change-address", "start"].map(|name| on(name, &nodes)));
+                self.step("move", &format!("Move {} to another address.", named(&nodes)), &actions, &[]);
+            }
+            // A simulated statement has the present addresses.
+            Step::Publish(operator) | Step::Sign(operator) => {
+                self.publish("publish", &state.description, state.description.planned.get(operator));
+            }
+            Step::Retire(peer) => topology.find([*peer]).into_iter().for_each(|node| self.retire(node)),
+            Step::DeclareDead(peer) => {
+                for node in topology.find([*peer]) {
+                    let retire = verb("retire", &format!("node = \"{node}\", dead = true"));
+                    self.step("declare-dead", &format!("Declare {node} dead."), &[retire], &[]);
+                }
+            }
+            Step::Approve(peer) => {
+                for node in topology.find([*peer]) {
+                    let approve = verb("approve", &format!("node = \"server:all\", aggregator = \"{node}\""));
+                    self.step("approve", &format!("Approve {node} on every server."), &[approve], &[]);
+                }
+            }
+            // These affect no node. The simulator signs a history with every statement, and the last two are changes
+            // of their own.
+            Step::Share | Step::Announce | Step::SignHistory | Step::Remove(_) | Step::Count(_) => {}
+        }
+    }
+
+    /// Brings the absent members back, fails the leader and every aggregator, and then sends a message.
     pub(super) fn end(&mut self) {
-        self.phase = Phase::Verifying;
+        self.end_absence();
         let outage = verb("wait", "for = \"5s\"");
         let actions = [on("crash", ["server:leader"]), outage.clone(), on("start", ["server:target"])];
         self.step("leader-failover", "The leader loses power, and comes back.", &actions, &[self.voters()]);
@@ -159,17 +186,22 @@ impl<'a> Procedure<'a> {
             self.step("aggregator-failover", &say, &[on("crash", others)], &[]);
             let say = format!("They come back, and {last} loses power.");
             self.step("aggregator-failback", &say, &[on("start", others), outage, on("crash", [last])], &[]);
-            self.write("standby", "It comes back as a standby.", &[on("start", [last])], &[]);
+            self.step("standby", "It comes back as a standby.", &[on("start", [last])], &[]);
         } else {
             let actions = [on("crash", &aggregators), outage, on("start", &aggregators)];
             self.step("aggregator-outage", "The only aggregator loses power, and comes back.", &actions, &[]);
         }
 
+        self.send_message();
+        self.script.extend(take(&mut self.tasks), &[]);
+    }
+
+    fn send_message(&mut self) {
         let Some(client) = self.serving(&[Kind::Client]).pop() else { return };
-        let setup = &self.installed[client];
+        let (setup, pace) = (&self.installed[client], self.script.pace);
         // A random delay exceeds 15 times its mean in fewer than one of a million runs.
         let rounds = (15 * setup.number(SEND_DELAY) + 1).saturating_mul(setup.number(CADENCE).max(1));
-        let within = span(self.pace.patience() + self.pace.period * rounds);
+        let within = span(pace.patience() + pace.period * rounds);
         let mut until =
             vec![verb("outcome", &format!("node = \"{client}\", equals = \"landed\", within = {within}"))];
         for archive in self.serving(&[Kind::Archive]) {
@@ -177,35 +209,66 @@ impl<'a> Procedure<'a> {
         }
         // One byte fits into every layout.
         let publish = verb("publish", &format!("node = \"{client}\", payload = \"!\""));
-        self.write("message", "A message lands.", &[publish], &until);
+        self.step("message", "A message lands.", &[publish], &until);
     }
 
-    /// A note about the steps in which no round is required.
-    pub(super) fn pauses(&self) -> Vec<String> {
-        let steps = self.paused.join(", ");
-        let note = format!(
-            "rounds pause after these steps, because fewer clients can take part than the floor: {steps}"
-        );
-        Vec::from_iter((!steps.is_empty()).then_some(note))
+    /// As many members as every server can do without. The change affects none of them, which is the worst case.
+    fn dispensable(&self, after: &Description, steps: &[Step]) -> Vec<&'a Simulated> {
+        let mut members = self.serving(&[Kind::Client]);
+        for setup in self.in_service.iter().map(|node| &self.installed[node]) {
+            members.retain(|member| setup.counts(member));
+        }
+        let floors = self
+            .serving(&[Kind::Server])
+            .into_iter()
+            .map(|server| self.installed[server].participant_floor());
+        let spare = members.len().saturating_sub(floors.max().unwrap_or_default().max(1));
+        members.retain(|member| {
+            member.is_in(after) && member.peer.is_some_and(|peer| !steps.contains(&Step::Remove(peer)))
+        });
+        members.split_off(members.len().saturating_sub(spare))
     }
 
-    fn update(&mut self, state: &State, kind: Kind, effect: Effect) {
+    fn end_absence(&mut self) {
+        self.planned = None;
+        let absent = take(&mut self.absent);
+        let start = (!absent.is_empty()).then(|| on("start", absent));
+        self.step("return", "The absent members come back.", start.as_slice(), &[]);
+        self.script.extend(take(&mut self.tasks), &[]);
+    }
+
+    /// The servers of an operator that is dropped are dead before any other step.
+    fn lose_servers(&mut self, steps: &[Step]) {
+        for server in self.serving(&[Kind::Server]) {
+            if server.peer.is_some_and(|peer| steps.contains(&Step::DeclareDead(peer))) {
+                self.in_service.remove(server);
+                let actions = ["crash", "wipe"].map(|name| on(name, [server]));
+                self.step("vanish", &format!("The operator of {server} vanishes with it."), &actions, &[]);
+            }
+        }
+    }
+
+    /// Updates either the late operator's nodes of a kind, or the others. An absent member gets only the files.
+    fn update(&mut self, state: &State, kind: Kind, effect: Effect, is_late: bool) {
         let mut nodes = self.serving(&[kind]);
         nodes.retain(|node| node.is_in(&state.description) && !self.added.contains(node));
+        nodes.retain(|node| is_late == (node.is_late && !self.is_all_stopped));
+        let prefix = if is_late { "late-" } else { "" };
         if effect != Effect::Restart {
-            let starting = if self.phase == Phase::Maintenance { nodes.as_slice() } else { &[] };
+            let starting = if self.is_all_stopped { nodes.as_slice() } else { &[] };
             let actions = self.install(state, &nodes, starting);
-            let say = format!("Install the change on every {}, without a restart.", kind.name());
-            return self.step(&format!("update-{}", kind.name()), &say, &actions, &[]);
+            let say = format!("Install the change on {}, without a restart.", named(&nodes));
+            return self.step(&format!("{prefix}update-{}", kind.name()), &say, &actions, &[]);
         }
         if kind == Kind::Aggregator {
             nodes.reverse();
         }
         let at_once = if matches!(kind, Kind::Server | Kind::Aggregator) { 1 } else { usize::MAX };
         for nodes in nodes.chunks(at_once) {
-            let actions = [self.install(state, nodes, nodes), vec![on("restart", nodes)]].concat();
+            let (mut actions, online) = (self.install(state, nodes, nodes), self.online(nodes));
+            actions.extend((!online.is_empty()).then(|| on("restart", online)));
             let say = format!("Install the change on {}, with a restart.", named(nodes));
-            self.step(&format!("restart-{}", kind.name()), &say, &actions, &[]);
+            self.step(&format!("{prefix}restart-{}", kind.name()), &say, &actions, &[]);
         }
     }
 
@@ -222,7 +285,7 @@ impl<'a> Procedure<'a> {
 
     fn stop(&mut self, kind: Kind, nodes: &[&'a Simulated]) {
         self.in_service.retain(|node| !nodes.contains(node));
-        if self.phase == Phase::Maintenance {
+        if self.is_all_stopped {
             return;
         }
         self.step(
@@ -279,53 +342,20 @@ impl<'a> Procedure<'a> {
             .collect()
     }
 
-    /// Writes a step that also waits for rounds, if there can be any.
+    /// Adds a task, unless it has no action.
     fn step(&mut self, id: &str, say: &str, actions: &[String], until: &[String]) {
-        if self.phase == Phase::Maintenance {
-            self.write(id, say, actions, until);
-        } else if self.phase == Phase::Changing && self.lacks_participants() {
-            let wait = verb("wait", &format!("for = {}", span(self.pace.deadline + self.pace.period)));
-            self.write(id, &format!("{say} Rounds pause."), &[actions, &[wait]].concat(), until);
-            self.paused.extend(self.ids.last().cloned());
-        } else {
-            // Two rounds may have begun before every node has learned of the step.
-            let rounds =
-                verb("rounds-finalized", &format!("count = 3, within = {}", span(self.pace.patience())));
-            self.write(id, say, actions, &[until, &[rounds]].concat());
+        if !actions.is_empty() {
+            let (id, say, actions, until) = (id.to_owned(), say.to_owned(), actions.to_vec(), until.to_vec());
+            self.tasks.push(Task { planned: self.planned, id, say, actions, until });
         }
     }
 
-    fn write(&mut self, id: &str, say: &str, actions: &[String], until: &[String]) {
-        if actions.is_empty() && until.is_empty() {
-            return;
-        }
-        let (id, gap) = (format!("{}-{id}", self.ids.len()), if self.ids.is_empty() { "" } else { "\n" });
-        self.text += &format!("{gap}[[step]]\nid = \"{id}\"\nsay = {}\n", quoted(say));
-        // The simulator models only part of a deployment, and may already have a value that the change sets.
-        if !actions.is_empty() && self.phase != Phase::Verifying {
-            self.text += "may_do_nothing = true\n";
-        }
-        for (key, verbs) in [("do", actions), ("until", until)] {
-            if !verbs.is_empty() {
-                self.text += &format!("{key} = [\n  {},\n]\n", verbs.join(",\n  "));
-            }
-        }
-        self.ids.push(id);
-    }
-
-    /// Whether a server requires more clients than are running and on every list.
-    fn lacks_participants(&self) -> bool {
-        let lists =
-            Vec::from_iter(self.in_service.iter().filter_map(|node| self.installed[node].clients.as_ref()));
-        let present =
-            self.in_service.iter().filter(|node| lists.iter().all(|list| list.contains(*node))).count();
-        self.serving(&[Kind::Server])
-            .iter()
-            .any(|server| self.installed[server].participant_floor() > present)
+    fn online(&self, nodes: &[&'a Simulated]) -> Vec<&'a Simulated> {
+        nodes.iter().copied().filter(|node| !self.absent.contains(node)).collect()
     }
 
     fn voters(&self) -> String {
-        let (count, within) = (self.serving(&[Kind::Server]).len(), span(self.pace.patience()));
+        let (count, within) = (self.serving(&[Kind::Server]).len(), span(self.script.pace.patience()));
         verb("voters", &format!("count = {count}, within = {within}"))
     }
 
@@ -334,6 +364,6 @@ impl<'a> Procedure<'a> {
     }
 }
 
-fn named(nodes: &[&Simulated]) -> String {
+pub(super) fn named(nodes: &[&Simulated]) -> String {
     names(&Vec::from_iter(nodes.iter().map(ToString::to_string)))
 }

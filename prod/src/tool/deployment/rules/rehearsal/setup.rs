@@ -14,7 +14,7 @@ use zipnet_node::descriptor::Descriptor;
 
 use super::State;
 use super::toml::{list, quoted};
-use super::topology::{Simulated, Topology};
+use super::topology::{BYSTANDERS_MAX, Simulated, Topology};
 use crate::tool::deployment::rules::configuration::lists_of;
 use crate::tool::deployment::rules::derive;
 use crate::tool::deployment::rules::node::Kind;
@@ -27,7 +27,10 @@ type Env = BTreeMap<&'static str, String>;
 #[derive(Clone)]
 pub(super) struct Setup<'a> {
     pub(super) env: Env,
-    pub(super) clients: Option<BTreeSet<&'a Simulated>>,
+    clients: Option<BTreeSet<&'a Simulated>>,
+    /// Those of `clients` that do not count for the floor.
+    pending: BTreeSet<&'a Simulated>,
+    operators: BTreeSet<&'a Simulated>,
     servers: Option<BTreeSet<&'a Simulated>>,
     floors: [String; 3],
     parameters: String,
@@ -43,6 +46,8 @@ impl<'a> Setup<'a> {
         let local = node.peer.and_then(|peer| state.local.get(&peer));
         let similar = description.of_kind(kind).find_map(|other| state.local.get(&other.peer));
         let own = local.unwrap_or(&common);
+        let descriptor = own.descriptor.as_deref().unwrap_or(&description.descriptor);
+        let counted = u32::try_from(description.counted().len()).unwrap_or(u32::MAX);
         let peers = |name: &str| {
             let entries = own.entries(name).or_else(|| common.entries(name))?;
             Some(topology.find(entries.iter().map(|entry| entry.peer)))
@@ -57,18 +62,23 @@ impl<'a> Setup<'a> {
             let is_timing = matches!(variable.holds, Holds::Time)
                 && derive::described(description, kind).all(|it| it != name);
             let source = local.or(similar.filter(|_| is_timing)).unwrap_or(&common);
-            source.settings.get(name).map(|value| scaled(topology, name, value))
+            let carried = descriptor.client_settings.get(name).filter(|_| kind == Kind::Client);
+            source.settings.get(name).or(carried).map(|value| scaled(topology, counted, name, value))
         };
         let mut env = Env::from_iter(variables(kind).filter_map(|it| Some((it.name, value(it)?))));
         if matches!(kind, Kind::Server | Kind::Aggregator) {
             let others = topology.select(|it| it.kind == Kind::Server && it.is_in(description) && it != node);
             env.entry(BOOTSTRAP).or_insert_with(|| joined(others));
         }
-        let descriptor = own.descriptor.as_deref().unwrap_or(&description.descriptor);
         let allowed = |name| peers(name).filter(|_| lists_of(kind).any(|it| it.variable == name));
         Self {
             env,
             clients: allowed(ALLOWED_CLIENTS).map(BTreeSet::from_iter),
+            pending: topology
+                .find(own.entries(ALLOWED_CLIENTS).map_or(&common, |_| own).pending())
+                .into_iter()
+                .collect(),
+            operators: topology.operators_of(descriptor),
             servers: allowed(ALLOWED_SERVERS).map(BTreeSet::from_iter),
             floors: floors(topology, descriptor),
             parameters: parameters(descriptor),
@@ -84,6 +94,8 @@ impl<'a> Setup<'a> {
         Self {
             env: shared(topology, before, role),
             clients: Some(listed(Kind::Client)),
+            pending: BTreeSet::new(),
+            operators: topology.operators_of(&description.descriptor),
             servers: Some(listed(Kind::Server)),
             floors: floors(topology, &description.descriptor),
             parameters: parameters(&description.descriptor),
@@ -94,16 +106,17 @@ impl<'a> Setup<'a> {
     /// The verbs that turn `old` into this, each with its arguments after `node`.
     pub(super) fn actions(&self, old: &Self) -> Vec<(&'static str, String)> {
         let mut actions = Vec::new();
-        for (verb, key, old, new) in [
-            ("allow-servers", "servers", &old.servers, &self.servers),
-            ("allow-clients", "clients", &old.clients, &self.clients),
-        ] {
-            if let Some(nodes) = new.as_ref().filter(|_| new != old) {
-                actions.push((
-                    verb,
-                    if nodes.is_empty() { String::new() } else { format!(", {key} = {}", list(nodes)) },
-                ));
-            }
+        let argument = |key: &str, nodes: &BTreeSet<&Simulated>| {
+            if nodes.is_empty() { String::new() } else { format!(", {key} = {}", list(nodes)) }
+        };
+        if let Some(servers) = self.servers.as_ref().filter(|_| self.servers != old.servers) {
+            actions.push(("allow-servers", argument("servers", servers)));
+        }
+        if let Some(clients) = &self.clients
+            && (&self.clients, &self.pending) != (&old.clients, &old.pending)
+        {
+            let counted = argument("clients", &(clients - &self.pending));
+            actions.push(("allow-clients", counted + &argument("pending", &self.pending)));
         }
         for name in BTreeSet::from_iter(self.env.keys().chain(old.env.keys())) {
             let value = self.env.get(name);
@@ -114,8 +127,11 @@ impl<'a> Setup<'a> {
                 ));
             }
         }
-        if (&self.floors, self.statements) != (&old.floors, old.statements) {
-            actions.push(("set-descriptor", format!(", {}", self.floors.join(", "))));
+        if (&self.floors, &self.operators, self.statements) != (&old.floors, &old.operators, old.statements) {
+            actions.push((
+                "set-descriptor",
+                format!(", {}{}", self.floors.join(", "), argument("operators", &self.operators)),
+            ));
         }
         if self.parameters != old.parameters {
             actions.push(("upgrade", format!(", {}", self.parameters)));
@@ -123,9 +139,18 @@ impl<'a> Setup<'a> {
         actions
     }
 
-    /// How many participants a server requires.
+    /// Whether this node lets a member take part, and count for the floor.
+    pub(super) fn counts(&self, member: &Simulated) -> bool {
+        self.clients.as_ref().is_none_or(|clients| clients.contains(member)) && !self.pending.contains(member)
+    }
+
+    /// How many counted members a server requires.
     pub(super) fn participant_floor(&self) -> usize {
-        let listed = self.clients.as_ref().and_then(|it| u32::try_from(it.len()).ok()).unwrap_or(0);
+        let listed = self
+            .clients
+            .as_ref()
+            .and_then(|clients| u32::try_from((clients - &self.pending).len()).ok())
+            .unwrap_or(0);
         let max_absent = self.env.get(MAX_ABSENT).and_then(|it| it.parse::<MaxAbsent>().ok());
         max_absent.map_or(0, |it| it.floor(listed)).max(self.number(MIN_PARTICIPANTS)) as usize
     }
@@ -170,10 +195,7 @@ pub(super) fn floors(topology: &Topology, descriptor: &Descriptor) -> [String; 3
     [
         format!("min_operators = {}", descriptor.operators.min_operators()),
         format!("min_servers = {}", descriptor.min_servers.unwrap_or(0)),
-        format!(
-            "min_participants = {}",
-            scaled(topology, MIN_PARTICIPANTS, &descriptor.min_participants.to_string())
-        ),
+        format!("min_participants = {}", scaled_floor(topology, descriptor.min_participants)),
     ]
 }
 
@@ -186,12 +208,20 @@ pub(super) fn parameters(descriptor: &Descriptor) -> String {
     Vec::from_iter(parameter_settings(&descriptor.params).into_iter().map(key)).join(", ")
 }
 
-/// Adjusts a setting, so that as many of the simulated members may be absent as of the real ones.
-fn scaled(topology: &Topology, name: &str, value: &str) -> String {
+/// A floor that needs some of the omitted members to return requires all simulated ones.
+fn scaled_floor(topology: &Topology, floor: u32) -> u32 {
+    let rest = floor.saturating_sub(topology.omitted - topology.omitted_absent);
+    rest.min(floor.saturating_sub(topology.omitted).max(BYSTANDERS_MAX)).max(floor.min(2))
+}
+
+/// Adjusts a setting for the omitted members. `counted` includes them.
+fn scaled(topology: &Topology, counted: u32, name: &str, value: &str) -> String {
     let number = value.parse::<u32>().ok();
     let adjusted = match name {
-        MIN_PARTICIPANTS => number.map(|floor| floor.saturating_sub(topology.omitted).max(floor.min(2))),
-        MAX_ABSENT if topology.omitted > 0 => value.parse().ok().map(|it: MaxAbsent| it.of(topology.listed)),
+        MIN_PARTICIPANTS => number.map(|floor| scaled_floor(topology, floor)),
+        MAX_ABSENT if topology.omitted > 0 => {
+            value.parse().ok().map(|most: MaxAbsent| most.of(counted).saturating_sub(topology.omitted_absent))
+        }
         SEND_DELAY => number.map(|rounds| rounds.min(SEND_DELAY_MAX)),
         _ => None,
     };

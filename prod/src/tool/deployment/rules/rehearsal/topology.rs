@@ -1,8 +1,10 @@
 //! The simulated nodes. A scenario numbers them by role, and each operator's servers must be consecutive.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use zipnet_core::types::id::PeerId;
+use zipnet_node::descriptor::Descriptor;
 
 use super::{State, setup};
 use crate::tool::deployment::rules::derive;
@@ -11,7 +13,9 @@ use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::plan::Step;
 
 /// How many unaffected members are simulated. With more, a run would take well over a few seconds.
-const BYSTANDERS_MAX: usize = 20;
+pub(super) const BYSTANDERS_MAX: u32 = 20;
+/// How many of them are absent, if the other absent members can be left out.
+const ABSENT_MAX: u32 = 4;
 /// The default of `ZIPNET_FIRST_VOTERS`.
 const FIRST_VOTERS_DEFAULT: usize = 3;
 
@@ -21,10 +25,14 @@ pub(super) struct Topology {
     pub(super) nodes: Vec<Simulated>,
     /// The operators that have servers at the beginning, with those servers.
     pub(super) operators: Vec<(PeerId, Vec<PeerId>)>,
+    /// The operators that the change adds, with their only server.
+    entering: Vec<(PeerId, Vec<PeerId>)>,
     /// How many members there are at the beginning.
     pub(super) listed: u32,
-    /// How many of them are left out, and count as always present.
+    /// How many of them are left out.
     pub(super) omitted: u32,
+    /// How many of those count as absent. The others count as present.
+    pub(super) omitted_absent: u32,
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -35,6 +43,8 @@ pub(super) struct Simulated {
     pub(super) peer: Option<PeerId>,
     /// A node's name, or an archive's URL. It is empty for a member.
     pub(super) label: String,
+    /// Whether it gets its updates after the other nodes.
+    pub(super) is_late: bool,
 }
 
 impl Topology {
@@ -56,13 +66,26 @@ impl Topology {
         for url in old.iter().chain(new.iter().filter(|url| !old.contains(url))) {
             this.push(Kind::Archive, None, url.clone());
         }
+        for statement in after.description.planned.statements() {
+            let (key, servers) = (statement.operator, &statement.declares.servers);
+            if before.description.planned.get(&key).is_none() && servers.len() == 1 {
+                this.entering.push((key, servers.iter().copied().collect()));
+            }
+        }
+        let late = late_nodes(before, &after.description);
+        this.nodes
+            .iter_mut()
+            .for_each(|node| node.is_late = node.peer.is_some_and(|peer| late.contains(&peer)));
         this
     }
 
     /// Chooses among the members that stay, and prefers one that is rotated, and then those with edited settings.
+    /// No pending member is left out.
     fn bystanders(&mut self, before: &State, after: &Description, steps: &[Step]) -> Vec<PeerId> {
         let common = derive::common(&before.description, Kind::Client);
-        let mut staying = Vec::from_iter(&before.description.members & &after.members);
+        let (old, counted) = (&before.description, before.description.counted());
+        let (mut staying, pending): (Vec<_>, Vec<_>) =
+            (&old.members & &after.members).into_iter().partition(|peer| counted.contains(peer));
         staying.sort_by_cached_key(|peer| {
             let mut names = setup::variables(Kind::Client).map(|variable| variable.name);
             let is_plain = before
@@ -71,15 +94,19 @@ impl Topology {
                 .is_none_or(|own| names.all(|it| own.settings.get(it) == common.settings.get(it)));
             (!steps.contains(&Step::Remove(*peer)), is_plain)
         });
-        self.omitted = u32::try_from(staying.len().saturating_sub(BYSTANDERS_MAX)).unwrap_or(u32::MAX);
-        staying.truncate(BYSTANDERS_MAX);
-        staying
+        let [candidates, counted] =
+            [staying.len(), counted.len()].map(|count| u32::try_from(count).unwrap_or(u32::MAX));
+        self.omitted = candidates.saturating_sub(BYSTANDERS_MAX);
+        self.omitted_absent =
+            counted.saturating_sub(old.floor()).saturating_sub(ABSENT_MAX).min(self.omitted);
+        staying.truncate(BYSTANDERS_MAX as usize);
+        [staying, pending].concat()
     }
 
     fn push(&mut self, kind: Kind, peer: Option<PeerId>, label: String) {
         let previous = self.nodes.last().filter(|node| node.kind.role() == kind.role());
         let number = previous.map_or(1, |node| node.number + 1);
-        self.nodes.push(Simulated { kind, number, peer, label });
+        self.nodes.push(Simulated { kind, number, peer, label, is_late: false });
     }
 
     pub(super) fn select(&self, is_wanted: impl Fn(&Simulated) -> bool) -> Vec<&Simulated> {
@@ -93,8 +120,17 @@ impl Topology {
 
     /// The server by which steps name an operator.
     pub(super) fn first_server(&self, operator: PeerId) -> Option<&Simulated> {
-        let (_, servers) = self.operators.iter().find(|(key, _)| *key == operator)?;
+        let (_, servers) = self.operators.iter().chain(&self.entering).find(|(key, _)| *key == operator)?;
         self.find(servers.first().copied()).pop()
+    }
+
+    /// The first servers of a descriptor's operators.
+    pub(super) fn operators_of(&self, descriptor: &Descriptor) -> BTreeSet<&Simulated> {
+        descriptor
+            .operators
+            .statements()
+            .filter_map(|statement| self.first_server(statement.operator))
+            .collect()
     }
 
     /// A committee that has shrunk below the default must still begin its simulated log.
@@ -125,6 +161,19 @@ fn operators(description: &Description) -> Vec<(PeerId, Vec<PeerId>)> {
         }
     }
     operators
+}
+
+/// The nodes of an operator whose server stays, preferably one without a folder here. A sole operator is late with one server.
+fn late_nodes(before: &State, after: &Description) -> Vec<PeerId> {
+    let (old, pins) = (&before.description, after.pins());
+    let staying = old.of_kind(Kind::Server).filter(|server| pins.contains(&server.peer));
+    let Some(server) = staying.max_by_key(|server| !before.local.contains_key(&server.peer)) else {
+        return Vec::new();
+    };
+    let operator = server.operator.filter(|_| old.planned.active().count() > 1);
+    let own =
+        old.nodes.iter().filter(|node| *node == server || operator.is_some() && node.operator == operator);
+    own.map(|node| node.peer).collect()
 }
 
 impl Simulated {
