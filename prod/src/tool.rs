@@ -110,7 +110,7 @@ async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Ou
         "local" => testnet::local::run(matches, environment).await,
         "bench" => testnet::bench::run(matches, environment).await,
         "init" => deployment::init::run(matches, environment),
-        "deployment" => deployment::run(matches, environment),
+        "deployment" => deployment::run(matches, environment).await,
         "descriptor" => descriptor::run(matches, environment).await,
         "audit" => audit::run(matches),
         "compat" => compat::run(matches).await,

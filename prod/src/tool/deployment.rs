@@ -9,6 +9,8 @@
 
 mod commands;
 mod files;
+#[cfg(test)]
+mod layers;
 pub(super) mod rules;
 
 pub(super) use self::commands::{command, init, run};

@@ -58,6 +58,18 @@ fn a_description_and_a_request_of_format_1_are_read_whole() {
 }
 
 #[test]
+fn a_description_of_format_2_is_read_whole() {
+    let folder = copy("deployment-2");
+    output("zipnet", &["deployment", "apply", &folder.path().display().to_string()]);
+    for name in ["deployment.toml", "descriptor.json"] {
+        assert_eq!(
+            fs::read_to_string(folder.path().join(name)).unwrap(),
+            text(&format!("deployment-2/{name}"))
+        );
+    }
+}
+
+#[test]
 fn an_operator_key_signs_the_same_next_statement() {
     let ended_log = format!("{}:r9:{}", "44".repeat(32), "55".repeat(32));
     for layout in LAYOUTS {
@@ -123,7 +135,7 @@ fn assert_reader_resumes(layout: &str) {
 /// A writable copy of a folder of a deployment.
 fn copy(name: &str) -> TempDir {
     let folder = tempfile::tempdir().unwrap();
-    for path in entries(fixture(name)) {
+    for path in entries(fixture(name)).into_iter().filter(|path| path.is_file()) {
         fs::write(folder.path().join(path.file_name().unwrap()), fs::read(&path).unwrap()).unwrap();
     }
     folder

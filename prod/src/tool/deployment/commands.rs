@@ -1,4 +1,5 @@
-//! The commands. Each has a module of its name, and those that change the description share [`change`].
+//! The commands. Each has a module of its name (`relocate` for `move`),
+//! and those that change the description share [`change`].
 //!
 //! They also share `arguments`, `founding` and `select`. `steps` and `rehearse` turn a plan into output.
 
@@ -7,19 +8,23 @@ mod apply;
 mod arguments;
 mod cancel;
 mod check;
+mod count;
 mod create;
 mod founding;
 pub(crate) mod init;
 mod install;
+mod publish;
 mod rehearse;
+mod relocate;
 mod remove;
 mod request;
+mod retire;
 mod rotate;
 mod select;
 mod set;
 mod steps;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use clap::{ArgMatches, Command};
 
@@ -28,11 +33,16 @@ use super::files::folder::Deployment;
 use super::files::writes::Files;
 use super::rules::description::file;
 use super::rules::node::Kind;
+use super::rules::plan::operators::turnover;
+use super::rules::plan::pauses::{Cause, pauses};
+use super::rules::plan::risk::{Consent, Refusal};
 use super::rules::plan::{Step, review};
 use super::rules::settings;
+use super::rules::words::fill;
 use crate::error::{CliError, Outcome, bail};
 use crate::tool::descriptor::changes;
 use crate::tool::descriptor::show::announcement;
+use crate::tool::descriptor::verify::fingerprint_flag;
 use crate::{flags, terminal};
 
 pub(crate) fn command() -> Command {
@@ -52,11 +62,14 @@ pub(crate) fn command() -> Command {
     };
     let changes = [
         create::command(),
-        add::command(),
-        remove::command(),
-        rotate::command(),
+        add::command().arg(fingerprint_flag()),
+        remove::command().arg(fingerprint_flag()),
+        rotate::command().arg(fingerprint_flag()),
+        count::command(),
+        relocate::command(),
         set::command(),
-        apply::command(),
+        publish::command(),
+        apply::command().arg(fingerprint_flag()),
         cancel::command(),
     ];
     Command::new("deployment")
@@ -65,65 +78,89 @@ pub(crate) fn command() -> Command {
         .arg_required_else_help(true)
         .subcommand(request::command())
         .subcommands(changes.map(changing))
-        .subcommands([check::command(), install::command()])
+        .subcommands([check::command(), install::command(), retire::command()])
         .subcommand(Command::new("schema").about("Print the JSON schema of deployment.toml"))
 }
 
-pub(crate) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
+pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
     match matches.subcommand().expect("clap requires it") {
         ("schema", _) => {
             terminal::raw_to_stdout(&file::schema());
             Ok(0)
         }
-        ("request", matches) => request::run(matches),
+        ("request", matches) => request::run(matches, environment),
+        ("retire", matches) => retire::run(matches).await,
         ("install", matches) => install::run(matches),
         ("check", matches) => check::run(Files::lock(root(matches))?),
-        (name, matches) => change(name, matches, environment),
+        (name, matches) => change(name, matches, environment).await,
     }
 }
 
 /// Makes a change in memory, and saves it unless it is refused or a dry run.
-fn change(name: &str, matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    let (mut deployment, last_step) = edit(name, matches, environment)?;
+async fn change(name: &str, matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
+    let (mut deployment, last_step) = edit(name, matches, environment).await?;
     let own = deployment.verify_own_key()?;
     if deployment.is_first {
         deployment.note_unverified_keys(&own);
     }
     let mut steps = deployment.plan()?;
     steps.extend(last_step);
-    if name == "apply" && matches.contains_id("file") {
+    let is_received = name == "apply" && matches.contains_id("file");
+    // No other folder takes over which members count here.
+    if is_received || name == "count" && deployment.applied.members == deployment.next.members {
         steps.retain(|step| *step != Step::Share);
-
-        if !deployment.risks.is_empty()
-            && !matches.get_flag("force")
-            && !deployment.next.other_settings(&deployment.applied).is_empty()
-        {
-            deployment
-                .risks
-                .push("--keep-settings takes only the other copy's nodes, members and statements".to_owned());
-        }
+    } else if name == "publish" {
+        publish::resume(&deployment, &mut steps);
     }
     let installs = matches.get_flag("install") || matches.get_flag("start");
     // The author of a description can cause steps, by leaving out a server that a statement names.
     let is_start = deployment.is_first && (name == "apply" || steps.is_empty());
     let summary = if is_start { summarize(&mut deployment, installs)? } else { String::new() };
-    changes::accept(&deployment.risks, matches)?;
+    consent(&deployment, matches, is_received)?;
 
     let rehearsal = rehearse::write(&deployment, &steps, matches)?;
-    if name == "apply" {
-        deployment.keep_own_steps(&mut steps);
-    }
-    deployment.describe(&steps);
+    let are_present = name == "count" && !matches.contains_id("member");
+    terminal::to_stdout(&forecast(&deployment, &steps, are_present));
+    let due = if installs { install::due(&deployment, &steps) } else { Vec::new() };
+    deployment.describe(&steps, &due);
     let is_dry = matches.get_flag("dry-run");
     if !is_dry {
         deployment.save()?;
     }
     terminal::to_stdout(&(summary + &deployment.report.text(deployment.files.root(), is_dry) + &rehearsal));
-    if installs { install::all(&deployment, matches.get_flag("start")) } else { Ok(0) }
+    if installs { install::all(&deployment, &due, matches.get_flag("start")) } else { Ok(0) }
+}
+
+/// Fails unless the flags accept every risk.
+fn consent(deployment: &Deployment, matches: &ArgMatches, is_received: bool) -> Result<(), CliError> {
+    let Deployment { applied, next, risks, .. } = deployment;
+    let fingerprint = matches.try_get_one("fingerprint").ok().flatten().copied();
+    let consent = Consent { fingerprint, is_forced: matches.get_flag("force") };
+    match consent.decide(risks.clone(), next) {
+        Err(refusal @ Refusal::Risks(_)) if is_received && !next.other_settings(applied).is_empty() => {
+            bail!("{refusal}\n--keep-settings takes only the other copy's nodes, members and statements.")
+        }
+        forced => forced?.iter().for_each(|risk| terminal::to_stderr(&format!("warning: {risk}"))),
+    }
+    Ok(())
+}
+
+/// The pauses, and any other operators and fingerprint. `are_present`: the members that come to count take part.
+fn forecast(deployment: &Deployment, steps: &[Step], are_present: bool) -> String {
+    let Deployment { applied, next, .. } = deployment;
+    let mut causes = BTreeSet::from_iter(pauses(applied, next, steps).into_iter().map(|pause| pause.cause));
+    causes.retain(|cause| !(are_present && *cause == Cause::Counting));
+    let mut paragraphs = Vec::from_iter(causes.iter().map(|cause| fill(&cause.to_string(), "", "")));
+    paragraphs.extend(
+        turnover(&applied.descriptor, &next.descriptor)
+            .map(|change| format!("The operators change:\n{change}")),
+    );
+    paragraphs.extend(steps.contains(&Step::Announce).then(|| announcement(&next.descriptor)));
+    paragraphs.into_iter().map(|paragraph| paragraph + "\n\n").collect()
 }
 
 /// Also returns a step that the planner cannot know.
-fn edit(
+async fn edit(
     name: &str,
     matches: &ArgMatches,
     environment: &BTreeMap<String, String>,
@@ -142,6 +179,12 @@ fn edit(
             let mut deployment = Deployment::open(files)?;
             return rotate::run(&mut deployment, matches).map(|step| (deployment, step));
         }
+        "count" => {
+            let mut deployment = Deployment::open(files)?;
+            return count::run(&mut deployment, matches).await.map(|()| (deployment, None));
+        }
+        "publish" => return Ok((publish::run(Deployment::open(files)?, matches).await?, None)),
+        "move" => relocate::run,
         "add" => add::run,
         "remove" => remove::run,
         "set" => set::run,

@@ -2,11 +2,10 @@
 //!
 //! - `writes` changes many files with one commit point
 //! - `folder` is a deployment folder, with its `node_folder`s, `statements`, `own_key` and `member_names`
-//! - `new_node` and `inheritance` create a node's folder, and `install` makes a service of it
+//! - `new_node` creates a node's folder, and `install` makes a service of it
 //! - `report` collects what has changed
 
 pub(crate) mod folder;
-pub(crate) mod inheritance;
 pub(crate) mod install;
 pub(crate) mod member_names;
 pub(crate) mod new_node;

@@ -2,18 +2,22 @@
 //!
 //! - The data: the `description` with its `node`s and `settings`, a `request`, and a node's `configuration` in an `env_file`
 //! - `plan` checks a change and orders its steps, and `rehearsal` turns them into a scenario
-//! - `derive` turns a description into configurations, `adopt` does the reverse, and `group` compares them
+//! - `derive` gives the `local` nodes their configurations, `adopt` does the reverse, and `group` compares them
 
 pub(crate) mod adopt;
 pub(crate) mod configuration;
 pub(crate) mod derive;
 pub(crate) mod description;
 pub(crate) mod env_file;
+pub(crate) mod error;
 pub(crate) mod group;
+pub(crate) mod local;
 pub(crate) mod node;
 pub(crate) mod plan;
 pub(crate) mod rehearsal;
 pub(crate) mod request;
 pub(crate) mod settings;
+#[cfg(test)]
+mod state_machine;
 pub(crate) mod traffic;
 pub(crate) mod words;

@@ -79,7 +79,7 @@ fn another_operators_edit_is_refused_if_it_weakens_the_instance() {
     for (old, new, cause) in [
         ("\"20%\"", "\"50%\"", "max_absent: 20% -> 50%"),
         ("send_delay", "#", "send_delay: 3 -> unset"),
-        ("send_delay = \"3", "send_delay = \"9", "send_delay: 3 -> 9"),
+        ("send_delay = \"3", "send_delay = \"9", "changes the fingerprint"),
         ("min_participants = 3", "min_participants = 4", "changes the fingerprint"),
         ("nodes = [", &server(&ids[0]).replace("server", "standby"), "replaces the aggregator"),
         ("send_delay", "audit_log", "is not a shared setting"),
@@ -95,7 +95,8 @@ fn another_operators_edit_is_refused_if_it_weakens_the_instance() {
         ),
         ("address = \"s1.", "address = \"other.", "changes the address of server-2"),
         ("revisions = [", "revisions = [['parameters', 4294967295]", "not plausible"),
-        ("schema = 1", "schema = 2", "upgrade zipnet"),
+        ("schema = 2", "schema = 99 # newer", "upgrade zipnet"),
+        ("min_operators = 3", "min_operators = '3'", ", under [descriptor]: invalid type"),
     ] {
         world.edit("o0/deployment.toml", |_| original.replace(old, new));
         world.fails(1, "apply o1 o0/deployment.toml", cause);
@@ -146,7 +147,7 @@ fn the_own_key_outlasts_a_rotation() {
     let key = world.json("k1.last")["operator"].as_str().unwrap().to_owned();
     world.request("far", "server far.example:1");
     let printed = world.must(1, "rotate o1 server-2 --request far.request --key k1 --dry-run");
-    assert!(printed.contains(&format!("echo {key} \\ > FOLDER/own-key")), "{printed}");
+    assert!(printed.contains(&format!("--own-key \\ {key}")), "{printed}");
 
     fs::remove_file(world.file("o1.request")).unwrap();
     let successor = world.request("o1", "server n.example:1");
@@ -206,8 +207,85 @@ fn a_member_confirms_what_could_single_it_out() {
     world.edit("m0/descriptor.json", |_| world.read("o0/descriptor.json"));
     world.fails(0, "apply m0", "changes the fingerprint");
     world.must(0, &confirmed);
-    assert!(world.must(0, "set o0 --key-lifetime 2m").contains("confirm it with --force"));
-    world.fails(0, &confirmed, "key_lifetime: 15m -> 2m");
+    world.must(0, "set o0 --key-lifetime 2m");
+    world.fails(0, &confirmed, "different fingerprint");
+    let printed = world.must(0, "set o0 --client-settings false");
+    world.fails(0, &format!("{apply} {}", consent(&printed)), "key_lifetime: 15m -> 2m");
+}
+
+/// The flag that names the fingerprint in a command's output.
+fn consent(printed: &str) -> String {
+    format!("--fingerprint {:.64}", printed.split_once("fingerprint: ").expect(printed).1)
+}
+
+#[test]
+fn only_a_servers_own_operator_makes_a_member_count() {
+    let world = founded();
+    let member = world.request("dana", "client");
+    let is_pending = |operator: usize| {
+        let list = world.read(&format!("root{operator}/etc/zipnet-public/{NAME}/allowed-clients"));
+        list.lines().find(|line| line.ends_with(&member)).unwrap() != member
+    };
+    assert!(world.must(0, "add o0 client --request dana.request --dry-run").starts_with("Rounds pause"));
+    assert!(!world.must(0, "add o0 client --request dana.request --pending --install").contains("pause"));
+    world.must(1, "apply o1 o0/deployment.toml --install");
+    world.fails(0, "count o0", "name them");
+    world.must(0, "count o0 dana --install");
+    world.must(0, "check o0");
+    world.edit("o1/deployment.toml", |_| world.read("o0/deployment.toml"));
+    world.must(1, "apply o1 --force --overwrite --install");
+    world.must(2, "apply o2 o0/deployment.toml --install");
+    world.must(0, "apply o0 o2/deployment.toml --install");
+    assert_eq!([0, 1, 2].map(is_pending), [false, true, true]);
+    world.fails(2, "check o2", "zipnet deployment count . --install");
+}
+
+#[test]
+fn another_operator_needs_the_new_fingerprint_from_everyone() {
+    let world = founded();
+    world.request("new", "server n.example:1 --key k3");
+    let (rotate, former) = ("rotate o0 server-3 --request new.request", world.read("o1/descriptor.json"));
+    let flag = consent(&world.attempt(0, rotate).unwrap_err());
+    world.must(0, &format!("{rotate} {flag} --install"));
+    for (verb, key) in [("leaves", "k2.last"), ("enters", "k3.last")] {
+        let row = format!("{verb}: {}", world.json(key)["operator"].as_str().unwrap());
+        world.fails(1, "apply o1 o0/deployment.toml --force", &row);
+    }
+    let printed = world.must(1, &format!("apply o1 o0/deployment.toml {flag} --install"));
+    assert!(printed.contains("retire --dead") && !printed.contains("Wait until"), "{printed}");
+    let kept = printed.split([' ', ':']).find(|word| word.starts_with("descriptor-")).unwrap();
+    assert_eq!(world.read(&format!("o1/{kept}")), former);
+    world.fails(2, &format!("apply o2 o0/deployment.toml {flag} --force"), "is not an operator");
+    world.must(1, "apply o1 o2/deployment.toml");
+    assert_eq!(world.list("o1/server", "ALLOWED_SERVERS"), world.ids("o0/server o1/server new/server"));
+}
+
+#[test]
+fn an_address_reaches_the_ports_the_lists_and_the_next_statement() {
+    let world = founded();
+    world.fails(1, "move o1 server-2 s0.example:1", "another node has this address");
+    world.must(1, "move o1 server-2 far.example:7 --install");
+    assert_eq!(world.settings("o1/server")["LISTEN"], "[::]:7");
+    world.fails(1, "check o1", "publish . --key KEY");
+    world.fails(1, "publish o1", "outdated address");
+    assert!(!world.must(0, "apply o0 o1/deployment.toml --founded --install").contains("Next, in"));
+    assert!(world.settings("o0/server")["BOOTSTRAP"].contains("far.example:7"));
+    world.must(1, "add o1 server n.example:1 --key k1");
+    assert!(world.read("k1.last").contains("far.example:7"));
+}
+
+#[test]
+fn an_installation_waits_for_a_retirement_which_waits_for_the_statement() {
+    let world = founded();
+    world.must(1, "rotate o1 server-2 n.example:1 --key k1");
+    world.must(1, "install o1/server-4 successor");
+    world.fails(1, "retire o1 server-2 --force", "remove first");
+    let state = world.path.join("root1/var/lib/zipnet").join(NAME);
+    fs::create_dir_all(&state).unwrap();
+    fs::write(state.join("admin.sock"), "").unwrap();
+    assert!(world.must(1, "remove o1 server-2 --install").contains("server-4 is not updated yet"));
+    assert!(world.read("root1/etc/zipnet-public/successor/allowed-servers").contains(&world.id("o1/server")));
+    world.fails(1, "retire o1 server-2 --force", "publish first");
 }
 
 #[test]
@@ -261,7 +339,7 @@ fn a_cancelled_rotation_pins_the_running_server_again() {
     let world = founded();
     for (number, cancel) in [(4, "remove o2 server-4"), (5, "cancel o2")] {
         world.must(2, "rotate o2 server-3 typo.example:1 --key k2");
-        world.fails(2, "check o2", &format!("publish statements/add-server-{number}.json"));
+        world.fails(2, "check o2", "zipnet deployment publish .");
         world.must(2, &format!("{cancel} --key k2"));
         assert_eq!(world.json("k2.last")["servers"], serde_json::json!([world.id("o2/server")]));
         assert_eq!(world.list("o2/server", "ALLOWED_SERVERS"), world.ids("o0/server o1/server o2/server"));

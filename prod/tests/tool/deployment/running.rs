@@ -102,15 +102,14 @@ fn a_server_is_rotated_without_a_restart_and_no_statement_stops_the_rounds() {
         );
     }
 
-    folder
-        .ok("deployment remove ./ server-3")
-        .assert_stdout("zipnet leave --wait --state-dir server-3/state");
+    folder.ok("deployment publish ./").assert_stdout("zipnet leave --wait --state-dir server-3/state");
     until_fits(
         "a safe removal",
         || folder.run("plan remove --state-dir ./server-3/state"),
         |plan| plan.code == 0 && plan.stdout.contains("3 servers have a vote afterwards"),
     );
-    folder.ok("leave --wait --state-dir ./server-3/state");
+    folder.ok("deployment retire ./ server-3");
+    assert!(!folder.path.join("server-3/secret").exists());
     nodes[3].assert_exits(0);
     lands("after the rotation");
 

@@ -4,20 +4,21 @@ use std::path::{Path, PathBuf};
 
 use clap::builder::PossibleValuesParser;
 use clap::{Arg, ArgAction, ArgMatches, Command};
+use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::PeerId;
 use zipnet_node::config::parse_peer;
 use zipnet_node::descriptor::Descriptor;
 
-use super::arguments::subcommand;
+use super::arguments::{key_flag, subcommand};
 use crate::error::{CliError, Context as _, bail};
 use crate::flags;
 use crate::tool::deployment::files::folder::Deployment;
-use crate::tool::deployment::files::inheritance::inherit;
+use crate::tool::deployment::files::folder::inheritance::inherit;
 use crate::tool::deployment::files::member_names;
 use crate::tool::deployment::files::new_node::fresh_identity;
-use crate::tool::deployment::files::node_folder::NodeFolder;
-use crate::tool::deployment::files::statements::key_flag;
+use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::{self, Kind, Node};
+use crate::tool::deployment::rules::plan::review;
 use crate::tool::deployment::rules::request::Request;
 
 pub(crate) fn command() -> Command {
@@ -28,7 +29,12 @@ pub(crate) fn command() -> Command {
     )
     .arg(kind_argument(&["server", "client", "standby", "relay", "archive"]))
     .arg(address_argument("Its UDP address as HOST:PORT, or an archive's URL. A client has none"))
+    .after_help("A server's request that is signed with a new key adds its operator.")
     .arg(key_flag())
+    .arg(flags::switch("pending").help(
+        "Let new members take part without counting for the floor, so that no round waits for another \
+         operator. Follow it with zipnet deployment count",
+    ))
     .arg(request_flag().num_args(1..).action(ArgAction::Append).conflicts_with("id"))
     .arg(
         flags::option("id", "PEER")
@@ -72,6 +78,9 @@ pub(crate) fn request_flag() -> Arg {
 
 pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {
     match (kind(matches).expect("clap requires it"), matches.get_one::<PeerId>("id")) {
+        (kind, _) if kind != Kind::Client && matches.get_flag("pending") => {
+            bail!("only a client can be pending")
+        }
         (Kind::Archive, _) => add_archive(deployment, matches),
         (kind, Some(peer)) => enlist(deployment, Node::new(kind, *peer, address(kind, matches)?), matches),
         (kind, None) => add(deployment, kind, None, matches),
@@ -100,19 +109,43 @@ pub(crate) fn add(
     }
     let mut members = Vec::new();
     for path in paths {
-        let node = Request::read(path)?.node(&deployment.next, kind).path_context("failed to use", path)?;
+        let node = match Request::read(path)? {
+            Request::Operator(statement) if kind == Kind::Server => {
+                return add_operator(deployment, &statement, name, replaces)
+                    .path_context("failed to use", path);
+            }
+            request => request.node(&deployment.next, kind).path_context("failed to use", path)?,
+        };
         if replaces.is_some() && deployment.next.kind_of(node.peer).is_some() {
             bail!(
                 "{} is in the deployment already, and a successor needs a new key",
                 deployment.name(node.peer)
             );
-        } else if deployment.next.is_removed(node.peer) {
-            deployment.risks.push(format!("this admits {} again, which was removed", path.display()));
         }
+        deployment.risks.extend(review::request(&deployment.next, node.peer, &path.to_string_lossy()));
         members.extend((kind == Kind::Client).then_some((node.peer, path.as_path())));
         enlist(deployment, Node { name: name.clone(), replaces, ..node }, matches)?;
     }
-    member_names::record(&mut deployment.files, &members)
+    member_names::record(deployment, &members)
+}
+
+/// Adds the operator of a signed request, in place of the operator of the server that it `replaces`.
+fn add_operator(
+    deployment: &mut Deployment,
+    statement: &Statement,
+    name: String,
+    replaces: Option<PeerId>,
+) -> Result<(), CliError> {
+    let next = &mut deployment.next;
+    let owner = |server| {
+        next.node(server).and_then(|node| node.operator).ok_or("the replaced server has no operator")
+    };
+    let leaving = replaces.map(owner).transpose()?;
+    next.add_operator(statement)?;
+    if let Some(server) = next.nodes.iter_mut().find(|node| statement.declares.servers.contains(&node.peer)) {
+        server.name = name;
+    }
+    Ok(leaving.map_or(Ok(()), |key| next.remove_operator(key))?)
 }
 
 fn add_archive(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {
@@ -122,7 +155,7 @@ fn add_archive(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), 
     let url = matches
         .get_one::<String>("address")
         .ok_or("pass the URL at which a web server will serve the archive")?;
-    check_unused(url, deployment.next.descriptor.archives.iter())?;
+    deployment.next.check_unused(url, None)?;
     let name = next_name(deployment, Kind::Archive)?;
     deployment.next.descriptor.archives.push(url.clone());
     Descriptor::parse(&deployment.next.descriptor.text())?;
@@ -155,22 +188,12 @@ fn next_name(deployment: &Deployment, kind: Kind) -> Result<String, CliError> {
     Ok(free.find(|name| !deployment.files.exists(name)).expect("there are fewer folders than numbers"))
 }
 
-fn check_unused<'a>(address: &str, mut taken: impl Iterator<Item = &'a String>) -> Result<(), CliError> {
-    if taken.any(|other| other.trim_end_matches('/').eq_ignore_ascii_case(address.trim_end_matches('/'))) {
-        bail!("another node has this address: choose another port, or remove that node first");
-    }
-    Ok(())
-}
-
 fn enlist(deployment: &mut Deployment, mut node: Node, matches: &ArgMatches) -> Result<(), CliError> {
     let (description, kind) = (&deployment.next, node.kind);
     if description.kind_of(node.peer).is_some_and(|known| known != kind) {
         bail!("{} cannot be the id of a new {}", node.peer.short(), kind.name());
     } else if let Some(address) = &node.address {
-        check_unused(
-            address,
-            description.nodes.iter().filter(|it| it.peer != node.peer).filter_map(|it| it.address.as_ref()),
-        )?;
+        description.check_unused(address, Some(node.peer))?;
     }
     let is_located = |all: Vec<&Node>| !all.is_empty() && all.iter().all(|it| it.address.is_some());
     if kind == Kind::Relay
@@ -184,7 +207,11 @@ fn enlist(deployment: &mut Deployment, mut node: Node, matches: &ArgMatches) -> 
     deployment.report.equivalent = Some(format!("add FOLDER {word}{address} \\\n  --id {}", node.peer));
     sign(deployment, &mut node, matches)?;
     deployment.overrides.peers.insert(node.peer);
-    deployment.next.admit(node)
+    if matches!(matches.try_get_one("pending"), Ok(Some(true))) {
+        deployment.report.equivalent = None;
+        return Ok(deployment.next.admit_pending(node.peer)?);
+    }
+    Ok(deployment.next.admit(node)?)
 }
 
 /// Signs the statement that names a server. An aggregator's address is only a hint, so its statement is optional.
@@ -202,8 +229,8 @@ fn sign(deployment: &mut Deployment, node: &mut Node, matches: &ArgMatches) -> R
             "{} has a successor already. To choose another one, run zipnet deployment cancel first",
             deployment.name(old)
         ),
-        Some(old) => deployment.key_of(matches, old)?,
-        None => deployment.keys(matches, |it| is_server || !it.resigns())?.into_iter().next(),
+        Some(old) => deployment.key_of(matches.get_one("key"), old)?,
+        None => deployment.keys(matches.get_one("key"), |it| is_server || !it.resigns())?.into_iter().next(),
     };
     let Some(key) = key else {
         return if is_server {

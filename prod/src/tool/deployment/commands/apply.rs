@@ -3,23 +3,21 @@
 use std::path::PathBuf;
 
 use clap::{Arg, ArgMatches, Command};
-use zipnet_core::signatures::descriptor::Statement;
-use zipnet_core::types::id::Digest;
+use zipnet_core::types::id::PeerId;
+use zipnet_facts::variable::BOOTSTRAP;
 use zipnet_input::FILE_BYTES_MAX;
+use zipnet_node::config::parse_peer;
 use zipnet_node::descriptor::parse_statement;
-use zipnet_transport::http::redacted;
 
 use super::arguments::subcommand;
 use crate::error::{CliError, Context as _, bail};
 use crate::flags;
 use crate::tool::deployment::files::folder::{Deployment, is_described};
+use crate::tool::deployment::files::own_key::OWN_KEY;
 use crate::tool::deployment::files::writes::{Files, Mode};
 use crate::tool::deployment::rules::description::{Description, file};
-use crate::tool::deployment::rules::node::{Kind, Node};
-use crate::tool::deployment::rules::plan::agreement::Change;
-use crate::tool::deployment::rules::words::names;
-use crate::tool::descriptor::create::adopt;
-use crate::tool::descriptor::verify::fingerprint_flag;
+use crate::tool::deployment::rules::node::Kind;
+use crate::tool::deployment::rules::plan::receive;
 
 pub(crate) fn command() -> Command {
     subcommand(
@@ -33,7 +31,12 @@ pub(crate) fn command() -> Command {
             .value_parser(clap::value_parser!(PathBuf))
             .help("Another operator's deployment.toml, which is merged into this one, or a signed statement"),
     )
-    .arg(fingerprint_flag())
+    .arg(
+        flags::option("own-key", "DIGITS")
+            .value_parser(|text: &str| parse_peer(text.trim()).ok_or("expected 64 hexadecimal digits"))
+            .help("Your public operator key, for the folder of a further server, which then verifies it"),
+    )
+    .arg(flags::switch("founded").help("After the first round: give the first server its bootstrap peers"))
     .arg(flags::switch("keep-settings").requires("file").help("Take only its nodes, members and statements"))
     .arg(
         flags::switch("overwrite")
@@ -58,21 +61,29 @@ pub(crate) fn run(mut files: Files, matches: &ArgMatches) -> Result<Deployment, 
     }
     let mut deployment = Deployment::open(files)?;
     if let Some(statement) = statement {
-        follow(&mut deployment.next, &statement)?;
+        deployment.next.follow(&statement)?;
     } else if let Some((path, other)) = other {
         warnings
             .iter()
             .for_each(|warning| deployment.report.note(&path.to_string_lossy(), &warning.to_string()));
-        merge(&mut deployment, &other, matches.get_flag("keep-settings"))
-            .path_context("failed to use", path)?;
+        let (keeps_settings, holder) = (matches.get_flag("keep-settings"), deployment.holder());
+        let merged = receive::merge(&deployment.applied, &deployment.next, &other, keeps_settings, &holder);
+        deployment.accept(merged.path_context("failed to use", path)?);
     }
-    let actual = deployment.next.descriptor.fingerprint();
-    if matches.get_one::<Digest>("fingerprint").is_some_and(|expected| *expected != actual) {
-        bail!("the description has a different fingerprint, so do not use it:\n  {actual}");
+    if let Some(key) = matches.get_one::<PeerId>("own-key") {
+        let known = deployment.ownership()?.keys;
+        if known.is_empty() {
+            deployment.files.write(OWN_KEY, format!("{key}\n"), Mode::Public);
+        } else if !known.contains(key) {
+            bail!("this folder belongs to another operator key: leave out --own-key");
+        }
     }
-    if matches.contains_id("fingerprint") {
-        deployment.unconfirmed.retain(|change| *change != Change::Fingerprint);
-    } else if deployment.is_first {
+    for folder in
+        deployment.folders.iter_mut().filter(|folder| matches.get_flag("founded") && folder.is_active())
+    {
+        folder.next.settings.enable(BOOTSTRAP);
+    }
+    if deployment.is_first && !matches.contains_id("fingerprint") {
         let note =
             "anyone can write a description: compare the fingerprint with that of an operator whom you trust";
         deployment.report.note(file::NAME, note);
@@ -87,49 +98,4 @@ pub(crate) fn run(mut files: Files, matches: &ArgMatches) -> Result<Deployment, 
     }
     deployment.overrides.everything = matches.get_flag("overwrite");
     Ok(deployment)
-}
-
-fn merge(deployment: &mut Deployment, other: &Description, keeps_settings: bool) -> Result<(), CliError> {
-    let Deployment { applied, next, report, risks, .. } = deployment;
-    let differing = next.other_settings(other);
-    if let Some(key) = next.other_settings(applied).intersection(&differing).next() {
-        bail!(
-            "it would replace an edit of {key} in this folder: run zipnet deployment apply without a file first"
-        );
-    }
-    let (mut merged, kept) =
-        (next.clone(), if keeps_settings { differing } else { other.older_settings(next) });
-    merged.merge(other, &kept)?;
-    // With equal revisions, the other operator has not seen this list, and so has not removed anything from it.
-    if next.revisions.get("archives") == other.revisions.get("archives") {
-        let dropped = next.descriptor.archives.iter().filter(|it| !merged.descriptor.archives.contains(it));
-        risks.extend(dropped.map(|url| {
-            format!("both copies have changed the archives, and the other lacks {}", redacted(url))
-        }));
-    }
-    if !kept.is_empty() {
-        report.note(
-            file::NAME,
-            &format!("keeps its own {}; give it to the other operator", names(&Vec::from_iter(kept))),
-        );
-    }
-    deployment.accept(merged)
-}
-
-fn follow(description: &mut Description, statement: &Statement) -> Result<(), CliError> {
-    let before = description.pins();
-    if let Some(newer) = adopt(&mut description.planned, statement)? {
-        let sequence = statement.declares.sequence;
-        bail!("statement {sequence} is outdated: the folder has statement {newer} of that operator");
-    }
-    let after = description.pins();
-    let has_successor = after.difference(&before).any(|server| description.node(*server).is_none());
-    after
-        .difference(&before)
-        .try_for_each(|server| description.admit(Node::new(Kind::Server, *server, None)))?;
-    // A replaced server stays listed until its successor has joined.
-    for server in before.difference(&after).filter(|_| !has_successor) {
-        description.remove(*server, &description.name(*server));
-    }
-    Ok(())
 }

@@ -5,11 +5,11 @@ use std::path::Path;
 use clap::{ArgMatches, Command};
 use zipnet_core::types::id::PeerId;
 
-use super::arguments::subcommand;
+use super::arguments::{key_flag, subcommand};
 use crate::error::{CliError, Context as _, bail};
 use crate::flags;
-use crate::tool::deployment::files::folder::{APPLIED, DAMAGED, Deployment};
-use crate::tool::deployment::files::statements::key_flag;
+use crate::tool::deployment::files::folder::{DAMAGED, Deployment};
+use crate::tool::deployment::files::node_folder::APPLIED;
 use crate::tool::deployment::files::writes::{Files, Mode};
 use crate::tool::deployment::rules::description::{Description, file};
 use crate::tool::deployment::rules::node::{self, Kind, Node};
@@ -50,7 +50,7 @@ pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(
             "no change to the servers is waiting to be published. Take back other changes with add, remove or set"
         );
     }
-    let [key] = &deployment.keys(matches, |it| is_pending(&it.operator))?[..] else {
+    let [key] = &deployment.keys(matches.get_one("key"), |it| is_pending(&it.operator))?[..] else {
         bail!("pass the offline key of the operator whose change is to be cancelled as --key");
     };
     let operator = key.identity.peer();

@@ -1,7 +1,7 @@
 //! `zipnet deployment check`: says what differs from the description, and what is left to do.
 
 use clap::Command;
-use zipnet_facts::variable::BOOTSTRAP;
+use zipnet_facts::variable::{ADVERTISE, BOOTSTRAP, LISTEN};
 
 use super::arguments::subcommand;
 use super::install;
@@ -11,7 +11,7 @@ use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::writes::Files;
 use crate::tool::deployment::rules::description::file;
 use crate::tool::deployment::rules::group;
-use crate::tool::deployment::rules::node::Kind;
+use crate::tool::deployment::rules::node::{Kind, port};
 use crate::tool::deployment::rules::plan::{self, order};
 
 pub(crate) fn command() -> Command {
@@ -33,10 +33,10 @@ pub(crate) fn run(files: Files) -> Outcome {
     deployment.note_unverified_keys(&own);
     deployment.plan()?;
     deployment.verify_copies(&own);
-    let (outdated, mut steps) = (install::outdated(&deployment), order::remaining(&deployment.next));
-    deployment.keep_own_steps(&mut steps);
+    let (outdated, steps) = (install::outdated(&deployment), order::remaining(&deployment.next));
+
     let Deployment { report, risks, applied, next, folders, .. } = &mut deployment;
-    risks.iter().chain(&plan::flaws(applied)).for_each(|risk| report.differs(file::NAME, risk));
+    risks.iter().chain(&plan::flaws(applied)).for_each(|risk| report.differs(file::NAME, &risk.to_string()));
     outdated.iter().for_each(|(name, text)| report.differs(name, text));
     if report.has_changes() {
         report.step(
@@ -48,6 +48,15 @@ pub(crate) fn run(files: Files) -> Outcome {
         if let Some(mistake) = folder.next.mistake(folder.kind).filter(|_| !folder.is_removed) {
             report.differs(&folder.name, &format!("cannot start: {mistake}"));
         }
+        if let [Some(own), Some(announced)] =
+            [LISTEN, ADVERTISE].map(|variable| folder.next.settings.get(variable).map(port))
+            && own != announced
+        {
+            report.note(
+                &folder.name,
+                &format!("{LISTEN} has port {own}, so port {announced} must be forwarded to it"),
+            );
+        }
         if folder.is_removed {
             report.note(&folder.name, "is removed: once it has left and is wiped, delete its folder");
         } else if folder.kind == Kind::Server
@@ -56,7 +65,7 @@ pub(crate) fn run(files: Files) -> Outcome {
         {
             report.note(
                 &folder.name,
-                &format!("set {BOOTSTRAP} after the first round, or it could start a second log"),
+                &format!("has no {BOOTSTRAP}, and could start a second log: after the first round, run apply --founded"),
             );
         }
     }
@@ -68,7 +77,7 @@ pub(crate) fn run(files: Files) -> Outcome {
             }
         }
     }
-    deployment.describe(&steps);
+    deployment.describe(&steps, &[]);
     let report = &deployment.report;
     terminal::to_stdout(&report.text(deployment.files.root(), true));
     Ok(u8::from(!report.is_settled()))

@@ -67,7 +67,7 @@ pub(crate) fn run(
         .iter()
         .filter(|it| description.members.contains(&it.0))
         .map(|(peer, path, _)| (*peer, *path));
-    member_names::record(&mut files, &Vec::from_iter(members))?;
+    let members = Vec::from_iter(members);
 
     let (mut folders, pins) = (read_folders(&files)?, description.pins());
     let Some(first) = folders.iter_mut().find(|it| it.is_new && it.peer.is_some_and(|it| pins.contains(&it)))
@@ -81,5 +81,7 @@ pub(crate) fn run(
     if let Some(path) = first.file(COMMITTEE_SECRET_FILE).filter(|path| !files.exists(path)) {
         files.write(path, fresh_secret(), Mode::Secret);
     }
-    Ok(Deployment::new(files, description, folders))
+    let mut deployment = Deployment::new(files, description, folders);
+    member_names::record(&mut deployment, &members)?;
+    Ok(deployment)
 }

@@ -7,13 +7,14 @@ use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::wire::SERVERS_MAX;
 use zipnet_facts::variable::{MAX_ABSENT, recommended_floor};
 
+use super::arguments::given_settings;
 use crate::error::{CliError, bail};
 use crate::flags;
 use crate::tool::deployment::rules::description::Description;
 use crate::tool::deployment::rules::node::{Kind, Node};
-use crate::tool::deployment::rules::settings::{self, SHARED};
+use crate::tool::deployment::rules::settings::SHARED;
 use crate::tool::deployment::rules::words::fill;
-use crate::tool::descriptor::{self, show};
+use crate::tool::descriptor::{self, client_settings, show};
 use crate::tool::parameters;
 
 /// The default of `ZIPNET_FIRST_VOTERS`, and the smallest committee that survives the loss of a server.
@@ -40,6 +41,7 @@ pub(crate) fn arguments() -> impl Iterator<Item = Arg> {
         .into_iter()
         .chain(others.iter().map(|it| it.argument().default_value(it.recommended())))
         .chain([period.argument().help(format!("{} [default: {}]", period.help, period.recommended()))])
+        .chain([client_settings::switch()])
         .chain(parameters::arguments())
 }
 
@@ -81,7 +83,7 @@ pub(crate) fn describe(
 ) -> Result<Description, CliError> {
     let number = |name| matches.get_one::<u16>(name).copied().map(u32::from);
     let listed = u32::try_from(nodes.iter().filter(|it| it.kind == Kind::Client).count())?;
-    let mut settings = settings::given(matches);
+    let mut settings = given_settings(matches);
     let floor = match number("min-participants") {
         Some(floor) if floor > listed => {
             bail!("--min-participants exceeds the {listed} clients, so no round could finish")
@@ -92,12 +94,13 @@ pub(crate) fn describe(
             settings.entry(MAX_ABSENT).or_insert_with(|| SHARED[0].recommended().to_owned()).parse()?,
         ),
     };
-    let descriptor = descriptor::with_defaults(
+    let mut descriptor = descriptor::with_defaults(
         statements,
         parameters::read(matches, environment)?,
         number("min-operators"),
         floor,
     )?;
+    client_settings::toggle(&mut descriptor, matches, true);
     let mut description = Description { settings, ..Description::new(descriptor) };
     for node in nodes {
         match node.kind {
@@ -144,7 +147,8 @@ pub(crate) fn particulars(description: &Description, is_member: bool) -> String 
     }
     rows.extend(description.of_kind(Kind::Relay).flat_map(|node| node_rows("relay", node)));
     if !is_member {
-        rows.extend(description.members.iter().map(|member| show::row("member", member)));
+        let label = |member| if description.pending.contains(member) { "pending" } else { "member" };
+        rows.extend(description.members.iter().map(|member| show::row(label(member), member)));
     }
     rows.join("\n")
 }

@@ -17,10 +17,10 @@ use super::founding::{self, count_flag};
 use crate::error::{CliError, Outcome, bail};
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::new_node::fresh_identity;
-use crate::tool::deployment::files::node_folder::NodeFolder;
 use crate::tool::deployment::files::statements::OFFLINE;
 use crate::tool::deployment::files::writes::{Files, Mode};
 use crate::tool::deployment::rules::description::Description;
+use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::{self, Kind, Node, address};
 use crate::tool::deployment::rules::traffic::{Group, MESSAGES, Rounds};
 use crate::tool::deployment::rules::words::fill;
@@ -236,7 +236,10 @@ fn next_steps(deployment: &mut Deployment, traffic: &str, is_dry: bool) -> Strin
         "Try it:",
         &["zipnet publish --state-dir client-1/state hello", &format!("zipnet tail --descriptor {file}")],
     );
-    report.step("After the first round, uncomment ZIPNET_BOOTSTRAP in server-1/node.env, and run its ./install again.", &[]);
+    report.step(
+        "After the first round, give server-1 its bootstrap peers, and run its ./install again:",
+        &["zipnet deployment apply . --founded"],
+    );
     report.step(&format!("Give readers {file}, and its fingerprint over another channel."), &[]);
     report.step(
         "Monitor the servers, aggregators and relays at their ZIPNET_METRICS, which has a status page too.",

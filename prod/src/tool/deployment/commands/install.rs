@@ -9,13 +9,14 @@ use super::add;
 use super::arguments::{folder_argument, root};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tool::deployment::files::folder::Deployment;
-use crate::tool::deployment::files::install::decision::Decision;
 use crate::tool::deployment::files::install::machine::{Machine, Service};
 use crate::tool::deployment::files::install::probe;
+use crate::tool::deployment::files::install::site::Site;
 use crate::tool::deployment::files::install::source::{self, Source};
-use crate::tool::deployment::files::node_folder::NodeFolder;
+use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::{self, Kind};
-use crate::tool::deployment::rules::plan::Effect;
+use crate::tool::deployment::rules::plan::installation::Decision;
+use crate::tool::deployment::rules::plan::{Effect, Step, risk};
 use crate::tool::shell::word;
 use crate::{flags, terminal};
 
@@ -65,9 +66,29 @@ pub(crate) fn run(matches: &ArgMatches) -> Outcome {
         .map(|()| 0)
 }
 
+/// The kinds of nodes that can be installed at once, in the planner's order. An update that comes after the end of a node
+/// has to wait while that node runs here.
+pub(crate) fn due(deployment: &Deployment, steps: &[Step]) -> Vec<Kind> {
+    let runs = |peer| {
+        let site = deployment.folder(peer).and_then(|folder| Site::find(&deployment.files, folder));
+        site.is_some_and(|site| deployment.files.exists(site.state.join("admin.sock")))
+    };
+    let blocks = |step: &Step| match step {
+        Step::Retire(server) => runs(*server),
+        Step::Stop(_, peers) => peers.iter().copied().any(runs),
+        _ => false,
+    };
+    let place =
+        |own: &Kind| steps.iter().position(|step| matches!(step, Step::Update { kind, .. } if kind == own));
+    let end = steps.iter().position(blocks).unwrap_or(steps.len());
+    let mut kinds = Vec::from_iter(Kind::ALL.into_iter().filter(|kind| place(kind) < Some(end)));
+    kinds.sort_by_key(place);
+    kinds
+}
+
 /// Updates those nodes of a deployment that are installed on this machine, or installs its only node. This is never
 /// forced, because the operator has not seen the installation's own risks.
-pub(crate) fn all(deployment: &Deployment, starts: bool) -> Outcome {
+pub(crate) fn all(deployment: &Deployment, due: &[Kind], starts: bool) -> Outcome {
     let run = || -> Result<(), CliError> {
         let (installed, mut others) = partition(deployment)?;
         let is_alone = installed.is_empty() && others.len() == 1;
@@ -77,13 +98,23 @@ pub(crate) fn all(deployment: &Deployment, starts: bool) -> Outcome {
                 let script = word(&deployment.files.root().join(other.path("install")));
                 bail!("several nodes are here, so give each new one a name of its own: {script} --start NAME")
             }
-            None if chosen.is_empty() => bail!("the folder has no node that is in use"),
+            None if chosen.is_empty() && !deployment.folders.iter().any(|folder| folder.is_removed) => {
+                bail!("the folder has no node that is in use")
+            }
             Some(_) | None => {}
         }
-        chosen.iter().try_for_each(|folder| {
-            terminal::to_stdout(&format!("\nInstalling {}:\n", folder.name));
-            install(&source(deployment, folder)?, &Options { starts, ..Options::default() })
-        })
+        for folder in chosen.iter().filter(|folder| !due.contains(&folder.kind)) {
+            terminal::to_stdout(&format!(
+                "\n{} is not updated yet, because other steps come first.\n",
+                folder.name
+            ));
+        }
+        due.iter().flat_map(|kind| chosen.iter().filter(|folder| folder.kind == *kind)).try_for_each(
+            |folder| {
+                terminal::to_stdout(&format!("\nInstalling {}:\n", folder.name));
+                install(&source(deployment, folder)?, &Options { starts, ..Options::default() })
+            },
+        )
     };
     run().context("the folder is saved, but installing has failed").map(|()| 0)
 }
@@ -135,9 +166,9 @@ fn install(source: &Source, options: &Options<'_>) -> Result<(), CliError> {
         decision = machine.prepare(source, &service, true)?;
         probe::ask(&machine, &service, &decision.settings).map_err(|_| refusal)?;
     }
-    decision.risks.extend(source.contradictions());
+    decision.compare(source.kind, &source.node, source.beside());
     if !is_forced && !decision.risks.is_empty() {
-        let (risks, script) = (decision.risks.join("\n"), word(&source.folder().join("install")));
+        let (risks, script) = (risk::lines(&decision.risks), word(&source.folder().join("install")));
         bail!("{risks}\nNothing was installed. If this is intended, run {script} --force");
     }
     decision.risks.iter().for_each(|risk| terminal::to_stderr(&format!("warning: {risk}")));
@@ -174,17 +205,21 @@ fn next_steps(service: &Service, decision: &Decision, needs_restart: bool, start
 
 fn start(service: &Service) -> Result<(), CliError> {
     let unit = service.unit();
-    for arguments in [&["daemon-reload"][..], &["enable", "--now", &unit]] {
-        let command = format!("systemctl {}", arguments.join(" "));
-        if !process::Command::new("systemctl")
-            .args(arguments)
-            .status()
-            .context(format!("failed to run {command}"))?
-            .success()
-        {
-            bail!("{command} has failed; see journalctl -u {unit}");
-        }
-    }
+    systemctl(&["daemon-reload"])?;
+    systemctl(&["enable", "--now", &unit]).advice(format!("see journalctl -u {unit}"))?;
     terminal::to_stdout(&format!("started {unit}\n"));
+    Ok(())
+}
+
+pub(super) fn systemctl(arguments: &[&str]) -> Result<(), CliError> {
+    let command = format!("systemctl {}", arguments.join(" "));
+    if !process::Command::new("systemctl")
+        .args(arguments)
+        .status()
+        .context(format!("failed to run {command}"))?
+        .success()
+    {
+        bail!("{command} has failed");
+    }
     Ok(())
 }

@@ -1,24 +1,30 @@
 //! `zipnet deployment remove`: removes a node or a member.
 
 use clap::{ArgMatches, Command};
+use zipnet_node::config::parse_peer;
 
-use super::arguments::{node_argument, subcommand};
+use super::arguments::{key_flag, node_argument, subcommand};
 use super::select::{self, Selected};
 use crate::error::{CliError, bail};
 use crate::tool::deployment::files::folder::Deployment;
-use crate::tool::deployment::files::statements::key_flag;
+use crate::tool::deployment::files::statements::OFFLINE;
 use crate::tool::deployment::rules::node::{self, Kind};
 
 pub(crate) fn command() -> Command {
     subcommand("remove", "Remove a server, client, aggregator, relay or archive from deployment.toml, update the nodes' \
          files, and print the remaining steps; stops no node")
-        .after_help("An archive can also be named by its URL. The node's folder is marked as removed, and is not deleted.")
+        .after_help("An archive can also be named by its URL. The node's folder is marked as removed, and is not deleted. \
+            Naming another operator's server without --key, or that operator's public key, drops the operator.")
         .arg(node_argument())
         .arg(key_flag())
 }
 
 pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {
-    let Selected { name, kind, peer, url } = select::find(deployment, matches)?;
+    let written = matches.get_one::<String>("node").expect("clap requires it");
+    if let Some(key) = parse_peer(written).filter(|key| deployment.next.planned.get(key).is_some()) {
+        return Ok(deployment.next.remove_operator(key)?);
+    }
+    let Selected { name, kind, peer, url } = select::find(deployment, written)?;
     let Some(peer) = peer else {
         if kind != Kind::Archive {
             bail!("{name} has neither a secret nor a comment with its peer id: name it by that id");
@@ -34,6 +40,16 @@ pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(
     if kind == Kind::Aggregator && description.of_kind(kind).all(|it| it.peer == peer) {
         bail!("{name} is the only aggregator: add another aggregator first");
     }
+    let is_foreign =
+        !matches.contains_id("key") && !deployment.files.exists(OFFLINE) && deployment.folder(peer).is_none();
+    if let Some(key) = description.node(peer).and_then(|node| node.operator)
+        && is_foreign
+        && description.is_published(peer)
+        && description.pins().contains(&peer)
+        && !deployment.ownership()?.keys.contains(&key)
+    {
+        return Ok(deployment.next.remove_operator(key)?);
+    }
     // Removing a successor that clients do not pin yet cancels the rotation. Otherwise, its operator would resign.
     let operator = description
         .node(peer)
@@ -48,10 +64,11 @@ pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(
     let predecessor = operator.and(replaces).or(unpinned).and_then(|it| description.node(it)).cloned();
 
     let key = match kind {
-        Kind::Server => deployment.key_of(matches, peer)?,
-        Kind::Aggregator => {
-            deployment.keys(matches, |it| it.declares.addresses.contains_key(&peer))?.into_iter().next()
-        }
+        Kind::Server => deployment.key_of(matches.get_one("key"), peer)?,
+        Kind::Aggregator => deployment
+            .keys(matches.get_one("key"), |it| it.declares.addresses.contains_key(&peer))?
+            .into_iter()
+            .next(),
         Kind::Relay | Kind::Client | Kind::Archive => None,
     };
     let name = Some(deployment.name(peer)).filter(|it| node::is_plain(it)).unwrap_or_else(|| peer.short());

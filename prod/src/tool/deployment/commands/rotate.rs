@@ -3,11 +3,10 @@
 use clap::{ArgMatches, Command};
 
 use super::add::{add, address_argument, request_flag};
-use super::arguments::{node_argument, subcommand};
+use super::arguments::{key_flag, node_argument, subcommand};
 use super::select;
 use crate::error::CliError;
 use crate::tool::deployment::files::folder::Deployment;
-use crate::tool::deployment::files::statements::key_flag;
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::plan::Step;
 
@@ -17,6 +16,7 @@ pub(crate) fn command() -> Command {
         "Start replacing a node's key: add a successor with a new key, and leave the old node for you \
          to remove later",
     )
+    .after_help("A server's request that is signed with a new key replaces the old server's operator.")
     .arg(node_argument())
     .arg(address_argument(
         "The successor's UDP address as HOST:PORT. Both run for a while, so it must be a new one",
@@ -27,7 +27,7 @@ pub(crate) fn command() -> Command {
 
 /// Returns a client's last step. The planner cannot know it, because the description does not link a member's keys.
 pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<Option<Step>, CliError> {
-    let old = select::find(deployment, matches)?;
+    let old = select::find(deployment, matches.get_one::<String>("node").expect("clap requires it"))?;
     let peer = old.peer.ok_or_else(|| format!("{} has no key", old.name))?;
     add(deployment, old.kind, Some(peer), matches)?;
     Ok((old.kind == Kind::Client).then_some(Step::Remove(peer)))

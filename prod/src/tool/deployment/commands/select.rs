@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use clap::ArgMatches;
 use zipnet_core::types::id::PeerId;
 use zipnet_transport::http::redacted;
 
@@ -26,8 +25,7 @@ pub(crate) struct Selected {
     pub(crate) url: Option<String>,
 }
 
-pub(crate) fn find(deployment: &Deployment, matches: &ArgMatches) -> Result<Selected, CliError> {
-    let written = matches.get_one::<String>("node").expect("clap requires it");
+pub(crate) fn find(deployment: &Deployment, written: &str) -> Result<Selected, CliError> {
     // A shell completes the name as a path.
     let name = written.trim_end_matches('/');
     let (name, digits) = (
@@ -38,7 +36,7 @@ pub(crate) fn find(deployment: &Deployment, matches: &ArgMatches) -> Result<Sele
     let private = member_names::find(&deployment.files, name)?;
     let has_id = |peer: PeerId| private.contains(&peer) || is_id && peer.to_string().starts_with(&digits);
     let is_named =
-        |it: &Selected| it.name == name || it.url.as_ref() == Some(written) || it.peer.is_some_and(has_id);
+        |it: &Selected| it.name == name || it.url.as_deref() == Some(written) || it.peer.is_some_and(has_id);
     let (mut found, others): (Vec<_>, Vec<_>) = all(deployment).into_iter().partition(is_named);
     let distinct = BTreeSet::from_iter(found.iter().map(|it| (it.peer, &it.url)));
     let mut removed = deployment.next.removals.iter();
@@ -56,7 +54,15 @@ pub(crate) fn find(deployment: &Deployment, matches: &ArgMatches) -> Result<Sele
     } else {
         let mut seen = BTreeSet::new();
         let others = others.into_iter().filter(|it| seen.insert((it.peer, it.url.clone())));
-        bail!("the deployment has no such node; it has {}", names(&Vec::from_iter(others.map(|it| it.name))));
+        let mut private = member_names::all(&deployment.files)?;
+        let mut others = Vec::from_iter(others);
+        others.sort_by_key(|node| {
+            node.kind == Kind::Client && node.peer.is_none_or(|peer| !private.contains_key(&peer))
+        });
+        let known = others
+            .into_iter()
+            .map(|node| node.peer.and_then(|peer| private.remove(&peer)).unwrap_or(node.name));
+        bail!("the deployment has no such node; it has {}", names(&Vec::from_iter(known)));
     }
 }
 

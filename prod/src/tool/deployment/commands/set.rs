@@ -3,12 +3,13 @@
 use clap::{ArgMatches, Command};
 use zipnet_facts::variable::{MIN_PARTICIPANTS, ROUND_PERIOD};
 
-use super::arguments::subcommand;
+use super::arguments::{given_settings, subcommand};
 use crate::error::CliError;
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::rules::description::file;
-use crate::tool::deployment::rules::settings::{self, SHARED, Shared};
+use crate::tool::deployment::rules::settings::{SHARED, Shared};
 use crate::tool::deployment::rules::traffic::{Group, MESSAGES, Rounds};
+use crate::tool::descriptor::client_settings;
 use crate::tool::descriptor::create::{floor_arguments, set_floors};
 use crate::tool::parameters;
 
@@ -20,15 +21,16 @@ pub(crate) fn command() -> Command {
              edited with zipnet descriptor create --refresh.",
         )
         .args(parameters::edit_arguments())
-        .args(floor_arguments())
+        .args(floor_arguments()).arg(client_settings::switch())
         .args(SHARED.iter().map(Shared::argument))
 }
 
 pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {
     let Deployment { next, overrides, report, .. } = deployment;
-    let (mut descriptor, given) = (next.descriptor.clone(), settings::given(matches));
+    let (mut descriptor, given) = (next.descriptor.clone(), given_settings(matches));
     descriptor.params = parameters::edit(matches, &descriptor.params)?;
     set_floors(&mut descriptor, matches)?;
+    client_settings::toggle(&mut descriptor, matches, false);
     overrides.weaker_floors = given.is_empty() && descriptor == next.descriptor;
     overrides.variables.extend(
         given.keys().copied().chain(matches.contains_id("min-participants").then_some(MIN_PARTICIPANTS)),

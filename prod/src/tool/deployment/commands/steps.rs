@@ -1,22 +1,26 @@
 //! Puts the planner's steps into words and commands.
 
-use std::collections::BTreeMap;
+mod own;
+
 use std::path::Path;
 
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::{BOOTSTRAP, COMMITTEE_SECRET_FILE};
 use zipnet_transport::http::redacted;
 
+use self::own::Own;
 use crate::tool::deployment::files::folder::Deployment;
-use crate::tool::deployment::files::node_folder::{NodeFolder, REQUEST};
-use crate::tool::deployment::files::own_key::OWN_KEY;
+use crate::tool::deployment::files::install::site::Site;
+use crate::tool::deployment::files::member_names;
+use crate::tool::deployment::files::node_folder::REQUEST;
 use crate::tool::deployment::rules::description::file::NAME as DESCRIPTION;
+use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::plan::agreement::{self, Change};
+use crate::tool::deployment::rules::plan::operators::turnover;
 use crate::tool::deployment::rules::plan::{Effect, Step};
 use crate::tool::deployment::rules::words::names;
 use crate::tool::descriptor::FILE as DESCRIPTOR;
-use crate::tool::descriptor::show::announcement;
 use crate::tool::shell::word;
 
 /// A sentence, and the lines of its commands.
@@ -27,28 +31,28 @@ fn plain(text: impl Into<String>) -> Vec<Words> {
 }
 
 impl Deployment {
-    /// Adds the steps to the report.
-    pub(crate) fn describe(&mut self, steps: &[Step]) {
-        let first_update = steps.iter().find(|step| matches!(step, Step::Update { .. }));
-        for step in steps {
-            for (text, commands) in
-                self.words(step, first_update == Some(step), steps.contains(&Step::StopAll))
-            {
-                self.report.step(&text, &[&commands]);
-            }
-        }
+    /// Adds the steps to the report. This command installs the nodes of the kinds in `installed`.
+    pub(crate) fn describe(&mut self, steps: &[Step], installed: &[Kind]) {
+        let mut all = if self.is_independent() {
+            Own { deployment: self, steps, installed }.words()
+        } else {
+            let first_update = steps.iter().find(|step| matches!(step, Step::Update { .. }));
+            steps
+                .iter()
+                .flat_map(|step| self.words(step, first_update == Some(step), steps.contains(&Step::StopAll)))
+                .collect()
+        };
+        all.dedup();
+        all.iter().for_each(|(text, commands)| self.report.step(text, &[commands]));
     }
 
-    /// A member gets only the steps that concern its own client.
-    pub(crate) fn keep_own_steps(&self, steps: &mut Vec<Step>) {
-        if self.is_member() {
-            steps.retain_mut(|step| match step {
-                Step::Start(_, peers) | Step::Stop(_, peers) => {
-                    peers.retain(|peer| self.folder(*peer).is_some());
-                    !peers.is_empty()
-                }
-                _ => matches!(step, Step::StopAll | Step::StartAll | Step::Update { kind: Kind::Client, .. }),
-            });
+    /// The flag for the printed commands, if a node of this folder is a service.
+    fn install_flag(&self) -> &'static str {
+        let nodes = self.folders.iter().filter(|folder| folder.kind != Kind::Client);
+        if nodes.filter_map(|folder| Site::find(&self.files, folder)).any(|site| site.service.is_some()) {
+            " --install"
+        } else {
+            ""
         }
     }
 
@@ -63,8 +67,7 @@ impl Deployment {
                     secret.display()
                 )));
                 let text = format!(
-                    "Give {DESCRIPTION} to all operators and members, and the fingerprint to the operators over \
-                     another channel. Each member takes it from an operator whom the member trusts. They all run:"
+                    "Give {DESCRIPTION} to the other operators, and the fingerprint over another channel. They run:"
                 );
                 all.push((
                     text,
@@ -73,17 +76,13 @@ impl Deployment {
             }
             all.extend(self.start(folder).into_iter().filter(|_| !is_installed));
             if starts_log {
-                all.extend(plain(format!(
-                    "After the first round, uncomment {BOOTSTRAP} in {}/node.env, and install it again.",
-                    folder.name
-                )));
+                let text = "After the first round, give the server its bootstrap peers, or a lost disk would start a second log:";
+                let flag = if is_installed { " --install" } else { "" };
+                all.push((text.to_owned(), format!("zipnet deployment apply . --founded{flag}")));
             }
         }
         if self.folders.iter().any(|folder| folder.kind == Kind::Server) {
-            all.extend(plain(
-                "Once you have compared the values above, tell the members who trust you the fingerprint and the settings, \
-                 over another channel.",
-            ));
+            all.push(self.invite(", once you have compared the values above"));
         }
         all.iter().for_each(|(text, commands)| self.report.step(text, &[commands]));
     }
@@ -98,51 +97,45 @@ impl Deployment {
                 plain("Start the servers, then the aggregators and relays, then the clients and archives.")
             }
             Step::Update { kind, effect } => {
-                let how = match (is_first_update, self.is_independent()) {
-                    (false, _) => " too.",
-                    (true, true) => {
-                        ": apply the description on the node's machine, with --install if it is a service."
-                    }
-                    (true, false) => {
-                        ": copy the folder to its machine, and run ./install in it. A node that runs from its folder here \
-                         has the files already."
-                    }
+                let how = if is_first_update {
+                    ": copy the folder to its machine, and run ./install in it. A node that runs from its folder here has \
+                     the files already."
+                } else {
+                    " too."
                 };
                 let then = if is_stopped { String::new() } else { self.after_update(*kind, *effect) };
-                let needs_consent = *kind == Kind::Client
-                    && self.is_independent()
-                    && !self.is_member()
-                    && agreement::changes(&self.applied, &self.next).iter().any(Change::concerns_clients);
-                let consent = if needs_consent {
-                    " Members first confirm the settings and the fingerprint with an operator whom they trust."
-                } else {
-                    ""
-                };
-                plain(format!("Update {}{how}{consent} {then}", self.running(*kind)).trim_end())
+                plain(format!("Update {}{how} {then}", self.running(*kind)).trim_end())
             }
             Step::Start(kind, peers) => match peers[..] {
                 [peer] if let Some(folder) = self.folder(peer) => self.start(folder),
-                _ => {
-                    let secret = if *kind == Kind::Server {
-                        " copies the committee secret into its folder,"
-                    } else {
-                        ""
-                    };
-                    let others = if *kind == Kind::Client {
-                        "A running `zipnet join` takes part by itself. For any other"
-                    } else {
-                        "For a"
-                    };
-                    let text = format!(
-                        "Start {}. {others} node from a request, its owner{secret} gets {DESCRIPTION}, takes the \
-                         fingerprint from a trusted operator, and runs:",
-                        self.names(peers)
-                    );
-                    let apply =
-                        format!("zipnet deployment apply FOLDER {DESCRIPTION} --fingerprint DIGITS --start");
-                    self.pass_on_key(peers).into_iter().chain([(text, apply)]).collect()
+                _ if *kind == Kind::Client => {
+                    vec![self.invite(", unless the new ones are waiting with it already")]
                 }
+                _ => vec![self.start_elsewhere(*kind, peers)],
             },
+            Step::Move(peer) => plain(format!(
+                "Update {}, and restart it at its new address. Wait for a round before you move another node.",
+                self.name(*peer)
+            )),
+            Step::Sign(key) => {
+                let text = format!(
+                    "Sign and publish a statement with the new address. KEY is the key file of operator {}:",
+                    key.short()
+                );
+                vec![(text, format!("zipnet deployment publish . --key KEY{}", self.install_flag()))]
+            }
+            Step::DeclareDead(server) => {
+                let text =
+                    format!("Once {} has stopped, run this on every other server:", self.name(*server));
+                vec![(text, format!("zipnet retire --dead {}", server.short()))]
+            }
+            Step::Count(members) => {
+                let text = format!(
+                    "Once the pending members take part ({}), make them count for your floor:",
+                    self.names(members)
+                );
+                vec![(text, format!("zipnet deployment count .{}", self.install_flag()))]
+            }
             Step::Stop(kind, peers) => {
                 let then = if *kind == Kind::Relay {
                     " Its clients move to another relay or to the aggregator."
@@ -190,27 +183,34 @@ impl Deployment {
                 let text = format!(
                     "Remove {name} once its successor takes part, and follow the steps that this prints:"
                 );
-                vec![(text, format!("zipnet deployment remove . {}", word(Path::new(&name))))]
+                vec![(
+                    text,
+                    format!("zipnet deployment remove . {}{}", word(Path::new(&name)), self.install_flag()),
+                )]
             }
-            Step::Announce => {
-                let text = format!(
-                    "Give users the new {DESCRIPTOR}. Each takes these values from a trusted operator, over another channel:"
-                );
-                vec![(text, announcement(&self.next.descriptor).replace(": ", ":\n  "))]
-            }
+            Step::Announce => vec![self.invite(" and readers again")],
         }
     }
 
+    fn invite(&self, when: &str) -> Words {
+        let descriptor = &self.next.descriptor;
+        let settings = if descriptor.client_settings.is_empty() { " and the settings" } else { "" };
+        let text = format!(
+            "Give {DESCRIPTOR} to the members{when}. Tell those who trust you the fingerprint{settings}, over another \
+             channel. They run:"
+        );
+        (text, format!("zipnet join {DESCRIPTOR} --fingerprint \\\n  {}", descriptor.fingerprint()))
+    }
+
     fn names(&self, peers: &[PeerId]) -> String {
-        let folders = BTreeMap::from_iter(self.folders.iter().filter_map(|it| Some((it.peer?, &it.name))));
+        let mut folders = member_names::all(&self.files).unwrap_or_default();
+        folders.extend(self.folders.iter().filter_map(|folder| Some((folder.peer?, folder.name.clone()))));
         let name = |peer: &PeerId| match (
             self.next.node(*peer).or_else(|| self.applied.node(*peer)),
             folders.get(peer),
         ) {
             (Some(node), _) => node.name.clone(),
-            (None, folder) => {
-                folder.map_or_else(|| format!("client {}", peer.short()), |name| (*name).clone())
-            }
+            (None, folder) => folder.map_or_else(|| format!("client {}", peer.short()), Clone::clone),
         };
         names(&Vec::from_iter(peers.iter().map(name)))
     }
@@ -235,14 +235,15 @@ impl Deployment {
             ""
         };
         let text = format!(
-            "Give {DESCRIPTION} to the other operators.{consent} Each runs this when the steps reach its nodes:"
+            "Give {DESCRIPTION} to the other operators.{consent} Each runs this, and follows the steps that it prints:"
         );
         let mut commands = format!("zipnet deployment apply FOLDER {DESCRIPTION}");
         if has_new_descriptor {
             commands = format!("{commands} --fingerprint \\\n  {}", self.next.descriptor.fingerprint());
         }
         if self.is_independent() {
-            commands += if has_new_descriptor { " \\\n  --install" } else { " --install" };
+            let flag = self.install_flag();
+            commands += &if has_new_descriptor { flag.replace(' ', " \\\n  ") } else { flag.to_owned() };
         } else {
             let copy = if has_new_descriptor { &format!(", after copying {DESCRIPTOR}") } else { "" };
             let earlier = self.report.equivalent.as_deref().or(has_new_descriptor.then_some("set FOLDER"));
@@ -256,6 +257,9 @@ impl Deployment {
     fn after_update(&self, kind: Kind, effect: Effect) -> String {
         let text = match (effect, kind) {
             (Effect::None | Effect::Reload, _) => "No restart is needed.",
+            (_, Kind::Server) if turnover(&self.applied.descriptor, &self.next.descriptor).is_some() => {
+                "Then restart one server at a time, each after `zipnet wait leader` has succeeded."
+            }
             (_, Kind::Server) => {
                 "Then restart one server at a time, each after `zipnet wait rounds` has succeeded on the one before."
             }
@@ -306,15 +310,28 @@ impl Deployment {
     }
 
     /// The request of a further server is not signed, so its folder on another machine does not know the operator's key.
-    fn pass_on_key(&self, servers: &[PeerId]) -> Option<Words> {
-        let mut signed = self.signed.values();
-        let statement = signed
-            .find(|statement| servers.iter().all(|server| statement.declares.servers.contains(server)))?;
-        let text = format!(
-            "On the machine of {}, record your public key, so that it is verified there too:",
-            self.names(servers)
-        );
-        Some((text, format!("echo {} \\\n  > FOLDER/{OWN_KEY}", statement.operator)))
+    fn start_elsewhere(&self, kind: Kind, peers: &[PeerId]) -> Words {
+        let secret = if kind == Kind::Server {
+            " Send the committee secret securely, for the server's folder."
+        } else {
+            ""
+        };
+        let text =
+            format!("Give {DESCRIPTION} to the machine of {}.{secret} Its operator runs:", self.names(peers));
+        let own = self
+            .signed
+            .values()
+            .filter(|statement| peers.iter().all(|peer| statement.declares.servers.contains(peer)));
+        let key =
+            String::from_iter(own.map(|statement| format!(" \\\n  --own-key \\\n  {}", statement.operator)));
+        let (start, fingerprint) =
+            (self.install_flag().replace("install", "start"), self.next.descriptor.fingerprint());
+        (
+            text,
+            format!(
+                "zipnet deployment apply FOLDER {DESCRIPTION}{start} --fingerprint \\\n  {fingerprint}{key}"
+            ),
+        )
     }
 
     fn publish(&self, operator: PeerId) -> Words {

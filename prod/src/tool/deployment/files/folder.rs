@@ -1,15 +1,18 @@
 //! A deployment folder in memory. A command edits its next description, and `update` derives everything else from that.
 
+pub(crate) mod inheritance;
+mod owner;
+mod signing;
 mod update;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::PeerId;
 use zipnet_node::descriptor::Descriptor;
 
-use super::node_folder::{NodeFolder, REMOVED, REQUEST, REVISION, SETTINGS};
+use super::node_folder::{APPLIED, REMOVED, REQUEST, REVISION, SETTINGS};
 use super::report::{Report, progress};
 use super::statements;
 use super::writes::Files;
@@ -18,13 +21,12 @@ use crate::tool::deployment::rules::adopt;
 use crate::tool::deployment::rules::configuration::Parser;
 use crate::tool::deployment::rules::derive::Overrides;
 use crate::tool::deployment::rules::description::{Description, file};
+use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::Kind;
-use crate::tool::deployment::rules::plan::agreement::{self, Change};
-use crate::tool::deployment::rules::plan::review;
+use crate::tool::deployment::rules::plan::receive::{self, Received};
+use crate::tool::deployment::rules::plan::review::Holder;
+use crate::tool::deployment::rules::plan::risk::{self, Risk};
 use crate::tool::descriptor;
-
-/// The description from which the files in the folder were last derived.
-pub(crate) const APPLIED: &str = ".applied.toml";
 
 pub(crate) const DAMAGED: &str = "delete it, so that the nodes' files are imported again";
 
@@ -42,16 +44,16 @@ pub(crate) struct Deployment {
     pub(crate) signed: BTreeMap<PathBuf, Statement>,
     pub(crate) overrides: Overrides,
     /// The reasons to refuse the change unless it is forced.
-    pub(crate) risks: Vec<String>,
-    /// The received changes that become risks unless the command confirms them.
-    pub(crate) unconfirmed: Vec<Change>,
+    pub(crate) risks: Vec<Risk>,
+    /// The public keys of this folder's operator, once they are verified.
+    pub(crate) own_keys: BTreeSet<PeerId>,
     pub(crate) report: Report,
 }
 
 impl Deployment {
     /// A folder that gets its first description.
     pub(crate) fn new(files: Files, description: Description, folders: Vec<NodeFolder>) -> Self {
-        let (statements, signed, overrides, risks, unconfirmed, report) = Default::default();
+        let (statements, signed, overrides, risks, own_keys, report) = Default::default();
         let (applied, next) = (description.clone(), description);
         Self {
             files,
@@ -63,7 +65,7 @@ impl Deployment {
             signed,
             overrides,
             risks,
-            unconfirmed,
+            own_keys,
             report,
         }
     }
@@ -108,12 +110,10 @@ impl Deployment {
             warnings.iter().flatten().for_each(|warning| this.report.note(name, &warning.to_string()));
         }
         match written {
-            Some(written) => this.accept(written).context(file::NAME)?,
+            Some(written) => {
+                this.accept(receive::replace(&this.next, written, &this.holder()).context(file::NAME)?)
+            }
             None => this.report.changed(file::NAME, "new, from the files that are here".to_owned()),
-        }
-        // A central folder gives an edit to all clients alike.
-        if !this.is_independent() && !this.has_other_folders() {
-            this.unconfirmed.retain(|change| !change.concerns_clients());
         }
         descriptor.map_or(Ok(()), |it| this.adopt_descriptor(it)).path_context("failed to use", &path)?;
         statements::plan_stored(&mut this.next, &this.statements, &this.files)?;
@@ -131,41 +131,34 @@ impl Deployment {
         Ok(this)
     }
 
-    /// Continues from a description that another operator may have written. No statement and no removal is forgotten.
-    pub(crate) fn accept(&mut self, mut received: Description) -> Result<(), CliError> {
-        if received == self.next {
-            return Ok(());
+    pub(crate) fn holder(&self) -> Holder {
+        let nodes = self
+            .folders
+            .iter()
+            .filter(|folder| folder.is_active())
+            .filter_map(|folder| folder.peer)
+            .collect();
+        Holder {
+            nodes,
+            is_member: self.is_member(),
+            is_central: !self.is_independent() && !self.has_other_folders(),
         }
-        let known = &self.next;
-        known.check_instance(received.instance())?;
-        received.merge_statements(&known.descriptor.operators, &known.planned)?;
-        received.follow_statements()?;
-        let own = self.folders.iter().filter(|it| it.is_active()).filter_map(|it| it.peer).collect();
-        self.risks.extend(review::risks(known, &received, &own));
-        for change in agreement::changes(known, &received) {
-            if (change.concerns_clients() || !self.is_member()) && !self.unconfirmed.contains(&change) {
-                self.unconfirmed.push(change);
-            }
-        }
-        if self.is_independent() || self.has_other_folders() {
-            agreement::routes(known, &received).iter().for_each(|note| self.report.note(file::NAME, note));
-        }
-        received.continue_removals(known);
-        self.next = received;
-        Ok(())
+    }
+
+    pub(crate) fn accept(&mut self, Received { description, risks, notes }: Received) {
+        self.next = description;
+        risk::collect(&mut self.risks, risks);
+        notes.iter().for_each(|note| self.report.note(file::NAME, note));
     }
 
     /// `zipnet descriptor` refreshes the statements in `descriptor.json`, and can edit its settings.
     fn adopt_descriptor(&mut self, descriptor: Descriptor) -> Result<(), CliError> {
         let known = [&self.applied, &self.next].map(|it| it.descriptor.fingerprint());
         if known.contains(&descriptor.fingerprint()) {
-            self.next.merge_statements(&descriptor.operators, &descriptor.operators)
+            Ok(self.next.merge_statements(&descriptor.operators, &descriptor.operators)?)
         } else if known[0] == known[1] {
-            // A member does not edit this file, but may have been sent one.
-            if self.is_member() {
-                self.unconfirmed.push(Change::Fingerprint);
-            }
-            self.next.set_descriptor(descriptor)
+            self.accept(receive::descriptor(&self.next, descriptor, &self.holder())?);
+            Ok(())
         } else {
             bail!(
                 "both it and [descriptor] in {} were edited: delete this file to keep the other edit",

@@ -1,17 +1,14 @@
 //! The folder of a new node: its secret and its own settings.
 
-use std::net::SocketAddr;
 use std::path::Path;
 
 use zipnet_core::types::id::PeerId;
-use zipnet_facts::variable::{
-    ADVERTISE, BOOTSTRAP, COMMITTEE_SECRET_FILE, INSTANCE, LISTEN, METRICS, SECRET_FILE, STATE_DIR,
-};
+use zipnet_facts::variable::{ADVERTISE, BOOTSTRAP, COMMITTEE_SECRET_FILE, INSTANCE, SECRET_FILE, STATE_DIR};
 
-use super::node_folder::NodeFolder;
 use super::writes::{Files, Mode};
 use crate::tool::deployment::rules::configuration::Configuration;
-use crate::tool::deployment::rules::node::{ARCHIVE_OPTIONS, Kind};
+use crate::tool::deployment::rules::local::NodeFolder;
+use crate::tool::deployment::rules::node::{ARCHIVE_OPTIONS, Kind, sockets};
 use crate::tool::secret::{fresh_secret, identity};
 
 /// A fresh secret and its peer id.
@@ -50,14 +47,8 @@ impl NodeFolder {
             settings.set(COMMITTEE_SECRET_FILE, "./committee-secret");
         }
         if let Some(address) = address.filter(|_| url.is_none()) {
-            let port = address.rsplit(':').next().unwrap_or_default();
-            // The advertised address may belong to a NAT, so the node listens on every interface, unless it is private.
-            let is_private = address.parse().is_ok_and(|address: SocketAddr| address.ip().is_loopback());
-            let local = |host: &str| if is_private { address.to_owned() } else { format!("{host}:{port}") };
-            settings.set(LISTEN, &local("[::]"));
             settings.set(ADVERTISE, address);
-            // The number of the UDP port is unique on the machine.
-            settings.set(METRICS, &local("127.0.0.1"));
+            sockets(address).iter().for_each(|(variable, value)| settings.set(variable, value));
         }
         let (peer, stored) = (url.is_none().then_some(peer), Configuration::default());
         Self { name: name.to_owned(), kind, peer, is_removed: false, is_new: true, stored, next }
@@ -66,8 +57,8 @@ impl NodeFolder {
     /// Makes this the server that starts the log.
     pub(crate) fn start_the_log(&mut self) {
         let settings = &mut self.next.settings;
-        settings.comment("This server starts the log. Uncomment the next line after the first round,");
-        settings.comment("or it would start a second log if it lost its disk.");
+        settings.comment("The first server starts the log without the next line. After the first round,");
+        settings.comment("`zipnet deployment apply --founded` enables it, which prevents a second log.");
         settings.set_disabled(BOOTSTRAP, "");
     }
 }

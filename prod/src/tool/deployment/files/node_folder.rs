@@ -1,7 +1,7 @@
 //! Reads and writes the folder of one node.
 
 use std::collections::BTreeMap;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
 use zipnet_core::crypto::key::{Identity, NodeSecret};
 use zipnet_core::types::id::{PeerId, Role};
@@ -9,13 +9,17 @@ use zipnet_core::types::instance::Instance;
 use zipnet_facts::variable::{DESCRIPTOR, INSTANCE, SECRET, SECRET_FILE};
 use zipnet_node::config::{parse_peer, read_files};
 
-use super::folder::APPLIED;
 use super::writes::{Files, Mode};
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::rules::configuration::{Configuration, Parser};
 use crate::tool::deployment::rules::env_file::EnvFile;
+use crate::tool::deployment::rules::local::inside;
 use crate::tool::deployment::rules::node::Kind;
 
+pub(crate) use crate::tool::deployment::rules::local::NodeFolder;
+
+/// The description from which the files in the folder were last derived.
+pub(crate) const APPLIED: &str = ".applied.toml";
 pub(crate) const SETTINGS: &str = "node.env";
 /// This file marks the folder of a removed node. The folder stays until the operator has wiped the node.
 pub(crate) const REMOVED: &str = "REMOVED";
@@ -28,21 +32,6 @@ pub(crate) const CHANGES: &str = "changes";
 
 const REMOVED_NOTE: &str = "This node was removed from the deployment. Wipe its state and destroy its secrets, then delete\n\
      this folder.\n";
-
-#[derive(Clone)]
-pub(crate) struct NodeFolder {
-    pub(crate) name: String,
-    pub(crate) kind: Kind,
-    /// An archive has none, and neither has a client without a secret.
-    pub(crate) peer: Option<PeerId>,
-    pub(crate) is_removed: bool,
-    /// Whether nothing has been derived for it yet.
-    pub(crate) is_new: bool,
-    /// What its files have.
-    pub(crate) stored: Configuration,
-    /// What they will have.
-    pub(crate) next: Configuration,
-}
 
 impl NodeFolder {
     /// `None` if the folder has no settings.
@@ -81,30 +70,6 @@ impl NodeFolder {
         };
         let is_new = stored.settings.get(DESCRIPTOR).is_none() && files.exists(folder.join(REQUEST));
         Ok(Some(Self { name: name.to_owned(), kind, peer, is_removed, is_new, next: stored.clone(), stored }))
-    }
-
-    /// Whether it has files that a node runs with.
-    pub(crate) const fn is_active(&self) -> bool {
-        !self.is_removed && !self.is_new
-    }
-
-    /// Whether it has such files once the planned change is saved.
-    pub(crate) fn is_in_use(&self) -> bool {
-        self.is_active() || self.next != self.stored
-    }
-
-    pub(crate) fn path(&self, file: impl AsRef<Path>) -> PathBuf {
-        Path::new(&self.name).join(file)
-    }
-
-    /// The file that a setting names, if it is in this folder.
-    pub(crate) fn file(&self, variable: &str) -> Option<PathBuf> {
-        Some(self.path(inside(self.next.settings.get(variable)?)?))
-    }
-
-    /// Where readers find an archive.
-    pub(crate) fn url(&self) -> Option<&str> {
-        url(&self.next.settings).filter(|_| self.kind == Kind::Archive)
     }
 
     pub(crate) fn mark(&mut self, files: &mut Files, is_removed: bool) {
@@ -170,20 +135,9 @@ pub(crate) fn revision(files: &Files, path: &Path) -> Result<u32, CliError> {
     highest.map_err(|_| files.unreadable(path, "it must contain a number"))
 }
 
-/// A relative path without `.`, unless it leads out of its folder.
-pub(crate) fn inside(value: &str) -> Option<PathBuf> {
-    let parts = Path::new(value).components().filter(|part| *part != Component::CurDir);
-    parts.map(|part| matches!(part, Component::Normal(_)).then_some(part)).collect()
-}
-
 /// The peer id in the comment at the top of the settings.
 pub(crate) fn heading(settings: &EnvFile) -> Option<PeerId> {
     settings.comments().find_map(parse_peer)
-}
-
-/// The same for an archive's URL.
-pub(crate) fn url(settings: &EnvFile) -> Option<&str> {
-    settings.comments().find(|comment| comment.starts_with("http"))
 }
 
 /// The secret in a file. `None` if it is missing, or if a node would refuse it, for example because it is encrypted.

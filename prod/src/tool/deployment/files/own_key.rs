@@ -4,13 +4,11 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use zipnet_core::signatures::descriptor::{Operators, Statement};
-use zipnet_core::types::id::PeerId;
 use zipnet_node::config::parse_peer;
 
-use super::folder::Deployment;
 use super::node_folder::{REMOVED, REQUEST};
 use super::statements;
-use super::writes::{Files, Mode};
+use super::writes::Files;
 use crate::error::{CliError, bail};
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::plan::ownership::Ownership;
@@ -18,71 +16,6 @@ use crate::tool::deployment::rules::request::Request;
 
 /// The operator's public keys, one per line. The signed request is deleted with the first server's folder, and this stays.
 pub(crate) const OWN_KEY: &str = "own-key";
-
-impl Deployment {
-    /// Fails if the next description takes this operator's servers from its key. `--force` does not override that.
-    pub(crate) fn verify_own_key(&mut self) -> Result<Ownership, CliError> {
-        let mut own = read(&self.files, &server_folders(&self.files, Path::new(""))?)?;
-        recall(&mut own, &self.files, &self.statements)?;
-        own.servers.retain(|server| !self.next.is_removed(*server));
-        verify(&own, &self.next.descriptor.operators, &self.next.planned)?;
-        let known = if self.is_first { Vec::new() } else { own.foreign_claims(&self.applied.planned) };
-        for (server, key) in own.foreign_claims(&self.next.planned) {
-            let (name, text) =
-                (self.name(server), format!("is also named by the key {}, which is not yours", key.short()));
-            if known.contains(&(server, key)) {
-                self.report.note(&name, &text);
-            } else {
-                self.risks.push(format!("{name} {text}"));
-            }
-        }
-        self.remember(&own);
-        Ok(own)
-    }
-
-    /// Keeps the keys of the signed requests until the operator resigns.
-    fn remember(&mut self, own: &Ownership) {
-        let resigns = |key: &PeerId| self.next.planned.servers_of(key).is_empty();
-        if own.servers.is_empty() && own.keys.iter().all(resigns) {
-            if self.files.exists(OWN_KEY) {
-                self.files.delete(OWN_KEY);
-            }
-        } else if !own.signed.is_empty() {
-            let lines = Vec::from_iter(own.keys.iter().map(ToString::to_string));
-            self.files.update(OWN_KEY, lines.join("\n") + "\n", Mode::Public);
-        }
-    }
-
-    /// Reports the nodes' own descriptors that `install` would refuse. Call it after planning, which updates the others.
-    pub(crate) fn verify_copies(&mut self, own: &Ownership) {
-        for folder in self.folders.iter().filter(|folder| folder.is_active()) {
-            if let Some(copy) =
-                folder.next.descriptor.as_deref().filter(|copy| **copy != self.next.descriptor)
-                && let Err(violation) = own.verify(&copy.operators, &copy.operators)
-            {
-                self.report.differs(
-                    &folder.name,
-                    &format!(
-                        "{violation}, so other operators could replace your server and identify authors"
-                    ),
-                );
-            }
-        }
-    }
-
-    /// Shows the keys for comparison if the folder does not know its own.
-    pub(crate) fn note_unverified_keys(&mut self, own: &Ownership) {
-        for statement in self.next.planned.statements().filter(|_| own.keys.is_empty()) {
-            let text = format!(
-                "has no signed request here, so make sure that your key is {}, and write it to the file `{OWN_KEY}`",
-                statement.operator
-            );
-            for server in statement.declares.servers.intersection(&own.servers) {
-                self.report.note(&self.next.name(*server), &text);
-            }
-        }
-    }
-}
 
 /// The servers' folders in a deployment folder.
 pub(crate) fn server_folders(files: &Files, deployment: &Path) -> Result<Vec<PathBuf>, CliError> {

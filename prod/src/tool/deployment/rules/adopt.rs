@@ -10,13 +10,13 @@ use zipnet_node::descriptor::Descriptor;
 
 use super::configuration::{ids, lists_of};
 use super::description::Description;
+use super::error::Error;
+use super::local::NodeFolder;
 use super::node::{self, Kind, Node};
 use super::settings::{SHARED, Shared, is_optional};
-use crate::error::CliError;
-use crate::tool::deployment::files::node_folder::NodeFolder;
 
 /// Describes a folder that has only a descriptor and nodes.
-pub(crate) fn import(descriptor: &Descriptor, folders: &[NodeFolder]) -> Result<Description, CliError> {
+pub(crate) fn import(descriptor: &Descriptor, folders: &[NodeFolder]) -> Result<Description, Error> {
     let mut description = Description::new(descriptor.clone());
     // If no server has this descriptor, then it has been edited or copied, and that change is still to be planned.
     let servers =
@@ -50,6 +50,8 @@ pub(crate) fn import(descriptor: &Descriptor, folders: &[NodeFolder]) -> Result<
             .reduce(|one, other| if is_weaker(&other, &one) { other } else { one });
         description.settings.extend(strictest.map(|value| (shared.variable, value)));
     }
+    description.pending = &pending(folders) & &description.members;
+    description.take_client_settings();
     Ok(description)
 }
 
@@ -60,7 +62,7 @@ pub(crate) fn edits(
     applied: &Description,
     next: &mut Description,
     folders: &[NodeFolder],
-) -> Result<(), CliError> {
+) -> Result<(), Error> {
     for folder in folders.iter().filter(|it| !it.is_new) {
         let Some(peer) = folder.peer else { continue };
         let address = folder.stored.settings.get(ADVERTISE).and_then(|it| node::address(it).ok());
@@ -80,6 +82,7 @@ pub(crate) fn edits(
         let Some(Listed { by_all, .. }) = Listed::new(folders, kind) else { continue };
         for peer in by_all.into_iter().filter(|peer| applied.kind_of(*peer).is_none()) {
             next.include(described(folders, kind, peer))?;
+            next.pending.extend(pending(folders).take(&peer).filter(|peer| next.members.contains(peer)));
         }
     }
     for shared in SHARED.iter().filter(|it| !is_optional(it.variable)) {
@@ -93,6 +96,12 @@ pub(crate) fn edits(
         }
     }
     Ok(())
+}
+
+/// The members that are pending on every server here.
+fn pending(folders: &[NodeFolder]) -> BTreeSet<PeerId> {
+    let servers = active(folders).filter(|folder| folder.kind == Kind::Server);
+    servers.map(|server| server.stored.pending()).reduce(|one, other| &one & &other).unwrap_or_default()
 }
 
 fn active(folders: &[NodeFolder]) -> impl Iterator<Item = &NodeFolder> {

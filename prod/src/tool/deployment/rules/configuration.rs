@@ -9,14 +9,14 @@ use zipnet_facts::variable::{
     DESCRIPTOR, MIN_PARTICIPANTS, RELAY_OF, RELAYS, SECRET, SECRET_FILE,
 };
 use zipnet_node::config::{
-    Build, Config, PeerAddress, content_key, is_path, list_lines, parse_allowed_clients,
-    parse_peer_addresses, parse_peer_line,
+    Build, ClientList, Config, PENDING_PREFIX, PeerAddress, content_key, is_path, list_lines,
+    parse_client_list, parse_peer_addresses, parse_peer_line,
 };
 use zipnet_node::descriptor::Descriptor;
 
 use super::env_file::{EnvFile, line_end};
+use super::error::Error;
 use super::node::{Kind, list_value};
-use crate::error::{CliError, Context as _};
 
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(crate) struct Configuration {
@@ -30,6 +30,8 @@ pub(crate) struct Configuration {
 pub(crate) struct ListFile {
     pub(crate) text: String,
     peers: BTreeSet<PeerId>,
+    /// Those of `peers` that do not count for the floor.
+    pending: BTreeSet<PeerId>,
 }
 
 /// A setting in which one kind of node names another.
@@ -69,11 +71,11 @@ pub(crate) struct Parser {
 
 impl Parser {
     /// `read` takes the value of a setting, and returns the path and the text of its file, if that is available.
-    pub(crate) fn parse(
+    pub(crate) fn parse<E: From<Error>>(
         &mut self,
         settings: EnvFile,
-        read: impl Fn(&str) -> Result<Option<(String, String)>, CliError>,
-    ) -> Result<Configuration, CliError> {
+        read: impl Fn(&str) -> Result<Option<(String, String)>, E>,
+    ) -> Result<Configuration, E> {
         let mut parsed = Configuration { settings, ..Configuration::default() };
         for variable in
             [DESCRIPTOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, AGGREGATOR, RELAYS, RELAY_OF, BOOTSTRAP]
@@ -81,19 +83,26 @@ impl Parser {
             let Some(value) = parsed.settings.get(variable) else { continue };
             if variable != DESCRIPTOR && !parsed.is_file(variable) {
                 parse_peer_addresses(value)
-                    .map_err(|form| format!("{variable} is invalid: expected {form}"))?;
+                    .map_err(|form| format!("expected {form}"))
+                    .map_err(Error::at(format!("{variable} is invalid")))?;
                 continue;
             }
             let Some((path, text)) = read(value)? else { continue };
-            let failed = || format!("failed to read {path}");
+            let failed = format!("failed to read {path}");
             if variable == DESCRIPTOR {
                 parsed.descriptor =
-                    Some(cached(&mut self.descriptors, text, Descriptor::parse).with_context(failed)?);
+                    Some(cached(&mut self.descriptors, text, Descriptor::parse).map_err(Error::at(failed))?);
             } else {
                 let parse = |text: &str| {
-                    parse_allowed_clients(text).map(|peers| ListFile { text: text.to_owned(), peers })
+                    parse_client_list(text).map(|ClientList { counted, pending }| ListFile {
+                        text: text.to_owned(),
+                        peers: &counted | &pending,
+                        pending,
+                    })
                 };
-                parsed.files.insert(variable, cached(&mut self.lists, text, parse).with_context(failed)?);
+                parsed
+                    .files
+                    .insert(variable, cached(&mut self.lists, text, parse).map_err(Error::at(failed))?);
             }
         }
         Ok(parsed)
@@ -170,8 +179,7 @@ impl Configuration {
             return self.settings.set(variable, &list_value(entries));
         }
         let (old, peers) = (self.files.remove(variable).unwrap_or_default(), ids(entries));
-        let is_dropped =
-            |line: &&str| parse_peer_line(line).ok().flatten().is_some_and(|it| !peers.contains(&it));
+        let is_dropped = |line: &&str| listed(line).is_some_and(|(peer, _)| !peers.contains(&peer));
         let (mut text, end) = (old.text.clone(), line_end(&old.text));
         if !old.peers.is_subset(&peers) {
             text = list_lines(&old.text).filter(|line| !is_dropped(line)).collect();
@@ -180,8 +188,38 @@ impl Configuration {
             let gap = if text.is_empty() || text.ends_with(['\r', '\n']) { "" } else { end };
             text += &format!("{gap}{peer}{end}");
         }
-        self.files.insert(variable, Rc::new(ListFile { text, peers }));
+        self.files.insert(variable, Rc::new(ListFile { text, pending: &old.pending & &peers, peers }));
     }
+
+    /// The listed clients that may take part, but do not count for the floor.
+    pub(crate) fn pending(&self) -> BTreeSet<PeerId> {
+        self.files.get(ALLOWED_CLIENTS).map(|list| list.pending.clone()).unwrap_or_default()
+    }
+
+    /// The other listed clients.
+    pub(crate) fn counted(&self) -> BTreeSet<PeerId> {
+        self.files.get(ALLOWED_CLIENTS).map(|list| &list.peers - &list.pending).unwrap_or_default()
+    }
+
+    /// Makes those listed clients pending that are in this set, and no others.
+    pub(crate) fn set_pending(&mut self, pending: &BTreeSet<PeerId>) {
+        let Some(list) = self.files.get_mut(ALLOWED_CLIENTS).filter(|list| list.pending != *pending) else {
+            return;
+        };
+        let mark = |line: &str| match listed(line) {
+            Some((peer, rest)) if pending.contains(&peer) => format!("{PENDING_PREFIX} {rest}"),
+            Some((_, rest)) => rest.to_owned(),
+            None => line.to_owned(),
+        };
+        let text = list_lines(&list.text).map(mark).collect();
+        *list = Rc::new(ListFile { text, peers: list.peers.clone(), pending: pending & &list.peers });
+    }
+}
+
+/// The peer on a line of a list, and the line without the mark of a pending member.
+fn listed(line: &str) -> Option<(PeerId, &str)> {
+    let rest = line.trim_start().strip_prefix(PENDING_PREFIX).map_or(line, str::trim_start);
+    Some((parse_peer_line(rest).ok()??, rest))
 }
 
 pub(crate) fn ids(entries: &[PeerAddress]) -> BTreeSet<PeerId> {

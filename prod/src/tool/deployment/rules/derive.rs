@@ -4,6 +4,7 @@
 //! is kept and reported.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::rc::Rc;
 
 use zipnet_core::types::id::PeerId;
@@ -17,12 +18,11 @@ use zipnet_node::descriptor::Descriptor;
 
 use super::configuration::{Configuration, List, ids, lists_of};
 use super::description::Description;
-use super::node::{Kind, list_value};
-use super::plan::protections::weakens;
-use super::settings::{SHARED, is_optional};
+use super::error::Error;
+use super::local::inside;
+use super::node::{Kind, list_value, port, sockets};
+use super::settings::{SHARED, is_optional, weakens};
 use super::words::short_ids;
-use crate::error::{CliError, bail};
-use crate::tool::deployment::files::node_folder::inside;
 use crate::tool::descriptor::{self, changes};
 
 /// The variables that the description sets on a kind of node, apart from lists.
@@ -43,6 +43,21 @@ fn fit_deadline(node: &mut Configuration) {
         node.settings.get(ROUND_PERIOD).filter(|it| parse_duration(it) > deadline).map(str::to_owned)
     {
         node.settings.set(ROUND_DEADLINE, &period);
+    }
+}
+
+/// A socket follows the address. One that its operator has edited keeps its host, and also a port of its own.
+fn relocate(node: &mut Configuration, old: &str, new: &str) {
+    node.settings.set(ADVERTISE, new);
+    for ((variable, former), (_, wanted)) in sockets(old).into_iter().zip(sockets(new)) {
+        let own = node.settings.get(variable).unwrap_or_default();
+        if own == former {
+            node.settings.set(variable, &wanted);
+        } else if own == old && new.parse::<SocketAddr>().is_ok() {
+            node.settings.set(variable, new);
+        } else if let Some(host) = own.strip_suffix(&format!(":{}", port(old))) {
+            node.settings.set(variable, &format!("{host}:{}", port(new)));
+        }
     }
 }
 
@@ -72,6 +87,9 @@ pub(crate) fn common(description: &Description, kind: Kind) -> Configuration {
             common.settings.set(ALLOWED_CLIENTS, "./allowed-clients");
         }
         common.set_entries(list.variable, &entries);
+    }
+    if kind == Kind::Server {
+        common.set_pending(&description.pending);
     }
     common
 }
@@ -134,7 +152,7 @@ impl<'a> Derivation<'a> {
         kind: Kind,
         peer: Option<PeerId>,
         node: &mut Configuration,
-    ) -> Result<(), CliError> {
+    ) -> Result<(), Error> {
         // A node that was removed has missed the changes since then.
         let overwrites = self.overrides.everything || peer.is_some_and(|peer| self.before.is_removed(peer));
         let [former, wanted] = &self.common[&kind];
@@ -149,17 +167,24 @@ impl<'a> Derivation<'a> {
                 fit_deadline(node);
             }
         }
+        let counted = if kind == Kind::Server { node.counted() } else { BTreeSet::new() };
         lists_of(kind).try_for_each(|list| self.update_list(list, node, overwrites))?;
+        if kind == Kind::Server && overwrites {
+            node.set_pending(&self.after.pending);
+        } else if kind == Kind::Server {
+            let edited = &(&node.pending() - &self.before.pending) - &self.overrides.peers;
+            node.set_pending(&(&(&self.after.pending - &counted) | &edited));
+        }
         self.update_descriptor(node, wanted);
         self.update_bootstrap(peer, node);
         self.record_send_delay(kind, node);
-        if let Some(address) = peer.and_then(|peer| self.new_address(peer)) {
-            node.settings.set(ADVERTISE, address);
+        if let Some((old, new)) = peer.and_then(|peer| self.after.move_since(self.before, peer)) {
+            relocate(node, old, new);
         }
         Ok(())
     }
 
-    fn update_list(&self, list: &List, node: &mut Configuration, overwrites: bool) -> Result<(), CliError> {
+    fn update_list(&self, list: &List, node: &mut Configuration, overwrites: bool) -> Result<(), Error> {
         let (variable, [former, wanted]) = (list.variable, &self.common[&list.keeper]);
         let [old, new] = [former, wanted].map(|it| it.entries(variable).unwrap_or_default());
         let Some(own) = node.entries(variable) else {
@@ -182,7 +207,7 @@ impl<'a> Derivation<'a> {
             kept.chain(new.into_iter().filter(|it| comes(it.peer))).collect()
         };
         if entries.is_empty() && ![RELAYS, ALLOWED_CLIENTS].contains(&variable) {
-            bail!("{variable} would be empty: add another {} first", list.members.name());
+            return Err(Error::EmptyList { variable, kind: list.members });
         } else if entries != own {
             node.set_entries(variable, &entries);
         }
@@ -286,6 +311,15 @@ impl<'a> Derivation<'a> {
                     }
                 }
             }
+        }
+        for (state, peers) in [
+            ("pending", &node.pending() & &wanted.counted()),
+            ("counted", &wanted.pending() & &node.counted()),
+        ] {
+            found.extend(
+                (!peers.is_empty())
+                    .then(|| format!("{ALLOWED_CLIENTS} has {} as {state}", short_ids(&peers))),
+            );
         }
         match &node.descriptor {
             None => found.push("has no descriptor in its folder: keep its descriptor current".to_owned()),

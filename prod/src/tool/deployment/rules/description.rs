@@ -1,5 +1,6 @@
 //! The description of a deployment, which its operators share. It has no secret, and no member's name.
 
+mod edit;
 pub(crate) mod file;
 mod merge;
 
@@ -14,9 +15,10 @@ use zipnet_facts::variable::MAX_ABSENT;
 use zipnet_node::config::PeerAddress;
 use zipnet_node::descriptor::Descriptor;
 
+use super::error::Error;
 use super::node::{self, Kind, Node};
-use crate::error::{CliError, bail};
-use crate::tool::descriptor::create::adopt_all;
+use super::settings::SHARED;
+use crate::tool::descriptor::adoption::adopt_all;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Description {
@@ -31,6 +33,8 @@ pub(crate) struct Description {
     /// The aggregator comes before its standbys.
     pub(crate) nodes: Vec<Node>,
     pub(crate) members: BTreeSet<PeerId>,
+    /// The members that may take part, but do not count for the floor of the servers in this folder.
+    pub(crate) pending: BTreeSet<PeerId>,
     /// Every identity that was ever removed, so that no outdated copy brings it back.
     pub(crate) removals: BTreeMap<PeerId, Removal>,
 }
@@ -47,9 +51,9 @@ pub(crate) struct Removal {
 impl Description {
     /// A description without nodes, members or settings.
     pub(crate) fn new(descriptor: Descriptor) -> Self {
-        let (planned, (settings, revisions, nodes, members, removals)) =
+        let (planned, (settings, revisions, nodes, members, pending, removals)) =
             (descriptor.operators.clone(), Default::default());
-        Self { descriptor, planned, settings, revisions, nodes, members, removals }
+        Self { descriptor, planned, settings, revisions, nodes, members, pending, removals }
     }
 
     pub(crate) fn instance(&self) -> &str {
@@ -118,10 +122,15 @@ impl Description {
         u32::try_from(self.members.len()).unwrap_or(u32::MAX)
     }
 
-    /// How many members every round needs.
+    pub(crate) fn counted(&self) -> BTreeSet<PeerId> {
+        &self.members - &self.pending
+    }
+
+    /// How many counted members every round needs.
     pub(crate) fn floor(&self) -> u32 {
         let max_absent = self.settings.get(MAX_ABSENT).and_then(|it| it.parse::<MaxAbsent>().ok());
-        max_absent.map_or(0, |it| it.floor(self.listed())).max(self.descriptor.min_participants)
+        let counted = self.listed().saturating_sub(u32::try_from(self.pending.len()).unwrap_or(u32::MAX));
+        max_absent.map_or(0, |most| most.floor(counted)).max(self.descriptor.min_participants)
     }
 
     pub(crate) fn is_removed(&self, peer: PeerId) -> bool {
@@ -129,7 +138,7 @@ impl Description {
     }
 
     /// Adds a node or a member, even if it was removed before.
-    pub(crate) fn admit(&mut self, node: Node) -> Result<(), CliError> {
+    pub(crate) fn admit(&mut self, node: Node) -> Result<(), Error> {
         if self.is_removed(node.peer) {
             self.count_change(node.peer);
         }
@@ -137,10 +146,10 @@ impl Description {
     }
 
     /// Adds a node or a member, unless it is known or was removed.
-    pub(crate) fn include(&mut self, node: Node) -> Result<(), CliError> {
+    pub(crate) fn include(&mut self, node: Node) -> Result<(), Error> {
         match self.kind_of(node.peer) {
             Some(kind) if kind != node.kind => {
-                bail!("{} cannot be both {} and {}", node.peer.short(), kind.name(), node.kind.name())
+                return Err(Error::TwoKinds(node.peer, kind, node.kind));
             }
             Some(_) => {}
             None if self.is_removed(node.peer) => {}
@@ -181,6 +190,7 @@ impl Description {
 
     fn forget(&mut self, peer: PeerId) {
         self.members.remove(&peer);
+        self.pending.remove(&peer);
         self.nodes.retain(|node| node.peer != peer);
         self.nodes.iter_mut().for_each(|node| _ = node.replaces.take_if(|old| *old == peer));
     }
@@ -194,16 +204,36 @@ impl Description {
     }
 
     /// Takes the settings and operators of a descriptor, and keeps the newest statement of each operator.
-    pub(crate) fn set_descriptor(&mut self, descriptor: Descriptor) -> Result<(), CliError> {
+    pub(crate) fn set_descriptor(&mut self, descriptor: Descriptor) -> Result<(), Error> {
         self.check_instance(descriptor.operators.instance().name())?;
         let planned = std::mem::replace(&mut self.planned, descriptor.operators.clone());
         let published = std::mem::replace(&mut self.descriptor, descriptor).operators;
         self.merge_statements(&published, &planned)
     }
 
-    pub(crate) fn check_instance(&self, other: &str) -> Result<(), CliError> {
+    /// Copies the client settings of a descriptor that was edited or imported. Otherwise, they follow [`Self::settings`].
+    pub(crate) fn take_client_settings(&mut self) {
+        let carried = &self.descriptor.client_settings;
+        for variable in SHARED.map(|shared| shared.variable) {
+            if self.settings.get(variable).is_none_or(|own| carried.overridden(variable, own).is_some()) {
+                self.settings.extend(carried.get(variable).map(|value| (variable, value.to_owned())));
+            }
+        }
+    }
+
+    /// Completes an edit or a merge of `applied`.
+    pub(crate) fn settle(&mut self, applied: &Self) -> Result<(), Error> {
+        self.follow_statements()?;
+        self.count_changes(applied);
+        Ok(())
+    }
+
+    pub(crate) fn check_instance(&self, other: &str) -> Result<(), Error> {
         if other != self.instance() {
-            bail!("it belongs to the instance {other}, not to {}", self.instance());
+            return Err(Error::OtherInstance {
+                found: other.to_owned(),
+                expected: self.instance().to_owned(),
+            });
         }
         Ok(())
     }
@@ -212,13 +242,14 @@ impl Description {
         &mut self,
         published: &Operators,
         planned: &Operators,
-    ) -> Result<(), CliError> {
+    ) -> Result<(), Error> {
         adopt_all(&mut self.descriptor.operators, published)?;
-        adopt_all(&mut self.planned, planned)
+        Ok(adopt_all(&mut self.planned, planned)?)
     }
 
-    /// Adds the servers that the statements name. Only a statement proves whose a server is.
-    pub(crate) fn follow_statements(&mut self) -> Result<(), CliError> {
+    /// Adds the servers that the statements name, and updates the descriptor's client settings.
+    /// Only a statement proves whose a server is.
+    pub(crate) fn follow_statements(&mut self) -> Result<(), Error> {
         for statement in self.planned.clone().statements() {
             let stated = |peer| node::address(statement.declares.addresses.get(&peer)?).ok();
             for server in &statement.declares.servers {
@@ -234,11 +265,12 @@ impl Description {
             }
         }
         self.separate_names();
+        self.descriptor.client_settings.follow(&self.settings)?;
         let (servers, members) = (self.of_kind(Kind::Server).count(), self.listed());
         if servers > SERVERS_MAX {
-            bail!("there would be {servers} servers, but a committee has at most {SERVERS_MAX} servers");
+            return Err(Error::TooManyServers(servers));
         } else if members > CLIENTS_MAX {
-            bail!("there would be {members} clients, but an instance has at most {CLIENTS_MAX}");
+            return Err(Error::TooManyClients(members));
         }
         Ok(())
     }

@@ -3,7 +3,7 @@
 use zipnet_node::config::list_lines;
 use zipnet_transport::environment::{self, Setting};
 
-use crate::error::CliError;
+use super::error::Error;
 
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(crate) struct EnvFile(Vec<Entry>);
@@ -23,8 +23,8 @@ impl Entry {
 
 impl EnvFile {
     /// Parses a file as the node does.
-    pub(crate) fn parse(bytes: &[u8]) -> Result<Self, CliError> {
-        let mistakes = |all: Vec<_>| Vec::from_iter(all.iter().map(ToString::to_string)).join("; ");
+    pub(crate) fn parse(bytes: &[u8]) -> Result<Self, Error> {
+        let mistakes = |all: Vec<_>| Error::MalformedSettings(all.iter().map(ToString::to_string).collect());
         let mut settings = environment::read(bytes).map_err(mistakes)?.into_iter().peekable();
         let (mut entries, mut text) = (Vec::new(), String::new());
         for line in list_lines(&String::from_utf8_lossy(bytes)) {
@@ -37,7 +37,7 @@ impl EnvFile {
             };
             entries.push(Entry { text: std::mem::take(&mut text), setting });
         }
-        if text.is_empty() { Ok(Self(entries)) } else { Err("write each setting on one line".into()) }
+        if text.is_empty() { Ok(Self(entries)) } else { Err(Error::ContinuedSetting) }
     }
 
     pub(crate) fn text(&self) -> String {
@@ -95,11 +95,22 @@ impl EnvFile {
 
     /// Like [`Self::set`], for an assignment that is commented out.
     pub(crate) fn set_disabled(&mut self, name: &str, value: &str) {
+        self.put(self.place_of_disabled(name), &format!("#{name}={value}"), None);
+    }
+
+    /// Puts an assignment that is commented out into effect, unless the variable is set.
+    pub(crate) fn enable(&mut self, name: &str) {
+        if let (None, Some(value)) = (self.get(name), self.disabled(name)) {
+            let setting = Setting { line: 0, name: name.to_owned(), value: value.to_owned() };
+            self.put(self.place_of_disabled(name), &format!("{name}={value}"), Some(setting));
+        }
+    }
+
+    fn place_of_disabled(&self, name: &str) -> Option<usize> {
         let start = format!("{name}=");
-        let is_it = |entry: &Entry| {
-            entry.text.trim().strip_prefix('#').is_some_and(|it| it.trim().starts_with(&start))
-        };
-        self.put(self.0.iter().position(is_it), &format!("#{start}{value}"), None);
+        self.0.iter().position(|entry| {
+            entry.text.trim().strip_prefix('#').is_some_and(|rest| rest.trim().starts_with(&start))
+        })
     }
 
     fn put(&mut self, place: Option<usize>, line: &str, setting: Option<Setting>) {

@@ -10,8 +10,8 @@ use zipnet_node::config::parse_duration;
 use super::configuration::Configuration;
 use super::derive;
 use super::description::Description;
+use super::local::NodeFolder;
 use super::node::Kind;
-use crate::tool::deployment::files::node_folder::NodeFolder;
 
 /// The most frequent value of a setting, and how many nodes have it. A tie goes to the default, or else to the first.
 pub(crate) fn usual<'a>(nodes: &[&'a NodeFolder], variable: &str) -> (Option<&'a str>, usize) {

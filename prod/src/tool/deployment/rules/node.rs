@@ -1,7 +1,10 @@
 //! The kinds of nodes, and a node's entry in the description.
 
+use std::net::SocketAddr;
+
 use zipnet_core::types::id::{PeerId, Role};
-use zipnet_facts::Variable;
+use zipnet_facts::variable::{LISTEN, METRICS};
+use zipnet_facts::{VARIABLES, Variable};
 use zipnet_node::config::{PeerAddress, parse_peer_address};
 use zipnet_node::world::Address;
 
@@ -50,7 +53,9 @@ impl Kind {
 
     /// The settings that it reads.
     pub(crate) fn variables(self) -> impl Iterator<Item = &'static Variable> {
-        crate::flags::variables(self.role())
+        VARIABLES
+            .iter()
+            .filter(move |variable| variable.roles.contains(&self.role()))
             .filter(move |variable| self != Self::Archive || !variable.policy().is_for_publishing)
     }
 
@@ -111,4 +116,17 @@ pub(crate) fn address(text: &str) -> Result<String, &'static str> {
     let parsed = parse_peer_address(&format!("{}@{}", PeerId::default(), text.trim())).ok();
     let address = parsed.and_then(|peer| peer.address).map(|address| address.0);
     address.ok_or("expected a host and port that other nodes can reach, such as server1.example:4100")
+}
+
+pub(crate) fn port(address: &str) -> &str {
+    address.rsplit(':').next().unwrap_or_default()
+}
+
+/// Where a node with this address listens. The address may belong to a NAT, so the node listens on every interface, unless
+/// it is private. The metrics get the number of the UDP port, which is unique on the machine.
+pub(crate) fn sockets(address: &str) -> [(&'static str, String); 2] {
+    let is_private = address.parse().is_ok_and(|address: SocketAddr| address.ip().is_loopback());
+    [(LISTEN, "[::]"), (METRICS, "127.0.0.1")].map(|(variable, host)| {
+        (variable, if is_private { address.to_owned() } else { format!("{host}:{}", port(address)) })
+    })
 }

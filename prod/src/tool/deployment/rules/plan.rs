@@ -1,16 +1,23 @@
-//! The planner. It compares two descriptions, and does no I/O.
+//! The planner. It compares two descriptions, and is the only source of a `risk`.
 //!
 //! - `protections` compares two configurations of one node, by the policies of its settings
-//! - `order` puts the steps in an order that keeps rounds running
-//! - `review` has the further checks for a description that another operator may have edited
+//! - `order` puts the steps in an order that keeps rounds running, and `pauses` says where none does
+//! - `operators`, `nodes` and `installation` find the risks to the descriptor, to the local nodes and to a machine
+//! - `receive` takes a description that another operator may have edited, and `review` has the checks for it
 //! - `agreement` finds the changes that a receiver must confirm although they weaken no setting
 //! - `ownership` checks that an operator's own key names its servers
 
 pub(crate) mod agreement;
+pub(crate) mod installation;
+pub(crate) mod nodes;
+pub(crate) mod operators;
 pub(crate) mod order;
 pub(crate) mod ownership;
+pub(crate) mod pauses;
 pub(crate) mod protections;
+pub(crate) mod receive;
 pub(crate) mod review;
+pub(crate) mod risk;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,11 +26,12 @@ use zipnet_node::descriptor::Descriptor;
 
 pub(crate) use self::order::Step;
 pub(crate) use self::protections::{Difference, Effect};
+use self::risk::Risk;
 use super::derive;
 use super::description::Description;
 use super::node::Kind;
 use super::settings::SHARED;
-use super::words::{names, short_ids};
+use super::words::short_ids;
 use crate::tool::descriptor::changes;
 
 #[derive(Default)]
@@ -32,7 +40,7 @@ pub(crate) struct Plan {
     /// The other changes.
     pub(crate) changes: Vec<String>,
     /// How the change weakens or stops the instance.
-    pub(crate) risks: Vec<String>,
+    pub(crate) risks: Vec<Risk>,
     /// Consequences that need the operator's attention, but no `--force`.
     pub(crate) notes: Vec<String>,
     pub(crate) steps: Vec<Step>,
@@ -51,6 +59,12 @@ impl Plan {
             let effect = effects.entry(kind).or_default();
             *effect = needed.max(*effect);
         }
+        // The bootstrap lists have the servers' addresses.
+        if after.of_kind(Kind::Server).any(|server| after.move_since(before, server.peer).is_some()) {
+            effects
+                .range_mut(..=Kind::Aggregator)
+                .for_each(|(_, effect)| *effect = Effect::Reload.max(*effect));
+        }
         let steps = order::steps(before, after, effects);
         let mut plan = Self { steps, ..Self::default() };
         plan.compare_settings(before, after);
@@ -60,8 +74,7 @@ impl Plan {
             matches!(step, Step::Retire(_) | Step::Stop(Kind::Aggregator, _) | Step::StopArchive(_))
         };
         if plan.steps.contains(&Step::StopAll) && plan.steps.iter().any(ends_a_node) {
-            plan.risks.push("this starts a new log, which the removed server, aggregator or archive cannot join. Finish that \
-                 removal first".to_owned());
+            plan.risks.push(Risk::RemovalWithNewLog);
         }
         // A change is not refused for a flaw that it did not cause.
         let known = flaws(before);
@@ -72,23 +85,22 @@ impl Plan {
     fn compare_settings(&mut self, before: &Description, after: &Description) {
         self.descriptor_changes
             .extend(changes::between(&before.descriptor, &after.descriptor).into_iter().map(|it| it.text));
-        self.risks.extend(changes::risks(&before.descriptor, &after.descriptor));
+        self.risks.extend(operators::descriptor_risks(&before.descriptor, &after.descriptor));
         let planned = |it: &Description| {
             changes::stall(&Descriptor { operators: it.planned.clone(), ..it.descriptor.clone() })
         };
-        if let Some(stall) = planned(after).filter(|it| planned(before).is_none() && !self.risks.contains(it))
+        if let Some(stall) = planned(after)
+            .filter(|it| planned(before).is_none() && !self.risks.contains(&Risk::Descriptor(it.clone())))
         {
-            self.risks.push(format!(
-                "this stops all rounds, because then {stall}. Add another server first, or lower that floor with zipnet \
-                 deployment set --force and --min-operators or --min-servers"
-            ));
+            self.risks.push(Risk::PlannedStall(stall));
         }
         for shared in SHARED {
             let [old, new] = [before, after].map(|it| it.settings.get(shared.variable).map(String::as_str));
             let change =
                 format!("{}: {} -> {}", shared.key(), old.unwrap_or("unset"), new.unwrap_or("unset"));
             if shared.weakens(old, new, after.listed()) {
-                self.risks.push(format!("this weakens the instance: {change}"));
+                let [old, new] = [old, new].map(|value| value.unwrap_or("unset").to_owned());
+                self.risks.push(Risk::WeakerSetting { key: shared.key(), old, new });
             }
             self.changes.extend((old != new).then_some(change));
         }
@@ -102,6 +114,13 @@ impl Plan {
             let members = one.beyond(other, Kind::Client);
             self.changes
                 .extend((!members.is_empty()).then(|| format!("{sign} client {}", short_ids(&members))));
+        }
+        let pending = &after.pending - &before.pending;
+        self.changes.extend((!pending.is_empty()).then(|| format!("pending: {}", short_ids(&pending))));
+        if !pending.is_empty() && after.descriptor.client_settings.is_empty() {
+            self.notes.push(
+                "pending members take part only once no operator or server runs release 0.1.2".to_owned(),
+            );
         }
         for node in &after.nodes {
             if let Some((old, new)) = after.move_since(before, node.peer) {
@@ -141,61 +160,54 @@ impl Plan {
                 (it.members.len(), it.floor() as usize),
             ]
         };
-        let kinds = [Kind::Server, Kind::Aggregator, Kind::Client].map(Kind::name);
+        let kinds = [Kind::Server, Kind::Aggregator, Kind::Client];
         for ((kind, (had, needed)), (count, floor)) in
             kinds.into_iter().zip(counts(before)).zip(counts(after))
         {
             if count < floor && count < had {
-                self.risks.push(too_few(kind, count, floor));
+                self.risks.push(Risk::TooFew { kind, count, floor });
             } else if count < floor && floor > needed {
-                self.risks.push(format!(
-                    "this stops all rounds: the floor is {floor}, but there are only {count} {kind}s"
-                ));
+                self.risks.push(Risk::FloorTooHigh { kind, count, floor });
             }
         }
-        let (listed, floor) = (after.listed(), after.floor());
-        if floor < before.floor() && listed < before.listed() {
+        let (counted, floor) = (after.counted(), after.floor());
+        let (listed, needed) = (counted.len(), floor as usize);
+        if listed < needed
+            && needed <= after.members.len()
+            && before.counted().len() >= before.floor() as usize
+        {
+            self.risks.push(Risk::TooFewCounted { count: listed, floor: needed });
+        }
+        if floor < before.floor() && listed < before.counted().len() {
             self.notes.push(format!(
                 "a message then hides among {floor} clients instead of {}, so ask a member who only looks absent first",
                 before.floor()
             ));
         }
-        if before.members != after.members || floor != before.floor() {
-            let stall = match listed.saturating_sub(floor) {
+        if before.counted() != counted || floor != before.floor() {
+            let stall = match listed.saturating_sub(needed) {
                 0 => format!("unless all {listed} listed clients take part"),
                 most => format!("if more than {most} of the {listed} listed clients are absent"),
             };
             self.notes.push(format!(
-                "a client counts as absent while a server lists it and it does not run. Rounds stall {stall}."
+                "rounds stall {stall}{}",
+                if after.pending.is_empty() { "" } else { ", not counting pending ones" }
             ));
         }
     }
 }
 
-fn unsigned_servers(before: &Description, after: &Description) -> Vec<String> {
+fn unsigned_servers(before: &Description, after: &Description) -> Vec<Risk> {
     let pins = after.pins();
     let is_signed = |peer: &PeerId| pins.contains(peer) || after.is_published(*peer);
     let unsigned = after.beyond(before, Kind::Server).into_iter().filter(|it| !is_signed(it));
-    unsigned
-        .map(|it| format!("this gives a vote to {}, which no operator's statement names", after.name(it)))
-        .collect()
-}
-
-pub(crate) fn too_few(kind: &str, count: usize, floor: usize) -> String {
-    format!(
-        "this stops all rounds: the number of {kind}s would be {count}, and {floor} are needed. Add another one first"
-    )
+    unsigned.map(|it| Risk::UnsignedServer(after.name(it))).collect()
 }
 
 /// Contradictions that only an edit or a merge can cause.
-pub(crate) fn flaws(description: &Description) -> Vec<String> {
+pub(crate) fn flaws(description: &Description) -> Vec<Risk> {
     let unlisted = description.pins().into_iter().filter(|server| description.node(*server).is_none());
-    let mut flaws = Vec::from_iter(unlisted.map(|server| {
-        format!(
-            "this stops all rounds: server {} is removed, but its operator's statement names it",
-            server.short()
-        )
-    }));
+    let mut flaws = Vec::from_iter(unlisted.map(Risk::RemovedButPinned));
     let addresses = BTreeSet::from_iter(
         description.nodes.iter().filter_map(|node| Some(node.address.as_ref()?.to_lowercase())),
     );
@@ -205,8 +217,7 @@ pub(crate) fn flaws(description: &Description) -> Vec<String> {
             .iter()
             .filter(|it| it.address.as_ref().is_some_and(|it| it.eq_ignore_ascii_case(&address)));
         let there = Vec::from_iter(there.map(|node| node.name.clone()));
-        flaws
-            .extend((there.len() > 1).then(|| format!("{} have the same address, {address}", names(&there))));
+        flaws.extend((there.len() > 1).then_some(Risk::SharedAddress { nodes: there, address }));
     }
     flaws
 }

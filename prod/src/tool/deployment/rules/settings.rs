@@ -1,21 +1,18 @@
-//! The flags and keys for the description's settings.
+//! The description's settings, and which of two values of a setting is the weaker one.
 
-use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use clap::{Arg, ArgMatches};
 use zipnet_core::server::MaxAbsent;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
-    KEY_LIFETIME, MAX_ABSENT, Origin, Policy, ROUND_PERIOD, Recommended, SEND_DELAY, SEND_DELAY_MOST,
+    Holds, KEY_LIFETIME, MAX_ABSENT, Origin, Policy, ROUND_PERIOD, Recommended, SEND_DELAY, SEND_DELAY_MOST,
+    Unset, Weakens,
 };
 use zipnet_link::config::tuning::{KEY_LIFETIME_MIN, Tuning};
 use zipnet_node::config::parse_duration;
 
 use super::node::Kind;
-use super::plan::protections::weakens;
-use crate::flags;
 
 pub(crate) struct Shared {
     pub(crate) variable: &'static str,
@@ -72,7 +69,7 @@ pub(crate) fn is_optional(variable: &str) -> bool {
 }
 
 impl Shared {
-    fn entry(&self) -> &'static Variable {
+    pub(crate) fn entry(&self) -> &'static Variable {
         Variable::named(self.variable).expect("the table has every variable")
     }
 
@@ -95,15 +92,46 @@ impl Shared {
     pub(crate) fn key(&self) -> String {
         self.flag.replace('-', "_")
     }
+}
 
-    pub(crate) fn argument(&self) -> Arg {
-        flags::option(self.flag, self.entry().holds.placeholder()).value_parser(self.parse).help(self.help)
+/// Whether a node with a list of this many clients is less protected by the new value of a setting.
+pub(crate) fn weakens(kind: Kind, variable: &str, old: Option<&str>, new: Option<&str>, listed: u32) -> bool {
+    let Some(variable) = Variable::named(variable) else { return false };
+    let is_on = |value: Option<&str>| match value {
+        Some(text) => !["false", "0", "no", "off", "none"].contains(&&*text.to_lowercase()),
+        // A flag that follows another one may be on.
+        None => variable.holds == Holds::Flag && variable.unset != Unset::Value("false"),
+    };
+    // A larger share may make no difference until the list grows.
+    let is_below = |one, other| {
+        [listed, listed.max(100)]
+            .into_iter()
+            .any(|listed| amount(kind, variable, one, listed) < amount(kind, variable, other, listed))
+    };
+    let is_dropped = old.is_some() && new.is_none();
+    match variable.policy().weakens {
+        Weakens::Never => false,
+        Weakens::Lowering => is_below(new, old),
+        Weakens::Raising => is_below(old, new),
+        Weakens::Dropping => is_dropped,
+        Weakens::DroppingOnServer => kind == Kind::Server && is_dropped,
+        Weakens::Replacing => old.is_some() && old != new,
+        Weakens::Disabling => is_on(old) && !is_on(new),
+        Weakens::Enabling => !is_on(old) && is_on(new),
     }
 }
 
-/// The values of the flags, by variable.
-pub(crate) fn given(matches: &ArgMatches) -> BTreeMap<&'static str, String> {
-    SHARED.iter().filter_map(|it| Some((it.variable, matches.get_one::<String>(it.flag)?.clone()))).collect()
+/// A value as a number that can be compared. An invalid one counts as the weakest.
+fn amount(kind: Kind, variable: &Variable, value: Option<&str>, listed: u32) -> u128 {
+    let ((Some(text), _) | (None, Unset::Value(text))) = (value, variable.unset) else {
+        // Without a number, a server waits for all other servers, and lets all clients be absent.
+        return if kind == Kind::Server { u128::MAX } else { 0 };
+    };
+    variable.amount(text, listed).unwrap_or(if variable.policy().weakens == Weakens::Raising {
+        u128::MAX
+    } else {
+        0
+    })
 }
 
 #[cfg(test)]

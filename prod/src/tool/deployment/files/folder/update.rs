@@ -3,24 +3,24 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use zipnet_facts::variable::{
-    ALLOWED_CLIENTS, BOOTSTRAP, COMMITTEE_SECRET, DESCRIPTOR, MANIFEST, MAX_ABSENT, MIN_SERVERS, SECRET,
-    SEND_DELAY,
-};
+use zipnet_facts::variable::{BOOTSTRAP, COMMITTEE_SECRET, MAX_ABSENT, SECRET, SEND_DELAY};
 use zipnet_node::descriptor::Descriptor;
 
-use super::{APPLIED, Deployment};
+use super::{Deployment, inheritance};
 use crate::error::{CliError, Context as _};
-use crate::tool::deployment::files::node_folder::NodeFolder;
+use crate::tool::deployment::files::node_folder::APPLIED;
 use crate::tool::deployment::files::report::{Report, progress};
+use crate::tool::deployment::files::statements;
 use crate::tool::deployment::files::writes::Mode;
-use crate::tool::deployment::files::{inheritance, statements};
 use crate::tool::deployment::rules::configuration::Configuration;
 use crate::tool::deployment::rules::derive::Derivation;
-use crate::tool::deployment::rules::description::file;
+use crate::tool::deployment::rules::description::{Description, file};
 use crate::tool::deployment::rules::group;
+use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::Kind;
-use crate::tool::deployment::rules::plan::{self, Difference, Effect, Plan, Step};
+use crate::tool::deployment::rules::plan::operators::turnover;
+use crate::tool::deployment::rules::plan::risk::{self, Risk};
+use crate::tool::deployment::rules::plan::{Difference, Effect, Plan, Step, nodes};
 use crate::tool::deployment::rules::words::short_ids;
 use crate::tool::descriptor;
 
@@ -39,37 +39,34 @@ const ATTRIBUTES: &[&str] = &[
     "install -text",
 ];
 
-/// One example of each risk to nodes, because a thousand clients may have the same one.
-#[derive(Default)]
-struct NodeRisks(BTreeMap<String, String>);
-
-impl NodeRisks {
-    fn extend(&mut self, node: &str, risks: Vec<String>) {
-        for risk in risks {
-            self.0.entry(risk.replacen(node, "", 1)).or_insert(risk);
-        }
-    }
-}
-
 impl Deployment {
     /// Derives the nodes' files in memory, records the changes and risks, and returns the steps.
     pub(crate) fn plan(&mut self) -> Result<Vec<Step>, CliError> {
-        self.next.follow_statements()?;
-        self.next.count_changes(&self.applied);
+        self.next.settle(&self.applied)?;
+        self.keep_former_descriptor();
         self.store_statements();
         self.mark_folders();
-        let (mut risks, mut report) = (NodeRisks::default(), Report::default());
+        let (mut risks, mut report) = (Vec::new(), Report::default());
         let effects = self.derive(&mut risks, &mut report)?;
         let plan = Plan::new(&self.applied, &self.next, effects);
         plan.descriptor_changes.into_iter().for_each(|change| self.report.changed(descriptor::FILE, change));
         plan.changes.into_iter().for_each(|change| self.report.changed(file::NAME, change));
         plan.notes.iter().for_each(|note| self.report.note(file::NAME, note));
         self.report.append(report);
-        let mut examples = Vec::from_iter(risks.0.into_values());
-        examples.retain(|risk| !plan.risks.iter().any(|known| risk.ends_with(known)));
-        self.risks.extend(plan.risks.into_iter().chain(examples));
-        self.risks.extend(self.unconfirmed.iter().map(ToString::to_string));
+        risk::collect(&mut self.risks, plan.risks.into_iter().chain(risks));
         Ok(plan.steps)
+    }
+
+    /// A reader confirms a record by the signatures of the servers that its descriptor pins.
+    fn keep_former_descriptor(&mut self) {
+        let former = &self.applied.descriptor;
+        if turnover(former, &self.next.descriptor).is_some() {
+            let name = format!("descriptor-{:.10}.json", former.fingerprint().to_string());
+            self.files.write(&name, former.text(), Mode::Public);
+            let note = "keep this former descriptor for reading the earlier records. With the new one, readers may get \
+                    them only as provisional";
+            self.report.note(&name, note);
+        }
     }
 
     fn mark_folders(&mut self) {
@@ -97,12 +94,12 @@ impl Deployment {
     /// Returns what the running nodes of each kind need.
     fn derive(
         &mut self,
-        all_risks: &mut NodeRisks,
+        risks: &mut Vec<Risk>,
         report: &mut Report,
     ) -> Result<BTreeMap<Kind, Effect>, CliError> {
         let Self { applied, next, overrides, .. } = &*self;
         let (derivation, mut effects) = (Derivation::new(applied, next, overrides), BTreeMap::new());
-        let (mut derived, pins, pins_before) = (Vec::new(), next.pins().len(), applied.pins().len());
+        let mut derived = Vec::new();
         let admits_clients = !next.members.is_subset(&applied.members);
         let mut norms = group::norms(next, &self.folders, Kind::Client);
         norms.retain(group::Norm::is_required);
@@ -117,7 +114,7 @@ impl Deployment {
             if folder.is_removed || folder.is_new && !is_described {
                 continue;
             }
-            let (mut node, mut risks) = (folder.next.clone(), Vec::new());
+            let (mut node, mut difference) = (folder.next.clone(), Difference::default());
             if [SECRET, COMMITTEE_SECRET].iter().any(|it| node.settings.get(it).is_some()) {
                 report.note(name, "has a secret in node.env: keep that file out of version control");
             }
@@ -136,20 +133,18 @@ impl Deployment {
                 report.changed(name, "new".to_owned());
             } else {
                 derivation.update(*kind, *peer, &mut node).context(name)?;
-                let effect: &mut Effect = effects.entry(*kind).or_default();
-                *effect = compare(folder, &node, &mut risks, report).max(*effect);
+                if folder.stored != node {
+                    difference = Difference::new(*kind, &folder.stored, &node);
+                    describe(folder, &node, &difference, report);
+                }
+                // A move is a step of its own, for which the other nodes of this kind do not restart.
+                if peer.is_none_or(|peer| next.move_since(applied, peer).is_none()) {
+                    let effect: &mut Effect = effects.entry(*kind).or_default();
+                    *effect = difference.effect.max(*effect);
+                }
             }
-            let flaw = why_it_cannot_start(*kind, &node)
-                .filter(|_| why_it_cannot_start(*kind, &folder.stored).is_none());
-            risks.extend(flaw.map(|flaw| format!("{name} cannot start: {flaw}")));
-            let floor = node.settings.get(MIN_SERVERS).and_then(|it| it.parse().ok());
-            risks.extend(
-                floor
-                    .filter(|floor| pins < pins_before.min(*floor))
-                    .map(|it| plan::too_few("server", pins, it)),
-            );
             derivation.differences(*kind, &node).iter().for_each(|text| report.differs(name, text));
-            all_risks.extend(name, risks);
+            risk::collect(risks, nodes::risks([applied, next], folder, &node, &difference));
             derived.push((index, node));
         }
         if next.members.len()
@@ -179,11 +174,18 @@ impl Deployment {
         let (description, descriptor) = (self.next.text(), self.next.descriptor.text());
         // What is written must be readable.
         Descriptor::parse(&descriptor)?;
-        for (name, text) in
-            [(file::NAME, &description), (APPLIED, &description), (descriptor::FILE, &descriptor)]
+        let commented = self.files.text(Path::new(file::NAME))?.filter(|text| file::has_comments(text));
+        if !commented
+            .as_ref()
+            .is_some_and(|text| Description::parse(text).is_ok_and(|written| written == self.next))
         {
-            self.files.update(name, text, Mode::Public);
+            commented
+                .iter()
+                .for_each(|_| self.report.changed(file::NAME, "rewritten without your comments".to_owned()));
+            self.files.update(file::NAME, &description, Mode::Public);
         }
+        self.files.update(APPLIED, &description, Mode::Public);
+        self.files.update(descriptor::FILE, &descriptor, Mode::Public);
         let change = hex::encode(&zipnet_world::world::random()[..8]);
         for folder in self.folders.iter().filter(|it| it.is_in_use()) {
             folder.save(&mut self.files, &descriptor, &change)?;
@@ -199,26 +201,13 @@ impl Deployment {
     }
 }
 
-/// Reports how a node's files change, and returns what the running node then needs.
-fn compare(
-    folder: &NodeFolder,
-    next: &Configuration,
-    risks: &mut Vec<String>,
-    report: &mut Report,
-) -> Effect {
-    if folder.stored == *next {
-        return Effect::None;
+/// Reports how a node's files change.
+fn describe(folder: &NodeFolder, next: &Configuration, difference: &Difference, report: &mut Report) {
+    let name = &folder.name;
+    if !difference.counted.is_empty() {
+        report.changed(name, format!("counts {}", short_ids(&difference.counted)));
     }
-    let (name, difference) = (&folder.name, Difference::new(folder.kind, &folder.stored, next));
     for list in &difference.lists {
-        let (count, floor) = (next.peers(list.variable).unwrap_or_default().len(), next.floor());
-        if list.kind == Kind::Client
-            && folder.kind != Kind::Relay
-            && list.dropped.len() > list.admitted.len()
-            && count < floor
-        {
-            risks.push(format!("on {name}, {}", plan::too_few("client", count, floor)));
-        }
         for (sign, peers) in
             [('+', &list.admitted), ('-', &list.dropped)].into_iter().filter(|it| !it.1.is_empty())
         {
@@ -239,26 +228,11 @@ fn compare(
             name,
             if names_peers { format!("new {variable}") } else { format!("{variable} {old} -> {new}") },
         );
-        risks.extend(setting.weakens.then(|| format!("this weakens {name}: {variable}: {old} -> {new}")));
         if setting.old.is_none() && [MAX_ABSENT, SEND_DELAY].contains(&variable) {
             report.note(name, &format!("upgrade first, because 0.1.1 does not start with {variable}"));
         }
     }
     if folder.stored.descriptor != next.descriptor {
         report.changed(name, "new descriptor".to_owned());
-    }
-    let path = folder.file(DESCRIPTOR).unwrap_or_default();
-    let differs = |risk| format!("{} differs from the deployment's descriptor, and {risk}", path.display());
-    risks.extend(difference.descriptor_risks.iter().map(differs));
-    difference.effect
-}
-
-fn why_it_cannot_start(kind: Kind, node: &Configuration) -> Option<String> {
-    let has = |variable| node.settings.get(variable).is_some();
-    let is_attested = node.descriptor.as_ref().is_some_and(|it| it.attestation.is_some());
-    if matches!(kind, Kind::Client | Kind::Archive) && is_attested && !has(MANIFEST) {
-        Some(format!("the descriptor requires attested servers, but it has no {MANIFEST}"))
-    } else {
-        (has(MAX_ABSENT) && !has(ALLOWED_CLIENTS)).then(|| format!("{MAX_ABSENT} needs {ALLOWED_CLIENTS}"))
     }
 }

@@ -7,7 +7,6 @@ use std::{env, fs};
 
 use zipnet_facts::variable::{ALLOWED_SERVERS, INSTANCE, Origin, Policy, SECRET};
 
-use super::decision::{Decision, History, Installed};
 use super::source::{self, SECRETS, Source};
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::files::node_folder::{self, REVISION, read_settings};
@@ -16,6 +15,7 @@ use crate::tool::deployment::rules::configuration::{Configuration, Parser};
 use crate::tool::deployment::rules::env_file::EnvFile;
 use crate::tool::deployment::rules::node::{self, Kind};
 use crate::tool::deployment::rules::plan::Effect;
+use crate::tool::deployment::rules::plan::installation::{Decision, History, Installed};
 
 /// This folder holds secrets, so services cannot read it.
 const PRIVATE: &str = "zipnet";
@@ -100,6 +100,21 @@ impl Machine {
             }
         }
         Ok(identities)
+    }
+
+    /// The state folder of the service with this name.
+    pub(crate) fn state(&self, name: &str) -> PathBuf {
+        self.root.join("var/lib/zipnet").join(name)
+    }
+
+    /// Deletes the secrets and settings of a service, which frees its name.
+    pub(crate) fn uninstall(&mut self, name: &str) -> Result<(), CliError> {
+        for extension in
+            SECRETS.map(|(_, extension)| extension).into_iter().chain(["env", "env.installed", "history"])
+        {
+            self.files.delete(format!("{PRIVATE}/{name}.{extension}"));
+        }
+        self.files.commit(|| ())
     }
 
     /// The service as which a node is installed, or a free one.
@@ -188,8 +203,11 @@ impl Machine {
         files.update(service.private("env.installed"), wanted.text(), Mode::Secret);
         files.update(public.join(REVISION), format!("{}\n", source.revision), Mode::Service);
         let next = self.configuration(settings)?;
-        let mut decision =
-            service.installed.as_ref().unwrap_or(&Installed::default()).decide(source, &wanted, next);
+        let mut decision = service.installed.as_ref().unwrap_or(&Installed::default()).decide(
+            &source.candidate(),
+            &wanted,
+            next,
+        );
         decision.updated_files = updated_files;
         Ok(decision)
     }
@@ -197,7 +215,7 @@ impl Machine {
     /// Whether an earlier update needed a restart, of which there is no sign. A node creates its socket at each start.
     pub(crate) fn awaits_restart(&self, service: &Service) -> bool {
         let since = service.installed.as_ref().and_then(|it| it.history.restart_since);
-        let socket = self.root.join("var/lib/zipnet").join(&service.name).join("admin.sock");
+        let socket = self.state(&service.name).join("admin.sock");
         let started =
             socket.metadata().and_then(|it| it.modified()).ok().filter(|_| service.kind != Kind::Archive);
         // systemd keeps a link for each running unit.

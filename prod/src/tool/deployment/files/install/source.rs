@@ -11,17 +11,17 @@ use zipnet_facts::variable::{
 use zipnet_node::descriptor::Descriptor;
 
 use crate::error::{CliError, Context as _, bail};
-use crate::tool::deployment::files::folder::APPLIED;
 use crate::tool::deployment::files::node_folder::{
-    self, CHANGES, REMOVED, REQUEST, REVISION, SETTINGS, inside, named_text,
+    self, APPLIED, CHANGES, REMOVED, REQUEST, REVISION, SETTINGS, named_text,
 };
 use crate::tool::deployment::files::writes::{Files, is_half_written};
 use crate::tool::deployment::files::{own_key, statements};
-use crate::tool::deployment::rules::configuration::{Configuration, List, Parser, lists_of};
+use crate::tool::deployment::rules::configuration::{Configuration, Parser};
 use crate::tool::deployment::rules::description::{Description, file};
 use crate::tool::deployment::rules::env_file::EnvFile;
+use crate::tool::deployment::rules::local::{inside, url};
 use crate::tool::deployment::rules::node::Kind;
-use crate::tool::deployment::rules::words::short_ids;
+use crate::tool::deployment::rules::plan::installation::{Beside, Candidate};
 
 /// The settings that name public files, each with the name that a file from outside the folder gets.
 pub(crate) const PUBLIC: [(&str, &str); 5] = [
@@ -50,7 +50,7 @@ pub(crate) type PublicFiles = BTreeMap<&'static str, (PathBuf, Vec<(PathBuf, Vec
 
 /// What a node is recognized by: its peer id, or an archive's URL.
 pub(crate) fn identity(peer: Option<PeerId>, settings: &EnvFile) -> Option<String> {
-    peer.map(|peer| peer.to_string()).or_else(|| node_folder::url(settings).map(str::to_owned))
+    peer.map(|peer| peer.to_string()).or_else(|| url(settings).map(str::to_owned))
 }
 
 impl Source {
@@ -117,39 +117,25 @@ impl Source {
         own_key::verify(&own, &operators, &operators)
     }
 
-    /// How it contradicts the description beside it, if it is in a deployment folder.
-    pub(crate) fn contradictions(&self) -> Vec<String> {
+    pub(crate) fn candidate(&self) -> Candidate<'_> {
+        Candidate { kind: self.kind, revision: self.revision, changes: &self.changes, digest: self.digest() }
+    }
+
+    pub(crate) fn beside(&self) -> Beside {
         let read = |name| self.files.text(&Path::new("..").join(name));
         let (written, applied) = match (read(file::NAME), read(APPLIED)) {
             (Ok(Some(written)), Ok(Some(applied))) => (written, applied),
-            (Err(reason), _) | (_, Err(reason)) => {
-                return vec![format!(
-                    "this folder cannot be compared with the description beside it: {reason}"
-                )];
-            }
-            (Ok(_), Ok(_)) => return Vec::new(),
+            (Err(reason), _) | (_, Err(reason)) => return Beside::Unreadable(reason.to_string()),
+            (Ok(_), Ok(_)) => return Beside::Nothing,
         };
-        let is_applied = |it: &Description| {
-            written == applied || Description::parse(&applied).is_ok_and(|other| other == *it)
+        let is_applied = |own: &Description| {
+            written == applied || Description::parse(&applied).is_ok_and(|other| other == *own)
         };
-        let Some(description) = Description::parse(&written).ok().filter(is_applied) else {
-            return vec![
-                "the deployment.toml beside this folder has changed: run zipnet deployment apply first"
-                    .to_owned(),
-            ];
-        };
-        let of_list = |list: &List| {
-            let mut removed = self.node.peers(list.variable)?;
-            removed.retain(|peer| description.is_removed(*peer));
-            (!removed.is_empty()).then(|| {
-                format!(
-                    "{} still names {}, which the deployment has removed",
-                    list.variable,
-                    short_ids(&removed)
-                )
-            })
-        };
-        lists_of(self.kind).filter_map(of_list).collect()
+        Description::parse(&written)
+            .ok()
+            .filter(is_applied)
+            .map(Box::new)
+            .map_or(Beside::Unapplied, Beside::Applied)
     }
 
     /// The secrets that its settings name, by the extension of the installed file.

@@ -11,15 +11,16 @@ use serde_json::{Value, json};
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::formats::{DEPLOYMENT, DESCRIPTOR};
+use zipnet_link::config::descriptor::ClientSettings;
 use zipnet_node::config::Warning;
 use zipnet_node::config::parse_peer;
 use zipnet_node::descriptor::{Descriptor, parse_statement, statement_line};
 
 use super::{Description, Removal};
-use crate::error::{CliError, Context as _, bail};
+use crate::tool::deployment::rules::error::Error;
 use crate::tool::deployment::rules::node::{self, Kind, Node};
 use crate::tool::deployment::rules::settings::SHARED;
-use crate::tool::descriptor::create::adopt;
+use crate::tool::descriptor::adoption::adopt;
 
 pub(crate) const NAME: &str = "deployment.toml";
 
@@ -31,9 +32,8 @@ const HEADING: &str = "# This file describes a zipnet deployment, and has no sec
 #[serde(deny_unknown_fields)]
 #[schemars(title = "deployment.toml")]
 struct File {
-    /// The version of this format, which is 1.
-    #[serde(rename = "schema")]
-    _schema: u32,
+    /// The version of this format, which is 2 with `pending` or `client_settings`, and otherwise 1.
+    schema: u32,
     /// Pairs of a setting or a node's address and how often it has changed. When two copies of this file are merged,
     /// the value with the higher count is kept.
     revisions: Vec<(String, u32)>,
@@ -41,6 +41,9 @@ struct File {
     nodes: Vec<NodeEntry>,
     /// The peer ids of the clients that may take part.
     members: Vec<Id>,
+    /// The members that do not count for the floor of this folder's servers yet. See `zipnet deployment count`.
+    #[serde(default)]
+    pending: Vec<Id>,
     /// The nodes and members that were removed. An id whose `changes` is odd is removed, even if `nodes` or
     /// `members` lists it.
     removed: Vec<RemovalEntry>,
@@ -108,22 +111,26 @@ pub(crate) fn schema() -> String {
 }
 
 impl Description {
-    pub(crate) fn parse(text: &str) -> Result<Self, CliError> {
+    pub(crate) fn parse(text: &str) -> Result<Self, Error> {
+        let text = &text.replace("\r\n", "\n").replace('\r', "\n");
         let file = read(text)?;
-        let mut this = Self::new(descriptor(file.descriptor, &file.operators)?);
+        let mut this = Self::new(descriptor(file.descriptor, &file.operators, text)?);
         this.raise_revisions(file.revisions);
         for text in &file.planned {
-            adopt(&mut this.planned, &parse_statement(text).context("a planned statement is invalid")?)?;
+            adopt(
+                &mut this.planned,
+                &parse_statement(text).map_err(Error::at("a planned statement is invalid"))?,
+            )?;
         }
         for (key, value) in file.settings {
             let Some(shared) = SHARED.iter().find(|it| it.key() == key) else {
-                bail!("`{key}` is not a shared setting; expected {}", SHARED.map(|it| it.key()).join(", "));
+                return Err(Error::UnknownSetting { key, known: SHARED.map(|shared| shared.key()).into() });
             };
             let value = match value {
                 Setting::Number(number) => number.to_string(),
                 Setting::Text(text) => text,
             };
-            this.settings.insert(shared.variable, (shared.parse)(&value).context(key)?);
+            this.settings.insert(shared.variable, (shared.parse)(&value).map_err(Error::at(key))?);
         }
         for RemovalEntry { id, name, changes } in file.removed {
             let name = name.filter(|name| node::is_plain(name));
@@ -133,10 +140,13 @@ impl Description {
         for entry in file.nodes {
             let node = entry.node()?;
             if this.node(node.peer).is_some_and(|known| known.address != node.address) {
-                bail!("{} is listed with two addresses: delete one of its lines", node.name);
+                return Err(Error::TwoAddresses(node.name));
             }
             this.include(node)?;
         }
+        this.pending =
+            file.pending.iter().map(|id| id.0).filter(|peer| this.members.contains(peer)).collect();
+        this.descriptor.client_settings.follow(&this.settings)?;
         Ok(this)
     }
 
@@ -161,16 +171,21 @@ impl Description {
             line if line.contains(['\'', '\x7f']) => value(&json!(line)),
             line => format!("'{line}'"),
         };
+        // Release 0.1.2 reads only format 1.
+        let is_plain = self.pending.is_empty() && self.descriptor.client_settings.is_empty();
         let mut parts = vec![
-            format!("{HEADING}schema = {}", DEPLOYMENT.version),
+            format!("{HEADING}schema = {}", if is_plain { 1 } else { DEPLOYMENT.version }),
             array("nodes", self.nodes.iter().map(node)),
             array("members", self.members.iter().map(|peer| format!("\"{peer}\""))),
             array("removed", self.removals.iter().map(removal)),
             array("operators", self.descriptor.operators.statements().map(statement)),
             array("planned", self.unpublished().map(statement)),
             array("revisions", self.revisions.iter().map(|it| value(&json!(it)))),
-            "[settings]".to_owned(),
         ];
+        parts.extend(
+            (!is_plain).then(|| array("pending", self.pending.iter().map(|peer| format!("\"{peer}\"")))),
+        );
+        parts.push("[settings]".to_owned());
         let setting = |key: &str, content: &Value| format!("{key} = {}", value(content));
         parts.extend(
             SHARED.iter().filter_map(|it| Some(setting(&it.key(), &json!(self.settings.get(it.variable)?)))),
@@ -179,6 +194,14 @@ impl Description {
         let mut fields: BTreeMap<String, Value> =
             serde_json::from_str(&self.descriptor.text()).expect("it is a JSON object");
         fields.retain(|key, _| key != "format" && key != "statements");
+        if let Some(carried) =
+            fields.get_mut("client_settings").filter(|_| self.further_client_settings().next().is_some())
+        {
+            *carried = self
+                .further_client_settings()
+                .map(|(variable, value)| (ClientSettings::key(variable), value))
+                .collect();
+        }
         parts.extend(fields.iter().map(|(key, content)| setting(key, content)));
         // Git takes changes to neighboring lines for a conflict.
         parts.join("\n\n") + "\n"
@@ -186,21 +209,26 @@ impl Description {
 }
 
 /// An error names the line without quoting it, because the file may be a secret that was passed by mistake.
-fn read(text: &str) -> Result<File, CliError> {
+fn read(text: &str) -> Result<File, Error> {
     let text = &text.replace("\r\n", "\n").replace('\r', "\n");
-    let version =
-        text.lines().find_map(|line| line.replace(' ', "").strip_prefix("schema=")?.parse::<u32>().ok());
-    if let Some(version) = version.filter(|version| *version != DEPLOYMENT.version) {
-        bail!("it has format version {version}, which this release cannot read: upgrade zipnet");
-    }
-    toml::from_str(text).map_err(|reason| {
+    let check = |version| {
+        if (1..=DEPLOYMENT.version).contains(&version) { Ok(()) } else { Err(Error::Version(version)) }
+    };
+    let file = toml::from_str::<File>(text);
+    // A later format may have other keys.
+    let loosely = || toml::from_str::<toml::Table>(text).ok()?.get("schema")?.as_integer()?.try_into().ok();
+    file.as_ref().map_or_else(|_| loosely(), |file| Some(file.schema)).map_or(Ok(()), check)?;
+    file.map_err(|reason| {
         let before = reason.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
         let advice = if reason.message().contains("duplicate") {
             "; after a merge, keep one of the values"
         } else {
             ""
         };
-        format!("line {}: {}{advice}", before.split('\n').count(), reason.message()).into()
+        Error::Malformed {
+            place: format!("line {}", before.split('\n').count()),
+            reason: format!("{}{advice}", reason.message()),
+        }
     })
 }
 
@@ -211,31 +239,58 @@ pub(crate) fn warnings(text: &str) -> Vec<Warning> {
 
 fn descriptor_text(mut fields: BTreeMap<String, Value>) -> String {
     fields.insert("format".to_owned(), json!(format!("zipnet descriptor {}", DESCRIPTOR.version)));
-    json!(fields).to_string()
+    let lines = Vec::from_iter(fields.iter().map(|(key, content)| format!("{}: {content}", json!(key))));
+    format!("{{\n{}\n}}", lines.join(",\n"))
 }
 
-fn descriptor(mut fields: BTreeMap<String, Value>, published: &[String]) -> Result<Descriptor, CliError> {
+/// Turns a position in the result of [`descriptor_text`], which has one key per line, into that key's line in `source`.
+fn locate(reason: &str, json: &str, source: &str) -> Error {
+    let (reason, position) = reason.rsplit_once(" at line ").unwrap_or((reason, ""));
+    let place = || {
+        let number: usize = position.split(' ').next()?.parse().ok()?;
+        let key = json.lines().nth(number.checked_sub(1)?)?.split('"').nth(1)?;
+        let (_, line) =
+            source.lines().zip(1_usize..).filter(|(line, _)| line.trim_start().starts_with(key)).last()?;
+        Some(format!("line {line}, under [descriptor]"))
+    };
+    let reason = reason.trim_start_matches("it is damaged or incomplete: ").to_owned();
+    Error::Malformed { place: place().unwrap_or_else(|| "[descriptor]".to_owned()), reason }
+}
+
+/// Whether a description has comments besides its heading.
+pub(crate) fn has_comments(text: &str) -> bool {
+    text.lines().any(|line| (line.starts_with('#') || line.contains(" #")) && !HEADING.contains(line))
+}
+
+fn descriptor(
+    mut fields: BTreeMap<String, Value>,
+    published: &[String],
+    source: &str,
+) -> Result<Descriptor, Error> {
     let mut newest = BTreeMap::new();
     let mut statements = Vec::new();
     for text in published {
-        let statement = parse_statement(text).context("an operator's statement is invalid")?;
-        newest.insert(statement.operator, serde_json::from_str::<Value>(text)?);
+        let statement = parse_statement(text).map_err(Error::at("an operator's statement is invalid"))?;
+        newest
+            .insert(statement.operator, serde_json::from_str::<Value>(text).map_err(Error::at("operators"))?);
         statements.push(statement);
     }
     fields.insert("statements".to_owned(), newest.into_values().collect());
-    let mut descriptor = Descriptor::parse(&descriptor_text(fields)).context("[descriptor]")?;
+    let json = descriptor_text(fields);
+    let mut descriptor =
+        Descriptor::parse(&json).map_err(|reason| locate(&reason.to_string(), &json, source))?;
     statements.iter().try_for_each(|it| adopt(&mut descriptor.operators, it).map(drop))?;
     Ok(descriptor)
 }
 
 impl NodeEntry {
-    fn node(self) -> Result<Node, CliError> {
+    fn node(self) -> Result<Node, Error> {
         let Self { name, address, id, operator, replaces } = self;
         let Some(kind) = Kind::named(&name).filter(|kind| *kind <= Kind::Relay && node::is_plain(&name))
         else {
-            bail!("node {} needs a name such as server-1, aggregator-1, standby-1 or relay-1", id.0.short());
+            return Err(Error::NodeName(id.0));
         };
-        let address = address.as_deref().map(node::address).transpose().context(&name)?;
+        let address = address.as_deref().map(node::address).transpose().map_err(Error::at(&name))?;
         let [operator, replaces] = [operator, replaces].map(|id| id.map(|id| id.0));
         Ok(Node { name, kind, peer: id.0, address, operator, replaces })
     }

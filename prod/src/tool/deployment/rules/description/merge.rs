@@ -6,11 +6,11 @@ use zipnet_core::checks::Strict;
 use zipnet_core::signatures::descriptor::Operators;
 
 use super::Description;
-use crate::error::CliError;
+use crate::tool::deployment::rules::error::Error;
 use crate::tool::deployment::rules::node::{Kind, Node};
 use crate::tool::deployment::rules::settings::SHARED;
 
-fn address_key(node: &Node) -> String {
+pub(super) fn address_key(node: &Node) -> String {
     format!("address of {}", node.peer.short())
 }
 
@@ -21,6 +21,7 @@ impl Description {
         let fields = [
             ("archives", own.archives != theirs.archives),
             ("attestation", own.attestation != theirs.attestation),
+            ("client_settings", self.further_client_settings().ne(other.further_client_settings())),
             ("min_operators", own.operators.min_operators() != theirs.operators.min_operators()),
             ("min_participants", own.min_participants != theirs.min_participants),
             ("min_servers", own.min_servers != theirs.min_servers),
@@ -36,6 +37,14 @@ impl Description {
             .chain(shared.map(|it| it.key()))
             .chain(self.nodes.iter().filter(has_moved).map(address_key))
             .collect()
+    }
+
+    /// The descriptor's client settings that do not follow [`Self::settings`].
+    pub(super) fn further_client_settings(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        self.descriptor
+            .client_settings
+            .iter()
+            .filter(|(variable, _)| SHARED.iter().all(|shared| shared.variable != *variable))
     }
 
     /// Those of [`Self::other_settings`] that this copy has in an earlier revision.
@@ -63,7 +72,7 @@ impl Description {
 
     /// Keeps the admissions, removals and statements of both copies, in any order of merges. It takes the other's settings,
     /// except those in `kept`.
-    pub(crate) fn merge(&mut self, other: &Self, kept: &BTreeSet<String>) -> Result<(), CliError> {
+    pub(crate) fn merge(&mut self, other: &Self, kept: &BTreeSet<String>) -> Result<(), Error> {
         self.check_instance(other.instance())?;
         self.take_settings(other, &(&self.other_settings(other) - kept))?;
         self.raise_revisions(other.revisions.clone().into_iter().filter(|(key, _)| !kept.contains(key)));
@@ -73,6 +82,8 @@ impl Description {
         let members =
             other.beyond(self, Kind::Client).into_iter().map(|peer| Node::new(Kind::Client, peer, None));
         other.nodes.iter().cloned().chain(members).try_for_each(|node| self.include(node))?;
+
+        self.pending = &other.pending & &self.members;
 
         // All servers need the standbys in one order. If both copies have added nodes, their ids decide.
         let places = |nodes: &[Node]| BTreeMap::from_iter(nodes.iter().map(|it| it.peer).zip(0_usize..));
@@ -86,7 +97,7 @@ impl Description {
         Ok(())
     }
 
-    fn take_settings(&mut self, other: &Self, keys: &BTreeSet<String>) -> Result<(), CliError> {
+    fn take_settings(&mut self, other: &Self, keys: &BTreeSet<String>) -> Result<(), Error> {
         for shared in SHARED.iter().filter(|it| keys.contains(&it.key())) {
             self.settings.remove(shared.variable);
             self.settings
@@ -108,6 +119,7 @@ impl Description {
             min_participants: of("min_participants").min_participants,
             min_servers: of("min_servers").min_servers,
             attestation: of("attestation").attestation,
+            client_settings: of("client_settings").client_settings.clone(),
             archives: of("archives").archives.clone(),
         })
     }

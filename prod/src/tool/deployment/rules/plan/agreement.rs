@@ -4,12 +4,11 @@
 
 use zipnet_core::types::id::PeerId;
 
-use super::protections::weakens;
 use crate::tool::deployment::rules::description::Description;
 use crate::tool::deployment::rules::node::{Kind, Node};
-use crate::tool::deployment::rules::settings::{SHARED, Shared};
+use crate::tool::deployment::rules::settings::{SHARED, Shared, weakens};
 
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Change {
     #[error(
         "this changes {key}: {old} -> {new}. A client with another value than the rest can be identified, so ask an \
@@ -32,12 +31,12 @@ impl Change {
     }
 }
 
-/// It leaves out a weaker client setting, which is a risk of every plan.
+/// It leaves out a weaker client setting, which is a risk of every plan, and one that the fingerprint covers.
 pub(crate) fn changes(before: &Description, after: &Description) -> Vec<Change> {
     let mut changes = Vec::new();
     for shared in &SHARED {
         let [old, new] = [before, after].map(|copy| copy.settings.get(shared.variable).map(String::as_str));
-        if is_stricter_for_clients(shared, old, new) {
+        if after.descriptor.client_settings.is_empty() && is_stricter_for_clients(shared, old, new) {
             let [old, new] = [old, new].map(|value| value.unwrap_or("unset").to_owned());
             changes.push(Change::ClientSetting { key: shared.key(), old, new });
         }

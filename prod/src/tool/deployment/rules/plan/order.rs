@@ -1,6 +1,6 @@
 //! The steps that take a running instance from one description to another.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::PeerId;
@@ -28,6 +28,14 @@ pub(crate) enum Step {
     StopArchive(String),
     /// Sign up to which round the former servers confirm archived records.
     SignHistory,
+    /// Install a node's new address, and start it there.
+    Move(PeerId),
+    /// Sign and publish this operator's statement with the present addresses.
+    Sign(PeerId),
+    /// Report on every server that this one is dead, because its operator is gone.
+    DeclareDead(PeerId),
+    /// Make these pending members count once they take part, which has steps of its own.
+    Count(Vec<PeerId>),
     /// Publish this operator's newest statement.
     Publish(PeerId),
     /// Make a server leave the committee, and wipe it.
@@ -62,6 +70,12 @@ pub(super) fn steps(before: &Description, after: &Description, effects: BTreeMap
         order.update(&Kind::ALL);
         order.steps.push(Step::StartAll);
     }
+    // A node can be found at its new address only once it runs there.
+    let moved = Vec::from_iter(
+        after.nodes.iter().map(|node| node.peer).filter(|peer| after.move_since(before, *peer).is_some()),
+    );
+    order.steps.extend(moved.iter().copied().map(Step::Move));
+    order.steps.extend(unsigned_moves(after).filter(|_| !moved.is_empty()));
     // These wait until others name them, and others would wait for them.
     order.start(Kind::Aggregator);
     order.start(Kind::Relay);
@@ -96,13 +110,31 @@ pub(super) fn steps(before: &Description, after: &Description, effects: BTreeMap
     // A successor cannot join unless it admits the old server, which may be the leader. So the lists shrink last.
     let known = replaced(before);
     order.steps.extend(replaced(after).into_iter().filter(|it| !known.contains(it)).map(Step::Remove));
+    order.steps.extend(count(&after.pending - &before.pending));
     order.steps
 }
 
 /// The steps of earlier changes that the description shows to be unfinished.
 pub(crate) fn remaining(description: &Description) -> Vec<Step> {
     let unpublished = description.unpublished().map(|statement| Step::Publish(statement.operator));
-    unpublished.chain(replaced(description).into_iter().map(Step::Remove)).collect()
+    let removals = replaced(description).into_iter().map(Step::Remove);
+    unsigned_moves(description)
+        .chain(unpublished)
+        .chain(removals)
+        .chain(count(description.pending.clone()))
+        .collect()
+}
+
+fn unsigned_moves(description: &Description) -> impl Iterator<Item = Step> {
+    let outdated = description
+        .planned
+        .active()
+        .filter(|statement| !description.moved_from(&statement.declares).is_empty());
+    outdated.map(|statement| Step::Sign(statement.operator))
+}
+
+fn count(pending: BTreeSet<PeerId>) -> Option<Step> {
+    (!pending.is_empty()).then(|| Step::Count(pending.into_iter().collect()))
 }
 
 fn replaced(description: &Description) -> Vec<PeerId> {
@@ -119,7 +151,19 @@ impl Order<'_> {
     /// for the statements that change no pins.
     fn change_servers(&mut self) -> Vec<Step> {
         let (before, after) = (self.before, self.after);
-        let retired = before.beyond(after, Kind::Server);
+        let is_orphaned = |server: &PeerId| {
+            before
+                .node(*server)
+                .and_then(|node| node.operator)
+                .is_some_and(|key| after.planned.get(&key).is_none())
+        };
+        let (dead, retired): (Vec<_>, Vec<_>) =
+            before.beyond(after, Kind::Server).into_iter().partition(is_orphaned);
+        // A server forgets such a report when it restarts.
+        if !dead.is_empty() {
+            self.update(&[Kind::Server]);
+            self.steps.extend(dead.into_iter().map(Step::DeclareDead));
+        }
         let is_growing = after.beyond(before, Kind::Server).iter().any(|it| !before.is_published(*it));
         if is_growing {
             self.update(&[Kind::Server]);

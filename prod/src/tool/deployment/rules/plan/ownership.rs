@@ -8,6 +8,9 @@ use std::collections::BTreeSet;
 use zipnet_core::signatures::descriptor::{Operators, Statement};
 use zipnet_core::types::id::PeerId;
 
+use super::risk::Risk;
+use crate::tool::deployment::rules::description::Description;
+
 /// What a folder knows about its operator.
 #[derive(Default)]
 pub(crate) struct Ownership {
@@ -51,6 +54,13 @@ impl Ownership {
             }
         }
         Ok(())
+    }
+
+    /// The claims of other keys to these servers, except those that were accepted `before`.
+    pub(crate) fn risks(&self, before: Option<&Description>, after: &Description) -> Vec<Risk> {
+        let known = before.map(|before| self.foreign_claims(&before.planned)).unwrap_or_default();
+        let new = self.foreign_claims(&after.planned).into_iter().filter(|claim| !known.contains(claim));
+        new.map(|(server, key)| Risk::ForeignClaim { server: after.name(server), key }).collect()
     }
 
     /// Each pair of one of these servers and another operator's key that names it. There is none unless a key is known.

@@ -2,16 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use zipnet_core::server::MaxAbsent;
 use zipnet_core::types::id::PeerId;
-use zipnet_facts::Variable;
-use zipnet_facts::variable::{ALLOWED_CLIENTS, Holds, Policy, Reload, Unset, Weakens};
-use zipnet_node::config::parse_duration;
+use zipnet_facts::variable::{ALLOWED_CLIENTS, Policy, Reload};
 use zipnet_node::descriptor::Descriptor;
 
+use super::operators;
+use super::risk::Risk;
 use crate::tool::deployment::rules::configuration::{Configuration, lists_of};
 use crate::tool::deployment::rules::node::Kind;
-use crate::tool::descriptor::changes;
+use crate::tool::deployment::rules::settings::weakens;
 
 /// What a running node needs after a change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,8 +26,11 @@ pub(crate) enum Effect {
 pub(crate) struct Difference {
     pub(crate) settings: Vec<Changed>,
     pub(crate) lists: Vec<Listed>,
-
-    pub(crate) descriptor_risks: Vec<String>,
+    /// The pending members that come to count.
+    pub(crate) counted: BTreeSet<PeerId>,
+    /// The counted members that become pending.
+    pub(crate) uncounted: BTreeSet<PeerId>,
+    pub(crate) descriptor_risks: Vec<Risk>,
     pub(crate) effect: Effect,
 }
 
@@ -78,10 +80,15 @@ impl Difference {
                 });
             }
         }
+        if before.pending() != after.pending() {
+            this.needs(Effect::Reload);
+            this.counted = &before.pending() & &after.counted();
+            this.uncounted = &before.counted() & &after.pending();
+        }
         if let Some((old, new)) =
             before.descriptor.as_ref().zip(after.descriptor.as_ref()).filter(|(old, new)| old != new)
         {
-            this.descriptor_risks = changes::risks(old, new);
+            this.descriptor_risks = operators::descriptor_risks(old, new);
             this.needs(effect_of(kind, old, new));
         }
         this
@@ -101,6 +108,9 @@ fn effect_of(kind: Kind, old: &Descriptor, new: &Descriptor) -> Effect {
     if !matches!(kind, Kind::Server | Kind::Client) {
         used.min_participants = old.min_participants;
     }
+    if kind != Kind::Client {
+        used.client_settings.clone_from(&old.client_settings);
+    }
     if used.fingerprint() != old.fingerprint() {
         Effect::Restart
     } else if new.min_participants != old.min_participants
@@ -110,45 +120,4 @@ fn effect_of(kind: Kind, old: &Descriptor, new: &Descriptor) -> Effect {
     } else {
         Effect::None
     }
-}
-
-/// Whether a node with a list of this many clients is less protected by the new value of a setting.
-pub(crate) fn weakens(kind: Kind, variable: &str, old: Option<&str>, new: Option<&str>, listed: u32) -> bool {
-    let Some(variable) = Variable::named(variable) else { return false };
-    let is_on = |value: Option<&str>| match value {
-        Some(text) => !["false", "0", "no", "off", "none"].contains(&&*text.to_lowercase()),
-        // A flag that follows another one may be on.
-        None => variable.holds == Holds::Flag && variable.unset != Unset::Value("false"),
-    };
-    // A larger share may make no difference until the list grows.
-    let is_below = |one, other| {
-        [listed, listed.max(100)]
-            .into_iter()
-            .any(|listed| amount(kind, variable, one, listed) < amount(kind, variable, other, listed))
-    };
-    let is_dropped = old.is_some() && new.is_none();
-    match variable.policy().weakens {
-        Weakens::Never => false,
-        Weakens::Lowering => is_below(new, old),
-        Weakens::Raising => is_below(old, new),
-        Weakens::Dropping => is_dropped,
-        Weakens::DroppingOnServer => kind == Kind::Server && is_dropped,
-        Weakens::Replacing => old.is_some() && old != new,
-        Weakens::Disabling => is_on(old) && !is_on(new),
-        Weakens::Enabling => !is_on(old) && is_on(new),
-    }
-}
-
-/// A value as a number that can be compared. An invalid one counts as the weakest.
-fn amount(kind: Kind, variable: &Variable, value: Option<&str>, listed: u32) -> u128 {
-    let ((Some(text), _) | (None, Unset::Value(text))) = (value, variable.unset) else {
-        // Without a number, a server waits for all other servers, and lets all clients be absent.
-        return if kind == Kind::Server { u128::MAX } else { 0 };
-    };
-    let amount = match variable.holds {
-        Holds::Time => parse_duration(text).map(|time| time.as_millis()),
-        Holds::NumberOrShare => text.parse().ok().map(|share: MaxAbsent| share.of(listed).into()),
-        _ => text.parse::<u32>().ok().map(u128::from),
-    };
-    amount.unwrap_or(if variable.policy().weakens == Weakens::Raising { u128::MAX } else { 0 })
 }

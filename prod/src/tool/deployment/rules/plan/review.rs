@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use zipnet_core::signatures::descriptor::Declaration;
 use zipnet_core::types::id::PeerId;
 
 use super::agreement::is_stricter_for_clients;
+use super::risk::Risk;
 use crate::tool::deployment::rules::description::Description;
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::settings::SHARED;
-use crate::tool::deployment::rules::words::{names, short_ids};
 
 /// One change may admit this share of the members, and remove as many. It is that of the default `--max-absent`.
 const TURNOVER_DIVISOR: usize = 5;
@@ -18,15 +19,23 @@ const TURNOVER_MIN: usize = 2;
 /// A copy is not this many changes ahead. A count at its maximum would win every later merge.
 const COUNT_STEP_MAX: u32 = 10_000;
 
+/// Whose folder receives a description.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Holder {
+    /// The nodes and members whose folders are here.
+    pub(crate) nodes: BTreeSet<PeerId>,
+    /// Whether it belongs to a member who runs no other node.
+    pub(crate) is_member: bool,
+    /// Whether it has all nodes, and so gives an edit to all clients alike.
+    pub(crate) is_central: bool,
+}
+
 /// The reasons not to accept it, besides those of its plan. `own` are the nodes whose folders are here.
-pub(crate) fn risks(accepted: &Description, received: &Description, own: &BTreeSet<PeerId>) -> Vec<String> {
+pub(crate) fn risks(accepted: &Description, received: &Description, own: &BTreeSet<PeerId>) -> Vec<Risk> {
     let mut risks = Vec::new();
     let older = Vec::from_iter(received.older_settings(accepted));
     if !older.is_empty() {
-        risks.push(format!(
-            "the description has older settings than those that were applied here: {}",
-            names(&older)
-        ));
+        risks.push(Risk::OlderSettings(older));
     }
     risks.extend(implausible_count(highest_count(accepted), received));
     // A member's node has no list of clients or servers.
@@ -34,31 +43,23 @@ pub(crate) fn risks(accepted: &Description, received: &Description, own: &BTreeS
         return risks;
     }
     let gone = Vec::from_iter(Kind::ALL.into_iter().flat_map(|kind| accepted.beyond(received, kind)));
-    let named =
-        |peers: Vec<&PeerId>| names(&Vec::from_iter(peers.into_iter().map(|peer| accepted.name(*peer))));
-    let lost = Vec::from_iter(gone.iter().filter(|peer| !received.is_removed(**peer)));
+    let lost = Vec::from_iter(
+        gone.iter().filter(|peer| !received.is_removed(**peer)).map(|peer| accepted.name(*peer)),
+    );
     if !lost.is_empty() {
-        risks.push(format!(
-            "the description lacks {}, without an entry under `removed`, so it may be an outdated copy",
-            named(lost)
-        ));
+        risks.push(Risk::UnrecordedRemoval(lost));
     }
     let (mut back, pins) = (received.readmitted_since(accepted), received.pins());
     // A server returns only with its operator's signature, which the plan checks.
     back.retain(|peer| !pins.contains(peer));
     if !back.is_empty() {
-        risks.push(format!("the description admits {} again, which was removed", short_ids(&back)));
+        risks.push(Risk::Readmission(back));
     }
     for node in accepted.nodes.iter().filter(|node| own.contains(&node.peer)) {
         match received.node(node.peer) {
-            None if node.kind != Kind::Server => {
-                risks.push(format!("the description removes {}, whose folder is here", node.name))
-            }
+            None if node.kind != Kind::Server => risks.push(Risk::OwnNodeRemoved(node.name.clone())),
             Some(other) if node.address.is_some() && other.address != node.address => {
-                risks.push(format!(
-                    "the description changes the address of {}, whose folder is here",
-                    node.name
-                ));
+                risks.push(Risk::OwnNodeMoved(node.name.clone()));
             }
             Some(_) | None => {}
         }
@@ -70,12 +71,7 @@ pub(crate) fn risks(accepted: &Description, received: &Description, own: &BTreeS
         ("removes", accepted.beyond(received, Kind::Client)),
     ] {
         if peers.len() > most {
-            risks.push(format!(
-                "the description {verb} {} clients at once, and there were {listed}. Messages hide only among honest \
-                 clients, so check them: {}",
-                peers.len(),
-                short_ids(&peers)
-            ));
+            risks.push(Risk::ManyMembers { verb, peers, listed });
         }
     }
     risks
@@ -99,14 +95,29 @@ pub(crate) fn unlike_defaults(description: &Description) -> Vec<String> {
 }
 
 /// The reasons not to accept a folder's first description.
-pub(crate) fn first(description: &Description, has_server: bool) -> Vec<String> {
+pub(crate) fn first(description: &Description, has_server: bool) -> Vec<Risk> {
     let mut risks = super::flaws(description);
     risks.extend(implausible_count(0, description));
     if has_server {
         risks.extend(super::unsigned_servers(&Description::new(description.descriptor.clone()), description));
     }
-    risks.extend((description.floor() < 2).then(|| "a participant floor of 1 gives no anonymity".to_owned()));
+    risks.extend((description.floor() < 2).then_some(Risk::NoAnonymity));
     risks
+}
+
+/// The reason not to admit the peer of the request in this file.
+pub(crate) fn request(description: &Description, peer: PeerId, file: &str) -> Option<Risk> {
+    description.is_removed(peer).then(|| Risk::RepeatedRequest(file.to_owned()))
+}
+
+/// Continues from a newer statement that a key has signed elsewhere, and that is in this file.
+pub(crate) fn catch_up(planned: &mut Declaration, newer: Declaration, file: &str) -> Option<Risk> {
+    if newer.servers == planned.servers {
+        *planned = newer;
+        return None;
+    }
+    planned.sequence = newer.sequence;
+    Some(Risk::UndoneStatement(file.to_owned()))
 }
 
 fn highest_count(description: &Description) -> u32 {
@@ -119,8 +130,7 @@ fn highest_count(description: &Description) -> u32 {
         .unwrap_or(0)
 }
 
-fn implausible_count(known: u32, received: &Description) -> Option<String> {
+fn implausible_count(known: u32, received: &Description) -> Option<Risk> {
     let count = highest_count(received);
-    (count.saturating_sub(known) > COUNT_STEP_MAX)
-        .then(|| format!("the description counts {count} changes of one entry, which is not plausible"))
+    (count.saturating_sub(known) > COUNT_STEP_MAX).then_some(Risk::ImplausibleCount(count))
 }

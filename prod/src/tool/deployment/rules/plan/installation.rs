@@ -7,14 +7,15 @@ use serde::{Deserialize, Serialize};
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::{BOOTSTRAP, DESCRIPTOR, Policy, Reload, Scope, Weakens};
 
-use super::source::Source;
+use super::protections::Changed;
+use super::risk::Risk;
+use super::{Difference, Effect};
 use crate::tool::deployment::rules::configuration::{Configuration, lists_of};
 use crate::tool::deployment::rules::derive;
+use crate::tool::deployment::rules::description::Description;
 use crate::tool::deployment::rules::env_file::EnvFile;
 use crate::tool::deployment::rules::node::Kind;
-use crate::tool::deployment::rules::plan::protections::{Changed, weakens};
-use crate::tool::deployment::rules::plan::{Difference, Effect};
-use crate::tool::deployment::rules::settings::is_optional;
+use crate::tool::deployment::rules::settings::{is_optional, weakens};
 use crate::tool::deployment::rules::words::short_ids;
 
 /// A first installation prints only the length of a longer list.
@@ -34,6 +35,24 @@ pub(crate) struct History {
     pub(crate) restart_since: Option<u64>,
 }
 
+/// The folder that is to be installed.
+pub(crate) struct Candidate<'a> {
+    pub(crate) kind: Kind,
+    pub(crate) revision: u32,
+    /// The ids of the changes that this copy has had.
+    pub(crate) changes: &'a [String],
+    /// Identifies its state, including edits by hand.
+    pub(crate) digest: String,
+}
+
+/// The description beside a node's folder.
+pub(crate) enum Beside {
+    Nothing,
+    Unreadable(String),
+    Unapplied,
+    Applied(Box<Description>),
+}
+
 /// A node as a machine has it.
 #[derive(Default)]
 pub(crate) struct Installed {
@@ -47,7 +66,7 @@ pub(crate) struct Installed {
 pub(crate) struct Decision {
     pub(crate) settings: EnvFile,
     pub(crate) difference: Difference,
-    pub(crate) risks: Vec<String>,
+    pub(crate) risks: Vec<Risk>,
     pub(crate) history: History,
     pub(crate) updated_files: Vec<PathBuf>,
     /// The settings that are derived or must be equal, and for which the machine keeps a value of its own.
@@ -81,8 +100,8 @@ impl Installed {
     }
 
     /// `next` is what the node would run with, and `wanted` has the folder's settings.
-    pub(crate) fn decide(&self, source: &Source, wanted: &EnvFile, next: Configuration) -> Decision {
-        let (kind, state, mut history) = (source.kind, source.digest(), self.history.clone());
+    pub(crate) fn decide(&self, source: &Candidate<'_>, wanted: &EnvFile, next: Configuration) -> Decision {
+        let (kind, state, mut history) = (source.kind, source.digest.clone(), self.history.clone());
         let mut difference = Difference::new(kind, &self.node, &next);
         // A service reloads only the lists that are files.
         if difference
@@ -94,11 +113,7 @@ impl Installed {
         }
         let mut risks = Vec::new();
         if self.node != Configuration::default() {
-            risks.extend(
-                self.staleness(source, &state)
-                    .filter(|_| difference.effect != Effect::None)
-                    .map(str::to_owned),
-            );
+            risks.extend(self.staleness(source, &state).filter(|_| difference.effect != Effect::None));
             risks.extend(difference.settings.iter().filter(|it| it.weakens).map(weakening));
             risks.extend(difference.descriptor_risks.iter().cloned());
         }
@@ -108,14 +123,11 @@ impl Installed {
             .filter(|it| kind != Kind::Client && self.node.entries(it.variable).is_some())
         {
             let back = &list.admitted & &history.listed;
-            risks.extend((!back.is_empty()).then(|| {
-                format!(
-                    "this admits {} {} again, which this machine has dropped",
-                    list.kind.name(),
-                    short_ids(&back)
-                )
-            }));
+            risks.extend((!back.is_empty()).then_some(Risk::DroppedBefore(list.kind, back)));
         }
+        risks.extend(
+            (!difference.uncounted.is_empty()).then(|| Risk::Uncounted(difference.uncounted.clone())),
+        );
         history.listed.extend(
             lists_of(kind)
                 .flat_map(|it| [&self.node, &next].map(|node| node.peers(it.variable)))
@@ -134,42 +146,57 @@ impl Installed {
         Decision { settings: next.settings, difference, risks, history, updated_files: Vec::new(), kept }
     }
 
-    fn staleness(&self, source: &Source, state: &String) -> Option<&'static str> {
+    fn staleness(&self, source: &Candidate<'_>, state: &String) -> Option<Risk> {
         let History { change, states, .. } = &self.history;
         // An earlier release recorded no changes, so its last installation must be among the revisions without one.
         let unrecorded = (source.revision as usize).saturating_sub(source.changes.len());
         let has_diverged =
             change.as_ref().map_or(unrecorded < self.revision as usize, |it| !source.changes.contains(it));
         if source.revision < self.revision {
-            Some("this folder is older than the one that was installed")
+            Some(Risk::OlderFolder)
         } else if has_diverged {
-            Some(
-                "this copy of the folder lacks the change that was last installed. Apply its deployment.toml \
-                 to the other copy, and install that one",
-            )
+            Some(Risk::DivergedFolder)
         } else {
             let is_earlier = states.contains(state) && states.last() != Some(state);
-            is_earlier.then_some(
-                "this folder was installed before, and installing it again would undo a later edit",
-            )
+            is_earlier.then_some(Risk::RepeatedFolder)
         }
     }
 }
 
-fn weakening(Changed { variable, old, new, .. }: &Changed) -> String {
+fn weakening(Changed { variable, old, new, .. }: &Changed) -> Risk {
     let verb = match Policy::of(variable).weakens {
         Weakens::Lowering => "lowers",
         Weakens::Raising => "raises",
         _ => "changes",
     };
     match (old, new) {
-        (_, None) => format!("this drops {variable}"),
-        (None, _) => format!("this sets {variable}, which weakens the node"),
-        (Some(old), Some(new)) => format!("this {verb} {variable} from {old} to {new}"),
+        (_, None) => Risk::DroppedSetting(variable.clone()),
+        (None, _) => Risk::AddedSetting(variable.clone()),
+        (Some(old), Some(new)) => {
+            Risk::ChangedSetting { verb, variable: variable.clone(), old: old.clone(), new: new.clone() }
+        }
     }
 }
 
 impl Decision {
+    /// Compares the folder with the description beside it. Its operator has consented to the operators of an applied one.
+    pub(crate) fn compare(&mut self, kind: Kind, node: &Configuration, beside: Beside) {
+        let description = match beside {
+            Beside::Nothing => return,
+            Beside::Unreadable(reason) => return self.risks.push(Risk::UnreadableDescription(reason)),
+            Beside::Unapplied => return self.risks.push(Risk::UnappliedDescription),
+            Beside::Applied(description) => description,
+        };
+        if node.descriptor.as_deref() == Some(&description.descriptor) {
+            self.risks.retain(|risk| !matches!(risk, Risk::Operators(_)));
+        }
+        for variable in lists_of(kind).map(|list| list.variable) {
+            let mut peers = node.peers(variable).unwrap_or_default();
+            peers.retain(|peer| description.is_removed(*peer));
+            self.risks.extend((!peers.is_empty()).then_some(Risk::StillListed { variable, peers }));
+        }
+    }
+
     /// The changes, one per line.
     pub(crate) fn lines(&self, is_update: bool, updated: &str) -> Vec<String> {
         let mut lines = Vec::from_iter(self.kept.iter().map(|it| format!("this machine keeps its own {it}")));
@@ -192,6 +219,8 @@ impl Decision {
                 );
             }
         }
+        let counted = &self.difference.counted;
+        lines.extend((!counted.is_empty()).then(|| format!("counts {}", short_ids(counted))));
         let files = self.updated_files.iter().map(|it| it.display().to_string());
         let changed = files.chain(self.difference.settings.iter().map(|it| it.variable.clone()));
         lines.extend(changed.filter(|_| is_update).map(|name| format!("{updated} {name}")));

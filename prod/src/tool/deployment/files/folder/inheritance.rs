@@ -9,16 +9,17 @@ use zipnet_facts::variable::{
     RELEASE_KEY, Scope, Weakens,
 };
 
-use super::folder::Deployment;
-use super::node_folder::{self, NodeFolder};
-use super::writes::Mode;
+use super::Deployment;
 use crate::error::CliError;
+use crate::tool::deployment::files::node_folder;
+use crate::tool::deployment::files::writes::Mode;
 use crate::tool::deployment::rules::configuration::{Configuration, lists_of};
 use crate::tool::deployment::rules::derive;
 use crate::tool::deployment::rules::description::Description;
 use crate::tool::deployment::rules::group::usual;
+use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::Kind;
-use crate::tool::deployment::rules::plan::protections::weakens;
+use crate::tool::deployment::rules::settings::weakens;
 
 /// Gives a new node the settings of its relatives, with the files that they name.
 pub(crate) fn inherit(

@@ -1,0 +1,82 @@
+//! `zipnet deployment retire`: ends a removed node on this machine.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use clap::{ArgMatches, Command};
+use zipnet_facts::variable::{COMMITTEE_SECRET_FILE, SECRET_FILE};
+
+use super::arguments::{node_argument, root, subcommand};
+use super::install::systemctl;
+use crate::error::{Outcome, bail};
+use crate::tool::control::{leave, stop};
+use crate::tool::deployment::files::folder::Deployment;
+use crate::tool::deployment::files::install::machine::Machine;
+use crate::tool::deployment::files::install::site::Site;
+use crate::tool::deployment::files::writes::Files;
+use crate::tool::deployment::rules::local::NodeFolder;
+use crate::tool::deployment::rules::node::Kind;
+use crate::tool::state::wipe;
+use crate::{admin, flags, terminal};
+
+pub(crate) fn command() -> Command {
+    subcommand("retire", "Stop a removed node for good, wipe its state, and delete its secrets")
+        .after_help("A server first leaves the committee. A service is disabled, which takes root.")
+        .arg(node_argument().help("Name of the node or of its folder"))
+        .arg(
+            flags::switch("force")
+                .help("Continue although the node is not found here, or a server does not run"),
+        )
+}
+
+pub(crate) async fn run(matches: &ArgMatches) -> Outcome {
+    let Deployment { mut files, applied, folders, .. } = Deployment::open(Files::lock(root(matches))?)?;
+    let name = matches.get_one::<String>("node").expect("clap requires it").trim_end_matches('/');
+    let recorded = |folder: &NodeFolder| applied.removals.get(&folder.peer?)?.name.as_deref();
+    let found = folders
+        .iter()
+        .find(|folder| folder.is_removed && (folder.name == name || recorded(folder) == Some(name)));
+    let Some((folder, peer)) = found.and_then(|folder| Some((folder, folder.peer?))) else {
+        bail!("no removed node of this name has its folder here: run zipnet deployment remove first");
+    };
+    if applied.is_published(peer) {
+        bail!("clients still wait for {name}: run zipnet deployment publish first");
+    }
+    let (is_server, is_forced) = (folder.kind == Kind::Server, matches.get_flag("force"));
+    if let Some(Site { service, state }) = Site::find(&files, folder) {
+        let state = Path::new(".").join(files.root()).join(state);
+        let with = |command: Command, flag: &str| {
+            command.try_get_matches_from(["zipnet", flag, "--state-dir", &state.to_string_lossy()])
+        };
+        match (admin::is_answered(&state).await, is_server) {
+            (true, true) => _ = leave::run(&with(leave::command(), "--wait")?, &BTreeMap::new()).await?,
+            (true, false) => _ = stop::run(&with(stop::command(), "--wait")?, &BTreeMap::new()).await?,
+            (false, true) if !is_forced => bail!(
+                "{name} does not run. Unless it has left already, start it, or have the other servers run zipnet \
+                 retire --dead {}. Then pass --force",
+                peer.short()
+            ),
+            (false, _) => {}
+        }
+        if let Some(service) = &service {
+            systemctl(&["disable", "--now", &format!("zipnet-{}@{service}", folder.kind.unit())])?;
+        }
+        if !files.names(&std::path::absolute(&state)?)?.is_empty() {
+            wipe::run(&with(wipe::command(), "--yes")?)?;
+        }
+        service.map_or(Ok(()), |service| Machine::lock()?.uninstall(&service))?;
+    } else if !is_forced {
+        bail!(
+            "{name} is not found on this machine: run this as root where it ran, or pass --force if it never did"
+        );
+    }
+    [SECRET_FILE, COMMITTEE_SECRET_FILE]
+        .into_iter()
+        .filter_map(|variable| folder.file(variable))
+        .for_each(|path| files.delete(path));
+    files.commit(|| ())?;
+    terminal::to_stdout(&format!(
+        "{name} is retired, and its secret files here are deleted.\nDestroy any backups of them.\n"
+    ));
+    Ok(0)
+}

@@ -1,0 +1,61 @@
+//! Tests that imports go one way, and that only the planner finds risks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+#[test]
+fn no_layer_uses_what_belongs_above_it() {
+    for (layer, forbidden) in [
+        (
+            "rules",
+            "commands:: files:: crate::error clap:: flags:: terminal:: std::fs std::io std::env std::process ::now(",
+        ),
+        ("files", "commands:: clap:: flags:: Risk::"),
+        ("commands", "Risk::"),
+    ] {
+        for (path, text) in sources(Path::new(layer)) {
+            assert_eq!(forbidden.split(' ').find(|word| text.contains(word)), None, "{}", path.display());
+        }
+    }
+}
+
+#[test]
+fn the_modules_of_a_layer_form_no_cycle() {
+    for layer in ["rules", "files", "commands"] {
+        let mut imports = BTreeMap::<String, BTreeSet<String>>::new();
+        for (path, text) in sources(Path::new(layer)) {
+            let start = if path.iter().count() == 2 {
+                "use super::".to_owned()
+            } else {
+                format!("deployment::{layer}::")
+            };
+            let module = path.with_extension("").iter().nth(1).unwrap().display().to_string();
+            let names = text
+                .split(&start)
+                .skip(1)
+                .flat_map(|rest| rest.split([':', ';']).next().unwrap().split(['{', ',', '}']));
+            imports
+                .entry(module.clone())
+                .or_default()
+                .extend(names.map(|name| name.trim().to_owned()).filter(|name| *name != module));
+        }
+        while let Some((leaf, _)) =
+            imports.iter().find(|(_, used)| used.iter().all(|name| !imports.contains_key(name)))
+        {
+            imports.remove(&leaf.clone());
+        }
+        assert!(imports.is_empty(), "{layer} has a cycle among {imports:?}");
+    }
+}
+
+/// The files below a folder, without their tests.
+fn sources(path: &Path) -> Vec<(PathBuf, String)> {
+    let full = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/tool/deployment").join(path);
+    if full.is_dir() {
+        let names = fs::read_dir(full).unwrap().map(|entry| entry.unwrap().file_name());
+        return names.filter(|name| name != "tests.rs").flat_map(|name| sources(&path.join(name))).collect();
+    }
+    let text = fs::read_to_string(full).unwrap();
+    vec![(path.to_owned(), text.split("\nmod tests {").next().unwrap().to_owned())]
+}

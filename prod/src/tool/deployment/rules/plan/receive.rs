@@ -1,0 +1,92 @@
+//! Continues from a description that another operator may have written.
+
+use zipnet_node::descriptor::Descriptor;
+
+use super::agreement::{self, Change};
+use super::operators::turnover;
+use super::review::{self, Holder};
+use super::risk::Risk;
+use crate::tool::deployment::rules::description::Description;
+use crate::tool::deployment::rules::error::Error;
+use crate::tool::deployment::rules::node::Kind;
+use crate::tool::deployment::rules::words::names;
+
+pub(crate) struct Received {
+    pub(crate) description: Description,
+    /// The reasons not to accept it, besides those of its plan.
+    pub(crate) risks: Vec<Risk>,
+    pub(crate) notes: Vec<String>,
+}
+
+/// Merges another copy into `known`, which is `applied` with any edits.
+pub(crate) fn merge(
+    applied: &Description,
+    known: &Description,
+    other: &Description,
+    keeps_settings: bool,
+    holder: &Holder,
+) -> Result<Received, Error> {
+    let differing = known.other_settings(other);
+    if let Some(key) = (&known.other_settings(applied) & &differing).pop_first() {
+        return Err(Error::UnappliedEdit(key));
+    }
+    let (mut merged, kept) =
+        (known.clone(), if keeps_settings { differing } else { other.older_settings(known) });
+    merged.merge(other, &kept)?;
+    let mut received = replace(known, merged, &Holder { is_central: false, ..holder.clone() })?;
+    // With equal revisions, the other operator has not seen this list, and so has not removed anything from it.
+    if known.revisions.get("archives") == other.revisions.get("archives") {
+        let dropped = known
+            .descriptor
+            .archives
+            .iter()
+            .filter(|url| !received.description.descriptor.archives.contains(url));
+        received.risks.extend(dropped.cloned().map(Risk::LostArchive));
+    }
+    if !kept.is_empty() {
+        received
+            .notes
+            .push(format!("keeps its own {}; give it to the other operator", names(&Vec::from_iter(kept))));
+    }
+    Ok(received)
+}
+
+/// Takes a file that was edited, or copied over `known`. No statement and no removal is forgotten.
+pub(crate) fn replace(
+    known: &Description,
+    mut description: Description,
+    holder: &Holder,
+) -> Result<Received, Error> {
+    if description == *known {
+        return Ok(Received { description, risks: Vec::new(), notes: Vec::new() });
+    }
+    known.check_instance(description.instance())?;
+    description.merge_statements(&known.descriptor.operators, &known.planned)?;
+    description.follow_statements()?;
+    if known.of_kind(Kind::Server).any(|server| holder.nodes.contains(&server.peer)) {
+        description.keep_counted(known);
+    }
+    let (mut risks, mut notes) = (review::risks(known, &description, &holder.nodes), Vec::new());
+    let concerns =
+        |change: &Change| if change.concerns_clients() { !holder.is_central } else { !holder.is_member };
+    risks.extend(agreement::changes(known, &description).into_iter().filter(concerns).map(Risk::Unconfirmed));
+    if !holder.is_central {
+        risks
+            .extend(turnover(&known.descriptor, &description.descriptor).map(|_| Risk::UnconfirmedOperators));
+        notes = agreement::routes(known, &description);
+    }
+    description.continue_removals(known);
+    Ok(Received { description, risks, notes })
+}
+
+/// Takes a descriptor with another fingerprint. An operator can edit that file, but a member has been sent it.
+pub(crate) fn descriptor(known: &Description, new: Descriptor, holder: &Holder) -> Result<Received, Error> {
+    let (mut description, mut risks) = (known.clone(), Vec::new());
+    if holder.is_member {
+        risks.push(Risk::Unconfirmed(Change::Fingerprint));
+        risks.extend(turnover(&known.descriptor, &new).map(|_| Risk::UnconfirmedOperators));
+    }
+    description.set_descriptor(new)?;
+    description.take_client_settings();
+    Ok(Received { description, risks, notes: Vec::new() })
+}
