@@ -8,7 +8,7 @@ import sys
 import time
 from pathlib import Path
 
-from . import ROOT, Failure, pages, pauses, scenarios, staging
+from . import ROOT, Failure, effort, pages, pauses, scenarios, staging
 from .execute import execute
 from .pages import Page
 
@@ -68,6 +68,7 @@ def main() -> int:
     problems = list(scenarios.orphans(runbooks, pages.names()))
     for page in chosen:
         problems += scenarios.differences(page, staging.load(page.name), runbooks)
+        problems += effort.problems(page, staging.load(page.name))
     if problems:
         raise Failure("\nFAIL ".join(problems))
 

@@ -5,21 +5,22 @@ import contextlib
 import re
 import tempfile
 import time
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TextIO
 
 from . import Failure, effort, hosts, output, pages, protections, staging, traffic
 from .layout import Layout, Network, reserve_network
+from .members import Browser
 from .pages import Command, Follow, Page, Session
 
 FIRST_PAGE = "start-an-instance"
-HOST = re.compile(r"(new)?(server|aggregator|relay|client|operator)(\d+)|releaser")
+HOST = re.compile(r"(new)?(server|aggregator|relay|client|member)(\d+)|releaser")
 # These commands change nothing, so they are repeated until they show what the page expects.
 QUERY = re.compile(r"journalctl |curl |zipnet (status|members|nodes|plan|health)\b")
-QUERY_SECONDS = 90
-# These commands only copy files.
-COPYING = re.compile(r"cp |\S+/install$")
+# This only ends a hang.
+QUERY_SECONDS = 240
 
 
 @dataclass
@@ -36,70 +37,88 @@ class Rehearsal:
     variables: dict[str, str] = field(default_factory=dict)
     began: float = field(default_factory=time.monotonic)
 
-    async def page(self, page: Page, prefix: str = "") -> None:
-        """Executes the steps. `prefix` is put before the name of every host."""
+    async def page(self, page: Page, is_second_instance: bool = False) -> None:
         staged = staging.load(page.name)
         for step in page.steps:
             try:
                 for action in [*staged.sessions(step), *step.actions]:
                     if isinstance(action, Session):
-                        await self._session(action, prefix)
+                        for name in pages.machines(action):
+                            for command in action.commands:
+                                await self._command(name, command, is_second_instance)
+                            # The next operator may be late, so rounds must not depend on it.
+                            if staged.is_routine and effort.commands(action):
+                                await self._command("server1", Command("zipnet wait rounds --count 2"))
                     elif isinstance(action, Follow):
-                        await self.page(action.load(), "new" if staged.new_instance else prefix)
+                        await self.page(action.load(), is_second_instance or bool(staged.new_instance))
+                if staged.admits_by == step.number:
+                    await self.check_rounds()
             except Failure as failure:
                 raise Failure(f"{page.name}, step {step.number}: {failure}") from None
 
     async def check_rounds(self) -> None:
-        """After every procedure, no node has failed, and every node that runs sees new rounds and lacks no list."""
-        running = [name for name, host in self.machines.items() if host.systemd.running()]
+        """No program has failed, every member who is online takes part, and every node sees new rounds."""
+        await _eventually(self._idle_members)
         check = Command("zipnet wait rounds; ! zipnet status --format json | grep list-missing")
-        waits = [self._command(name, check) for name in running]
+        waits = [self._command(name, check) for name in self._processes().keys() - self._members().keys()]
         for error in filter(None, await asyncio.gather(*waits, return_exceptions=True)):
             raise error
 
     async def procedure(self, page: Page) -> str:
         """Executes a page on a running instance, checks what it must preserve, and returns a summary."""
         staged, before, processes = staging.load(page.name), self._protections(), self._processes()
-        async with traffic.publishing([self.machines["client1"], self.machines["client2"]], self.folder) as messages:
+        await _eventually(self._idle_members)
+        async with traffic.writing(list(self._members().values())) as messages:
             await self.page(page)
+            earlier = set(messages.outcomes)
             await self.check_rounds()
-            summary = f", {len(messages.times) - 1} messages, longest pause {messages.pause():.1f} s"
-            problems = messages.problems() if staged.commands_max else []
-        if staged.commands_max:
-            problems += [
-                f"{name} restarted" for name, pid in self._processes().items() if processes.get(name, pid) != pid
-            ]
-            summary += f", {count_commands(page)} commands"
-            if count_commands(page) > staged.commands_max:
-                problems.append(f"the page has more than {staged.commands_max} commands")
-        # A statement takes a moment to reach every node.
-        deadline = time.monotonic() + QUERY_SECONDS
-        while changed := protections.differences(before, self._protections(), staged.changes):
-            if time.monotonic() >= deadline:
-                break
-            await asyncio.sleep(0.5)
-        if problems or changed:
-            raise Failure("\n".join([*problems, *changed]))
-        return summary
+
+            async def silence() -> list[str]:
+                return [] if messages.landed() - earlier else ["no message has landed since the last step"]
+
+            await _eventually(silence)
+
+        async def differences() -> list[str]:
+            found = protections.differences(before, self._protections(), staged.changes)
+            for name, host in self._members().items():
+                # A program keeps messages only in memory.
+                has_stayed = processes.get(name) == self._processes()[name]
+                expected = messages.landed() - (set() if has_stayed and not staged.starts_log else earlier)
+                wrong = traffic.misread(expected, await Browser.open(host).messages())
+                found += (f"{name} does not show `{text}` exactly once" for text in wrong)
+            return found
+
+        await _eventually(differences)
+        restarts = [f"{name} restarted" for name, pid in self._processes().items() if processes.get(name, pid) != pid]
+        if staged.is_routine and (problems := [*restarts, *messages.losses()]):
+            raise Failure("\n".join(problems))
+        return f", {len(messages.landed())} messages, {effort.total(page)} commands"
+
+    def _members(self) -> dict[str, hosts.Host]:
+        """The members who are online."""
+        return {name: self.machines[name] for name in self._processes() if name.startswith("member")}
+
+    async def _idle_members(self) -> list[str]:
+        phases = {name: await Browser.open(host).phase() for name, host in self._members().items()}
+        return [f"the page of {name} says {phase}" for name, phase in phases.items() if phase != "taking-part"]
 
     def _protections(self) -> protections.Protections:
-        return protections.collect(self.machines.values(), self.folder)
+        return protections.collect(list(self.machines.values()))
 
     def _processes(self) -> dict[str, int]:
         systems = {name: host.systemd for name, host in self.machines.items()}
         return {name: systemd.processes[unit].pid for name, systemd in systems.items() for unit in systemd.running()}
 
-    async def _session(self, session: Session, prefix: str) -> None:
-        for name in pages.machines(session):
-            for command in session.commands:
-                text = HOST.sub(lambda found: prefix + found[0], command.text)
-                await self._command(prefix + name, Command(text, command.expected))
-
-    async def _command(self, name: str, command: Command) -> None:
-        host = await self._host(name)
+    async def _command(self, name: str, command: Command, is_second_instance: bool = False) -> None:
+        """A second instance has the same members, but its own machines and handed-over files."""
+        if is_second_instance and not name.startswith("member"):
+            name = f"new{name}"
+        host, text = await self._host(name), command.text
+        if is_second_instance:
+            text = f"name={self.new_instance}; mkdir -p second; cd second\n{text}"
         deadline = time.monotonic() + (QUERY_SECONDS if QUERY.match(command.text) else 0)
         while True:
-            code, printed = await host.run(command.text, self.variables, self.folder)
+            code, printed = await host.run(text, self.variables, self.folder)
             values = output.match(command.expected, printed) if code == 0 else None
             # A message can collide with those of the other clients. Its author then sends it again.
             if command.text.startswith("zipnet publish") and "collided" in printed:
@@ -120,7 +139,7 @@ class Rehearsal:
                 raise Failure(f"unknown host {name}")
             role = "aggregator" if kind[2] == "relay" else kind[2]
             definitions = re.sub(r"\brole=\w+ node=\S+", f"role={role} node={kind[2]}-{kind[3]}", pages.definitions())
-            if kind[1]:
+            if kind[1] and self.new_instance:
                 definitions = re.sub(r"\bname=\S+", f"name={self.new_instance}", definitions)
             layout = Layout(name, self.folder / name, self.binaries, self.network)
             self.machines[name] = await self.cleanup.enter_async_context(
@@ -129,15 +148,19 @@ class Rehearsal:
         return self.machines[name]
 
 
-def count_commands(page: Page) -> int:
-    """How many commands the operators run, on all machines together, besides copying files."""
-    sessions = [action for step in page.steps for action in step.actions if isinstance(action, Session)]
-    return sum(
-        len(pages.machines(session))
-        for session in sessions
-        for command in session.commands
-        if not COPYING.match(command.text)
-    )
+async def _eventually(problems: Callable[[], Awaitable[list[str]]]) -> None:
+    """Waits until there are no problems."""
+    deadline = time.monotonic() + QUERY_SECONDS
+    while True:
+        try:
+            found = await problems()
+        except OSError as error:
+            found = [str(error)]
+        if not found:
+            return
+        if time.monotonic() >= deadline:
+            raise Failure("\n".join(found))
+        await asyncio.sleep(traffic.POLL_SECONDS)
 
 
 async def execute(page: Page, binaries: Path, results: Path, has_default_timing: bool) -> str:
@@ -149,11 +172,13 @@ async def execute(page: Page, binaries: Path, results: Path, has_default_timing:
         transcript = cleanup.enter_context((results / "transcript.txt").open("w", encoding="utf-8"))
         network, new_instance = cleanup.enter_context(reserve_network()), staging.load(page.name).new_instance
         rehearsal = Rehearsal(binaries, folder, results, transcript, cleanup, new_instance, network, has_default_timing)
-        is_start = page.name.startswith("start-")
-        await rehearsal.page(page if is_start else pages.load(FIRST_PAGE))
-        await rehearsal.check_rounds()
-        if limits := staging.load(page.name).limits:
-            problems = [*(text for limit in limits for text in effort.excess(page, limit)), *effort.leaks(folder)]
-            if problems:
-                raise Failure("\n".join(problems))
-        return "" if is_start else await rehearsal.procedure(page)
+        if not staging.load(page.name).founds:
+            await rehearsal.page(pages.load(FIRST_PAGE))
+            summary = await rehearsal.procedure(page)
+        else:
+            await rehearsal.page(page)
+            await rehearsal.check_rounds()
+            summary = ""
+        if leaks := list(effort.leaks(folder)):
+            raise Failure("\n".join(leaks))
+        return summary

@@ -15,7 +15,8 @@ from . import Failure
 from .layout import Layout
 from .systemd import TIMING, Systemd
 
-COMMAND_SECONDS = 150
+# This only ends a hang.
+COMMAND_SECONDS = 330
 
 
 @dataclass

@@ -22,8 +22,8 @@ CLAIM = re.compile(r"<!--(.*?)-->", re.DOTALL)
 FOLLOW = re.compile(r"Follow\s(?:steps\s1\sto\s(\d+)\sof\s+)?\[[^]]*]\(([a-z-]+)\.md\)")
 UNTESTED = "# not tested"
 PARTS = ("**Pause:**", "**What can go wrong:**", "**Going back:**")
-GROUPS = {f"{kind}s": [f"{kind}{number}" for number in (1, 2, 3)] for kind in ("server", "client", "operator")}
-GROUPS["members"] = [f"client{number}" for number in range(1, 13)]
+# The fifth member is away.
+GROUPS = {"servers": ["server1", "server2", "server3"], "members": ["member1", "member2", "member3", "member4"]}
 
 
 @dataclass
@@ -96,6 +96,8 @@ def parse(name: str, text: str) -> Page:
     for part in PARTS:
         if part not in text:
             raise Failure(f"{name}: the page lacks {part}")
+    if found := re.search(r"\b(sed|zipnet init) ", text):
+        raise Failure(f"{name}: independent operators must not need `{found[1]}`")
     return Page(name, text, steps)
 
 

@@ -3,10 +3,11 @@
 import json
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from . import members
 from .hosts import Host
 
 # The values that the nodes have for each protection. Nodes that agree contribute one value.
@@ -16,14 +17,23 @@ PEER = re.compile(r"\b[0-9a-f]{64}\b")
 ATTESTATION = ("ATTESTATION", "MANIFEST", "RELEASE_KEY", "COLLATERAL", "GATED_CLIENTS", "REQUIRE_COUNTERSIGNATURES")
 
 
-def collect(machines: Iterable[Host], folder: Path) -> Protections:
-    """Peers are named after their folders in the deployments below `folder`."""
-    names = {PEER.findall(path.read_text())[0]: path.parent.name for path in folder.glob("*/*/node.env")}
+def collect(machines: list[Host]) -> Protections:
+    """Peers are named after their machines."""
+    names = {
+        PEER.findall(path.read_text())[0]: host.layout.host.removeprefix("new")
+        for host in machines
+        for pattern in ("*/*/node.env", ".local/state/zipnet/*/member/member.request")
+        for path in host.layout.path("/root/").glob(pattern)
+    }
     found: Protections = defaultdict(set)
     for host in machines:
         for unit in host.systemd.running():
-            role = unit.partition("@")[0].removeprefix("zipnet-")
-            for key, value in _of_node(role, host.systemd.started_with[unit]):
+            if "@" in unit:
+                values = _of_node(unit.partition("@")[0].removeprefix("zipnet-"), host.systemd.started_with[unit])
+            else:
+                folder = members.folder(host, unit)
+                values = _of_descriptor(folder / "descriptor.json", folder / "client")
+            for key, value in values:
                 words = {names.get(word, word) for word in value.split()}
                 found[key].add(" ".join(sorted(words)))
     return dict(found)
@@ -46,22 +56,26 @@ def _of_node(role: str, environment: dict[str, str]) -> Iterator[tuple[str, str]
         value = setting(name)
         return " ".join(PEER.findall(Path(value).read_text() if value.startswith("/") else value)) or "unset"
 
-    descriptor = json.loads(Path(setting("DESCRIPTOR")).read_text())
-    yield "attestation", " ".join([str(descriptor.get("attestation")), *map(setting, ATTESTATION)])
-    yield "operator-floor", str(descriptor["min_operators"])
-    yield "pins", " ".join(_pins(descriptor, Path(setting("STATE_DIR")) / "statements"))
+    yield from _of_descriptor(Path(setting("DESCRIPTOR")), Path(setting("STATE_DIR")))
+    yield "attestation", " ".join(map(setting, ATTESTATION))
     if role != "client":
         yield "clients", peers("ALLOWED_CLIENTS")
+        yield "pending", str(Path(setting("ALLOWED_CLIENTS")).read_text().count("#zipnet:pending "))
     if role != "aggregator":
         yield "participant-floor", setting("MIN_PARTICIPANTS")
-        yield "server-floor", f"{descriptor.get('min_servers')} {setting('MIN_SERVERS')}"
-        yield "key-lifetime", setting("KEY_LIFETIME")
-    if role == "client":
-        yield "descriptor-floor", str(descriptor["min_participants"])
+        yield "server-floor", setting("MIN_SERVERS")
     if role == "server":
+        yield "key-lifetime", setting("KEY_LIFETIME")
         yield "max-absent", setting("MAX_ABSENT")
         yield "servers", peers("ALLOWED_SERVERS")
         yield "aggregators", peers("AGGREGATOR")
+
+
+def _of_descriptor(path: Path, state: Path) -> Iterator[tuple[str, str]]:
+    descriptor = json.loads(path.read_text())
+    for key in ("attestation", "client_settings", "min_operators", "min_participants", "min_servers"):
+        yield f"descriptor-{key}", str(descriptor.get(key))
+    yield "pins", " ".join(_pins(descriptor, state / "statements"))
 
 
 def _pins(descriptor: dict[str, Any], stored: Path) -> list[str]:
@@ -69,4 +83,4 @@ def _pins(descriptor: dict[str, Any], stored: Path) -> list[str]:
     lines = stored.read_text().splitlines() if stored.exists() else []
     statements = sorted([*descriptor["statements"], *map(json.loads, lines)], key=lambda it: it["sequence"])
     newest = {it["operator"]: it for it in statements if it["instance"] == descriptor["instance"]}
-    return [server for statement in newest.values() for server in statement["servers"]]
+    return [server for first in descriptor["statements"] for server in newest[first["operator"]]["servers"]]

@@ -16,22 +16,24 @@ from .staging import Staging
 # Verbs for what happens to an operator. They need no command.
 EVENTS = {"crash", "partition", "heal", "wait"}
 COMMANDS = {
-    "start": r"systemctl (start|restart|enable --now)|image boot|zipnet deployment .* --start",
-    "stop": r"systemctl (stop|restart|disable --now)|zipnet leave|kill -TERM",
-    "restart": r"systemctl restart",
+    "start": r"systemctl (start|restart|enable --now)|image boot| --start|--install-service",
+    "stop": r"systemctl (stop|restart|disable --now)|deployment retire",
+    "restart": r"systemctl (--user )?restart|--install-service",
     # In scenarios, an upgrade also sets the round parameters.
     "upgrade": r"apt (install|upgrade)|image boot|IMAGE=/|deployment set .*--num-slots",
-    "wipe": r"zipnet wipe|(mv|rm -r) /var/lib/private/zipnet/",
-    "retire": r"zipnet (retire(?! --dead)|leave)",
+    "wipe": r"deployment retire|(mv|rm -r) /var/lib/private/zipnet/",
+    "retire": r"deployment retire",
     "retire dead": r"zipnet retire --dead",
     "refuse": r"zipnet refuse \$",
     "refuse withdraw": r"zipnet refuse --withdraw",
     "approve": r"zipnet approve",
     "admit": r"zipnet-tdx manifest sign|install .* release-manifest\.json",
     "publish": r"zipnet publish",
-    "publish-statement": r"zipnet descriptor publish ",
+    "publish-statement": r"deployment publish ",
     "allow-clients": r"updated allowed-clients",
     "allow-servers": r"updated allowed-servers",
+    "set-env ZIPNET_NEW_LOG": r"new-log\.conf",
+    "set-env ZIPNET_RELAYS": r"updated ZIPNET_RELAYS|--relays ",
     "set-env ZIPNET_RELAY_OF": r"zipnet deployment add \S+ relay",
     "set-env ZIPNET_COMMITTEE_SECRET": r"cp \S+ \$conf\.committee-secret",
 }
@@ -72,13 +74,13 @@ def orphans(scenarios: list[Scenario], names: list[str]) -> Iterator[str]:
 
 def differences(page: Page, staging: Staging, scenarios: list[Scenario]) -> Iterator[str]:
     own = [scenario for scenario in scenarios if scenario.runbook == f"procedures/{staging.scenarios_of or page.name}"]
-    if not own:
+    if staging.has_scenario and not own:
         yield f"{page.name}: no scenario names this page"
     claims = {claim: step for step in page.steps for claim in step.claims}
     for claim in [*claims, *staging.unclaimed]:
         if not any(claim in scenario.steps for scenario in own):
             yield f"{page.name}: its scenarios have no step `{claim}`"
-    for claim in staging.before.keys() - claims.keys():
+    for claim in staging.before.keys() - claims.keys() - {str(step.number) for step in page.steps}:
         yield f"{page.name}: staging.toml prepares `{claim}`, which no step claims"
     for scenario in own:
         if f"/scenarios/runbooks/{scenario.file})" not in page.text:

@@ -23,10 +23,16 @@ class Staging:
     changes: dict[str, list[str]] = field(default_factory=dict)
     limits: list[Limit] = field(default_factory=list)
     commands_max: int = 0
+    admits_by: int = 0
+    founds: bool = False
+    has_scenario: bool = True
+    is_routine: bool = False
+    starts_log: bool = False
 
     def sessions(self, step: Step) -> list[Session]:
         """What happens before this step of the page."""
-        return [session for claim in step.claims for session in sessions(self.before.get(claim, ""))]
+        keys = [str(step.number), *step.claims]
+        return [session for key in keys for session in sessions(self.before.get(key, ""))]
 
 
 def load(page: str) -> Staging:

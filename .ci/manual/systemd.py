@@ -1,7 +1,9 @@
 """A stand-in for the service manager of one host. It applies no sandbox, and restarts nothing by itself."""
 
 import asyncio
+import fnmatch
 import json
+import shlex
 import shutil
 import signal
 import socket
@@ -13,7 +15,7 @@ from .layout import Layout
 
 # Shorter than the defaults, to save time. An environment file overrides them.
 TIMING = {
-    "zipnet-server": {"ZIPNET_ROUND_PERIOD": "1s", "ZIPNET_ROUND_DEADLINE": "6s", "ZIPNET_ANNOUNCE_INTERVAL": "3s"},
+    "zipnet-server": {"ZIPNET_ROUND_PERIOD": "1s", "ZIPNET_ANNOUNCE_INTERVAL": "3s"},
 }
 # Nodes end even if the runner is killed.
 TIED_TO_RUNNER = ("setpriv", "--pdeathsig", "KILL")
@@ -49,7 +51,14 @@ class Systemd:
                 await self._start(unit)
             case ["systemctl", "kill", "--signal=KILL", unit]:
                 await _kill(self.processes.pop(unit))
-            case ["systemctl", "daemon-reload"]:
+            case ["systemctl", "--user", "enable", "--now", path]:
+                await self._start_for_user(Path(path).name)
+            case ["systemctl", "--user", "stop", pattern] | ["systemctl", "--user", "disable", "--now", pattern]:
+                await self._stop_for_user(pattern)
+            case ["systemctl", "--user", "restart", pattern]:
+                for unit in await self._stop_for_user(pattern):
+                    await self._start_for_user(unit)
+            case ["systemctl", "daemon-reload"] | ["systemctl", "--user", "daemon-reload"]:
                 pass
             case ["journalctl", "-u", unit]:
                 return self._journal(unit).read_text(encoding="utf-8")
@@ -63,6 +72,11 @@ class Systemd:
             if process.returncode:
                 raise Failure(f"{name} on {self.layout.host} ended with code {process.returncode}")
         return [name for name, process in self.processes.items() if process.returncode is None]
+
+    def user_command(self, name: str) -> list[str]:
+        """The command line of a unit that `zipnet join` has written."""
+        text = self.layout.path(f"/root/.config/systemd/user/{name}").read_text(encoding="utf-8")
+        return shlex.split(units.Unit(units.assignments(text)).one("ExecStart").removeprefix(":"))
 
     async def power_off(self) -> None:
         while self.processes:
@@ -111,6 +125,29 @@ class Systemd:
                 await process.wait()
         except TimeoutError:
             raise Failure(f"{name} did not stop within TimeoutStopSec") from None
+        shutil.rmtree(self.layout.path(f"/run/credentials/{name}"))
+
+    async def _start_for_user(self, name: str) -> None:
+        if name in self.running():
+            return
+        with self._journal(name).open("a") as journal:
+            self.processes[name] = await asyncio.create_subprocess_exec(
+                *TIED_TO_RUNNER,
+                *self.user_command(name),
+                env={"ZIPNET_LISTEN": self.layout.addresses("127.0.0.1:0")},
+                stdin=DEVNULL,
+                stdout=DEVNULL,
+                stderr=journal,
+                start_new_session=True,
+            )
+
+    async def _stop_for_user(self, pattern: str) -> list[str]:
+        """Returns the units that were running."""
+        names = fnmatch.filter(self.running(), f"{pattern.removesuffix('.service')}.service")
+        for name in names:
+            self.processes[name].terminate()
+            await self.processes[name].wait()
+        return names
 
     def _create_state_directory(self, unit: units.Unit) -> None:
         """With `DynamicUser`, the folder is in /var/lib/private, and /var/lib has a link to it."""
@@ -129,9 +166,6 @@ class Systemd:
             shutil.copy(self.layout.path(source), credentials / key)
         settings = {"ZIPNET_LISTEN": "127.0.0.1:0"} | self.timing.get(name.partition("@")[0], {}) | unit.environment()
         settings |= units.assignments(self.layout.path(unit.one("EnvironmentFile")).read_text(encoding="utf-8"))
-        # A random wait of messages would look like a pause of the rounds.
-        if "ZIPNET_SEND_DELAY" in settings:
-            settings["ZIPNET_SEND_DELAY"] = "0"
         mapped = {key: self.layout.addresses(self.layout.paths(value)) for key, value in settings.items()}
         return mapped | {"CREDENTIALS_DIRECTORY": str(credentials)}
 

@@ -8,13 +8,12 @@ from pathlib import Path
 from unittest import mock
 
 from . import Failure, effort, output, pages, pauses, protections, scenarios
-from .execute import count_commands
 from .hosts import Host
 from .layout import Layout, Network, reserve_network
 from .scenarios import Scenario
 from .staging import Staging
 from .systemd import Systemd
-from .traffic import Traffic
+from .traffic import Traffic, misread
 
 PAGE = """
 1. Stop it. <!-- down -->
@@ -66,7 +65,7 @@ class Claims(unittest.TestCase):
         steps = STEPS | {"up": ["publish-statement"]}
         signed = PAGE.replace("systemctl start", "zipnet descriptor sign")
         self.assertIn("no command for `publish-statement`", problems(signed, steps))
-        published = PAGE.replace("systemctl start", "zipnet descriptor sign --resign\n   $ zipnet descriptor publish")
+        published = PAGE.replace("systemctl start", "zipnet deployment publish")
         self.assertEqual(problems(published, steps), "")
 
     def test_only_the_followed_steps_count(self) -> None:
@@ -79,6 +78,10 @@ class Claims(unittest.TestCase):
 
     def test_a_scenario_without_a_page_fails(self) -> None:
         self.assertTrue(list(scenarios.orphans([Scenario("b.toml", "procedures/b", {})], ["a"])))
+
+    def test_an_edit_with_sed_fails(self) -> None:
+        with self.assertRaises(Failure):
+            problems(PAGE.replace("systemctl stop", "sed -i d node.env; systemctl stop"))
 
     def test_a_block_that_is_silently_skipped_fails(self) -> None:
         with self.assertRaises(Failure):
@@ -94,17 +97,19 @@ class Preserved(unittest.TestCase):
     def test_a_change_that_is_not_intended_fails(self) -> None:
         self.assertTrue(protections.differences({"floor": {"10"}}, {"floor": {"2"}}, {}))
 
-    def test_an_unknown_outcome_and_a_long_pause_fail(self) -> None:
-        messages = Traffic()
-        messages.record('{"outcome": "landed"}')
-        self.assertEqual(messages.problems(), [])
-        messages.record('{"outcome": "unknown"}')
-        messages.times[0] -= 10
-        self.assertEqual(len(messages.problems()), 2)
+    def test_an_unknown_outcome_is_a_loss(self) -> None:
+        messages = Traffic({"a": "landed", "b": "collided", "c": None, "d": "unknown"})
+        self.assertEqual(messages.losses(), ["1 messages ended as unknown"])
+
+    def test_a_missing_and_a_repeated_message_fail(self) -> None:
+        self.assertEqual(misread({"missing", "once"}, ["once", "twice", "twice", "other"]), ["missing", "twice"])
 
     def test_commands_count_on_every_machine_unless_they_copy(self) -> None:
-        text = PAGE.replace("server1$ systemctl stop", "servers$ $name/$node/install\n   $ systemctl stop")
-        self.assertEqual(count_commands(pages.parse("a", text)), 4)
+        page = pages.parse(
+            "a", PAGE.replace("server1$ systemctl stop", "servers$ cp a . && ./install && systemctl stop")
+        )
+        self.assertFalse(list(effort.problems(page, Staging(commands_max=7))))
+        self.assertTrue(list(effort.problems(page, Staging(commands_max=6))))
 
 
 class Output(unittest.TestCase):

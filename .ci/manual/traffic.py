@@ -1,59 +1,57 @@
-"""Clients that keep publishing while a page is executed."""
+"""Members who keep writing while a page is executed."""
 
 import asyncio
 import contextlib
 import itertools
-import json
-import time
 from collections import Counter
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, field
-from pathlib import Path
 
 from .hosts import Host
+from .members import Browser
 
-# Three default round periods.
-PAUSE_SECONDS = 9
+POLL_SECONDS = 0.5
 
 
 @dataclass
 class Traffic:
-    outcomes: Counter[str] = field(default_factory=Counter)
-    # When the traffic began, and when each message was in a round.
-    times: list[float] = field(default_factory=lambda: [time.monotonic()])
+    # The outcome of each text that a member has sent, or None while it waits.
+    outcomes: dict[str, str | None] = field(default_factory=dict)
 
-    def pause(self) -> float:
-        """The longest time so far without a message in a round."""
-        return max(later - earlier for earlier, later in itertools.pairwise([*self.times, time.monotonic()]))
+    def landed(self) -> set[str]:
+        return {text for text, outcome in self.outcomes.items() if outcome == "landed"}
 
-    def problems(self) -> list[str]:
-        """What users must not notice while a server is added, removed or rotated."""
-        lost = self.outcomes.keys() - {"landed", "collided"}
-        found = [f"{self.outcomes[outcome]} messages ended as {outcome}" for outcome in sorted(lost)]
-        if self.pause() > PAUSE_SECONDS:
-            found.append(f"no message was delivered for {self.pause():.1f} s")
-        return found
+    def losses(self) -> list[str]:
+        """Collisions happen without any procedure."""
+        counts = Counter(outcome for outcome in self.outcomes.values() if outcome not in (None, "landed", "collided"))
+        return [f"{count} messages ended as {outcome}" for outcome, count in counts.items()]
 
-    def record(self, printed: str) -> None:
-        answers = [json.loads(line) for line in printed.splitlines() if line.startswith("{")]
-        outcome = answers[0]["outcome"] if answers else "an error"
-        self.outcomes[outcome] += 1
-        if outcome in ("landed", "collided"):
-            self.times.append(time.monotonic())
+
+def misread(expected: set[str], shown: list[str]) -> list[str]:
+    """The messages that a member's page lacks or repeats."""
+    return sorted(text for text in {*expected, *shown} if shown.count(text) != 1)
 
 
 @contextlib.asynccontextmanager
-async def publishing(clients: list[Host], folder: Path) -> AsyncIterator[Traffic]:
+async def writing(members: list[Host]) -> AsyncIterator[Traffic]:
     traffic = Traffic()
 
-    async def publish(client: Host) -> None:
+    async def write(member: Host) -> None:
         for number in itertools.count():
-            code, printed = await client.run(f"zipnet publish --format json --within 2m message-{number}", {}, folder)
-            traffic.record(printed)
-            # The page may have stopped this client.
-            await asyncio.sleep(0.5 if code else 0)
+            text = f"message {number} of {member.layout.host}"
+            try:
+                browser = Browser.open(member)
+                await browser.send(text)
+                traffic.outcomes[text] = None
+                while not traffic.outcomes[text]:
+                    await asyncio.sleep(POLL_SECONDS)
+                    traffic.outcomes[text] = await browser.outcome(text)
+            except OSError:
+                # The procedure may have stopped this member's program.
+                traffic.outcomes[text] = "an error"
+                await asyncio.sleep(POLL_SECONDS)
 
-    tasks = [asyncio.create_task(publish(client)) for client in clients]
+    tasks = [asyncio.create_task(write(member)) for member in members]
     try:
         yield traffic
     finally:
