@@ -10,6 +10,7 @@ use zipnet_core::types::id::Role;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{ALLOWED_SERVERS, DESCRIPTOR, Holds};
 use zipnet_node::config::{Build, Config, ConfigError, PARAMETER_VARIABLES, is_path, is_plain_value};
+use zipnet_node::descriptor::ClientSettings;
 pub use zipnet_transport::settings::Origin;
 use zipnet_transport::settings::{CONFIG, Sources, UnreadableFile, read_named_files};
 
@@ -106,8 +107,11 @@ impl Settings {
 
     /// Whether a variable is a round parameter that a descriptor supplies.
     fn is_described(&self, variable: &str) -> bool {
-        PARAMETER_VARIABLES.contains(&variable)
-            && self.0.values.get(DESCRIPTOR).is_some_and(|(path, _)| !path.is_empty())
+        PARAMETER_VARIABLES.contains(&variable) && self.has_descriptor()
+    }
+
+    fn has_descriptor(&self) -> bool {
+        self.0.values.get(DESCRIPTOR).is_some_and(|(path, _)| !path.is_empty())
     }
 
     /// The output of `config show`, which omits secrets.
@@ -136,10 +140,15 @@ impl Settings {
                     }
                 }
                 None => {
+                    let fallback = known.default().unwrap_or("not set");
+                    let is_shared =
+                        role == Role::Client && ClientSettings::variables().any(|shared| shared == known);
                     let default = if self.is_described(variable) {
                         "as in the descriptor"
+                    } else if is_shared && self.has_descriptor() {
+                        &format!("as in the descriptor, or else {fallback}")
                     } else {
-                        known.default().unwrap_or("not set")
+                        fallback
                     };
                     if origins {
                         format!("# {variable}: {default}  # default")

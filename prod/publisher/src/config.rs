@@ -11,8 +11,8 @@ use zipnet_core::crypto::key::NodeSecret;
 use zipnet_core::layout::params::{Layout, RoundParams};
 use zipnet_core::types::id::{PeerId, Role, Round, UniqueId};
 use zipnet_facts::variable::{
-    DESCRIPTOR, LAYOUT, MAX_MESSAGE_BYTES, NUM_SLOTS, ROW_BYTES, SEND_DELAY, SEND_DELAY_MOST, SLOT_BYTES,
-    TAG_LEN,
+    CADENCE, DESCRIPTOR, LAYOUT, MAX_MESSAGE_BYTES, NUM_SLOTS, ROW_BYTES, SEND_DELAY, SEND_DELAY_MOST,
+    SLOT_BYTES, TAG_LEN,
 };
 use zipnet_link::config::{
     Build, Config as NodeConfig, ConfigError, Derivations, Part, PeerAddress, Warning as NodeWarning,
@@ -80,8 +80,9 @@ impl Config {
         Self::from_variables(&BTreeMap::from([("ZIPNET_INSTANCE".to_owned(), instance.to_owned())]))
     }
 
-    /// Takes the instance, its layout, addresses, pins and floors from a descriptor file, like `ZIPNET_DESCRIPTOR`. The pins
-    /// then follow the operators' signed statements. Setters can add pins and raise floors, but not lower them.
+    /// Takes the instance, its layout, addresses, pins, floors and client settings from a descriptor file, like
+    /// `ZIPNET_DESCRIPTOR`. The pins then follow the operators' signed statements. Setters can add pins and raise floors,
+    /// but not lower them. A cadence or send delay that differs from the descriptor's applies, with a warning.
     ///
     /// # Errors
     /// If the file cannot be read, or is not a valid descriptor.
@@ -241,21 +242,23 @@ impl Config {
         self
     }
 
-    /// Sends messages only in every n-th round, and cover traffic in the others. The default is 1, and a reader ignores
-    /// it. A value above 1 causes a warning, because a cadence that few clients share can identify them.
+    /// Sends messages only in every n-th round, and cover traffic in the others. The default is the descriptor's, or else
+    /// 1. Another value causes a warning, because a cadence that few clients share can identify them. A reader ignores it.
     #[must_use]
     pub fn cadence(mut self, rounds: NonZeroU32) -> Self {
         if let Part::Client(part) = &mut self.node.part {
             part.cadence = rounds.get();
         }
         self.warnings.retain(|warning| !matches!(warning, NodeWarning::Cadence { .. }));
-        self.warnings.extend((rounds.get() > 1).then_some(NodeWarning::Cadence { cadence: rounds.get() }));
+        if !self.compare_with_descriptor(CADENCE, rounds.get()) && rounds.get() > 1 {
+            self.warnings.push(NodeWarning::Cadence { cadence: rounds.get() });
+        }
         self
     }
 
     /// Delays messages by a random number of rounds with this mean, like `ZIPNET_SEND_DELAY`, so that a publisher's first
     /// round after an absence says less about their author. One message then leaves in `rounds + 1` rounds on average.
-    /// The default is 0, and a reader ignores it. Use the value of the other clients, which a descriptor does not carry.
+    /// The default is the descriptor's, or else 0. All clients should have the same value. A reader ignores it.
     ///
     /// # Errors
     /// If `rounds` exceeds 1,000.
@@ -271,7 +274,16 @@ impl Config {
         if let Part::Client(part) = &mut self.node.part {
             part.send_delay = rounds;
         }
+        self.compare_with_descriptor(SEND_DELAY, rounds);
         Ok(self)
+    }
+
+    /// Updates the warning about a value that differs from the descriptor's. Returns whether the descriptor has one.
+    fn compare_with_descriptor(&mut self, name: &'static str, value: u32) -> bool {
+        let Some(descriptor) = &self.node.descriptor else { return false };
+        self.warnings.retain(|warning| !matches!(warning, NodeWarning::OverridesDescriptor { variable, .. } if *variable == name));
+        self.warnings.extend(descriptor.client_settings.overridden(name, &value.to_string()));
+        descriptor.client_settings.get(name).is_some()
     }
 
     /// Presents quotes of the TDX guest that this program runs in, like `ZIPNET_ATTESTATION=tdx`. An instance that gates
@@ -449,7 +461,10 @@ impl Config {
     /// Like [`Self::publisher`], for a reader.
     pub(crate) fn reader(self) -> NodeConfig {
         self.file_warnings.iter().for_each(|text| self.warn.tell(&Warning::new("config", text)));
-        for warning in self.warnings.iter().filter(|it| !matches!(it, NodeWarning::Cadence { .. })) {
+        for warning in &self.warnings {
+            if matches!(warning, NodeWarning::Cadence { .. } | NodeWarning::OverridesDescriptor { .. }) {
+                continue;
+            }
             let warning = if *warning == NodeWarning::NoPins { &NodeWarning::NoPinsToRead } else { warning };
             self.warn.tell(&Warning::new("config", warning));
         }
@@ -492,6 +507,19 @@ mod tests {
             assert!(warning.to_string().starts_with("ZIPNET_CADENCE=3: "), "{warning}");
             assert_eq!(config.cadence(NonZeroU32::MIN).warnings(), []);
         }
+    }
+
+    #[test]
+    fn setters_override_a_descriptor_with_a_warning() {
+        let config = Config::from_descriptor("../tests/fixtures/descriptor-3.json").unwrap();
+        let state = |config: &Config| {
+            let Part::Client(part) = &config.node.part else { panic!("a client has its part") };
+            (part.send_delay, part.cadence, config.warnings().len())
+        };
+        assert_eq!(state(&config), (3, 1, 0));
+        let config = config.send_delay(0).unwrap().cadence(NonZeroU32::new(2).unwrap());
+        assert_eq!(state(&config), (0, 2, 2));
+        assert_eq!(state(&config.send_delay(3).unwrap().cadence(NonZeroU32::MIN)), (3, 1, 0));
     }
 
     #[test]

@@ -6,6 +6,7 @@ import socket
 import sys
 import threading
 from importlib import metadata
+from pathlib import Path
 
 import pytest
 
@@ -112,6 +113,12 @@ async def test_a_port_in_use_is_typed_and_a_failing_handler_is_logged(silent_add
 async def test_sending_needs_a_connection():
     with pytest.raises(zipnet.ClosedError, match="async with"):
         await zipnet.Publisher(zipnet.Config("acme.test")).send("hello")
+
+
+def test_only_another_send_delay_than_the_descriptors_warns() -> None:
+    path = Path(__file__).parents[2] / "tests/fixtures/descriptor-3.json"
+    for delay, count in ((None, 0), (3, 0), (0, 1)):
+        assert len(zipnet.Config.from_descriptor(path, send_delay=delay).warnings) == count
 
 
 def test_the_layout_sets_the_message_limit():

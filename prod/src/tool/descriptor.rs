@@ -1,9 +1,13 @@
 //! `zipnet descriptor`: instance descriptors, and the signed statements in which operators name their servers.
 //!
-//! Each subcommand has a module of its name. `changes` tells what an edit changes, and which edits need `--force`. This
-//! file reads and writes both kinds of document.
+//! Each subcommand has a module of its name. `changes` tells what an edit changes, and which edits need `--force`.
+//! `comparison` shows a new descriptor to those who must consent, and `client_settings` has the flags of those settings.
+//! `adoption` merges statements. This file reads and writes both kinds of document.
 
+pub(super) mod adoption;
 pub(super) mod changes;
+pub(super) mod client_settings;
+pub(super) mod comparison;
 pub(super) mod create;
 mod history;
 mod keygen;
@@ -112,6 +116,12 @@ pub(super) fn read<T>(path: &Path, parse: fn(&str) -> Result<T, Unreadable>) -> 
     for warning in Descriptor::warnings(&text) {
         terminal::to_stderr(&format!("warning: {}: {warning}", path.display()));
     }
+    if text.lines().any(|line| line.trim() == "[descriptor]") {
+        bail!(
+            "{} is the operators' description.\nMembers and readers need the file {FILE} from them.",
+            path.display()
+        );
+    }
     parse(&text).path_context("failed to read", path)
 }
 
@@ -143,12 +153,4 @@ impl<'a> Destination<'a> {
         };
         files::replace(path, text.as_bytes()).path_context("failed to write", path)
     }
-}
-
-/// The error for two different statements with one sequence number.
-fn reused_sequence(statement: &Statement) -> CliError {
-    format!(
-        "operator {} has signed a different statement with sequence number {}: sign again with a higher --sequence",
-        statement.operator.short(),
-        statement.declares.sequence).into()
 }

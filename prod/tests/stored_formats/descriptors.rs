@@ -5,6 +5,7 @@ use std::fs;
 use serde_json::Value;
 
 use super::{assert_contains, entries, fixture, json, json_lines, output, text};
+use crate::support::zipnet;
 
 fn shown(path: &str) -> Value {
     json(&output("zipnet", &["descriptor", "show", path, "--format=json"]))
@@ -27,6 +28,23 @@ fn descriptors_keep_every_field_and_their_fingerprint() {
         // Equality, because the release refuses a descriptor with another field.
         assert_eq!(json(&output("zipnet", &["descriptor", "create", "--refresh", &path])), stored);
     }
+}
+
+#[test]
+fn version_3_keeps_its_fingerprint_and_converts_for_older_clients() {
+    let path = fixture("descriptor-3.json");
+    assert_contains(&shown(&path), &json(&text("descriptor-3.json")));
+    assert_eq!(
+        shown(&path)["fingerprint"],
+        "3350b91df1bf52e1b23a1e6b369cf787e7a97bb0f7aefa5c1549ebef32d78899"
+    );
+    for (delay, code) in [("2", 1), ("10", 0)] {
+        let edited = zipnet(&["descriptor", "create", "--refresh", &path, "--send-delay", delay]);
+        edited.assert_code(code).assert_stderr(&format!("ZIPNET_SEND_DELAY: 3 -> {delay}"));
+    }
+    let older = zipnet(&["descriptor", "create", "--refresh", &path, "--client-settings", "false"]);
+    older.assert_code(0).assert_stderr("--send-delay 3").assert_stderr("ZIPNET_KEY_LIFETIME=15m");
+    assert_eq!(older.stdout, text("9ac9bf62/independent/alice/descriptor.json"));
 }
 
 #[test]

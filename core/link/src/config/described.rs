@@ -1,4 +1,4 @@
-//! The settings that a descriptor supplies. Local settings can only tighten them.
+//! The settings that a descriptor supplies. Local settings can override its client settings, and only tighten the rest.
 
 use std::collections::BTreeMap;
 
@@ -39,6 +39,12 @@ pub(super) fn apply(
         warnings.extend(variables.follow_as_server(&descriptor));
     }
     if role == Role::Client {
+        for (variable, value) in descriptor.client_settings.iter() {
+            match variables.get(variable) {
+                Some(own) => warnings.extend(descriptor.client_settings.overridden(variable, own)),
+                None => drop(variables.env.insert(variable.to_owned(), value.to_owned())),
+            }
+        }
         variables.raise(MIN_PARTICIPANTS, descriptor.min_participants);
         if let Some(floor) = descriptor.min_servers {
             variables.raise(MIN_SERVERS, floor);
@@ -133,11 +139,11 @@ fn is_below(value: &str, floor: u32) -> bool {
 #[cfg(test)]
 mod tests {
     use zipnet_core::layout::coded::Code;
-    use zipnet_facts::variable::{LAYOUT, NUM_SLOTS, ROW_BYTES};
+    use zipnet_facts::variable::{CADENCE, KEY_LIFETIME, LAYOUT, NUM_SLOTS, ROW_BYTES, SEND_DELAY};
 
     use super::*;
     use crate::config::descriptor::Required;
-    use crate::config::descriptor::tests::descriptor;
+    use crate::config::descriptor::tests::{descriptor, with_settings};
     use crate::config::{Build, ClientPart, Config, Part, read_files};
     use crate::sample::peer;
 
@@ -160,6 +166,27 @@ mod tests {
             ("acme.mainnet", 5, Some(2))
         );
         assert_eq!(Vec::from_iter(config.bootstrap.iter().map(|first| first.peer)), [peer(1), peer(2)]);
+    }
+
+    #[test]
+    fn a_client_follows_the_client_settings() {
+        let mut descriptor = with_settings();
+        descriptor.client_settings.set(CADENCE, "2").unwrap();
+        for local in [&[][..], &[(KEY_LIFETIME, "900s"), (SEND_DELAY, "03"), (CADENCE, "")]] {
+            let (config, part) = client(&descriptor, local).unwrap();
+            assert_eq!((config.tuning.rekey_s, part.send_delay, part.cadence), (900, 3, 2));
+        }
+    }
+
+    #[test]
+    fn an_own_client_setting_applies_with_a_warning() {
+        let variables = [(DESCRIPTOR, "acme.json"), (SEND_DELAY, "0")];
+        let mut env = variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+        read_files(&mut env, |_| Ok(with_settings().text())).unwrap();
+        let (config, warnings) = Config::from_env(Role::Client, &env, Build::CURRENT).unwrap();
+        assert!(matches!(config.part, Part::Client(ClientPart { send_delay: 0, .. })));
+        let [warning] = &warnings[..] else { panic!("{warnings:?}") };
+        assert!(warning.to_string().starts_with("ZIPNET_SEND_DELAY=0 overrides the descriptor's 3"));
     }
 
     #[test]

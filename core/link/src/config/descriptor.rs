@@ -3,6 +3,7 @@
 //! It is distributed out of band and is not signed as a whole, so its users compare its [fingerprint](Descriptor::fingerprint).
 //! Later statements of its operators travel over links.
 
+mod client_settings;
 mod file;
 mod history;
 
@@ -11,6 +12,7 @@ use zipnet_core::layout::params::RoundParams;
 use zipnet_core::signatures::descriptor::Operators;
 use zipnet_core::types::id::{Digest, UniqueId};
 
+pub use self::client_settings::ClientSettings;
 pub use self::file::{Unreadable, parse_statement, statement_line, statement_text};
 pub use self::history::{HISTORY_BYTES_MAX, history_text, parse_history};
 use crate::config::{PeerAddress, parse_peer_address};
@@ -35,6 +37,8 @@ pub struct Descriptor {
     pub attestation: Option<Required>,
     /// The base URLs of archives.
     pub archives: Vec<String>,
+    /// What a client uses unless it has a value of its own.
+    pub client_settings: ClientSettings,
 }
 
 /// The attestation that an instance requires of its servers.
@@ -67,6 +71,10 @@ impl Descriptor {
         fields.u32(self.operators.min_operators()).count(self.operators.statements().len());
         for statement in self.operators.statements() {
             fields.bytes(&statement.operator.0);
+        }
+        // These have no count, so that a descriptor without them has the same fingerprint in every release.
+        for (variable, value) in self.client_settings.iter() {
+            fields.vector(variable.as_bytes()).vector(value.as_bytes());
         }
         fields.digest()
     }

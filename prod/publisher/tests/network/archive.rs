@@ -15,7 +15,7 @@ use zipnet_core::signatures::signed::SignedRecord;
 use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::types::instance::Instance;
 use zipnet_core::wire::message::Record;
-use zipnet_link::config::descriptor::Descriptor;
+use zipnet_link::config::descriptor::{ClientSettings, Descriptor};
 use zipnet_transport::archive::{Retention, Source, Writer};
 
 use super::*;
@@ -270,6 +270,7 @@ async fn bad_archives_are_named_and_nothing_unverified_is_delivered() {
         min_servers: None,
         attestation: None,
         archives: Vec::new(),
+        client_settings: ClientSettings::default(),
     };
     let file = network.scratch.path().join("descriptor.json");
     fs::write(&file, descriptor.text()).unwrap();

@@ -40,8 +40,8 @@ class Config:
     - `min_participants`: send only in rounds that guarantee this many participants.
     - `cadence`: send only in every n-th round. A cadence or floor that few
       clients share can identify them.
-    - `send_delay`: the mean number of rounds that a message waits at random, by default 0. Use
-      the value of the other clients, which a descriptor does not carry.
+    - `send_delay`: the mean number of rounds that a message waits at random. The default is the
+      descriptor's, or else 0. Overriding the descriptor's delay or cadence causes a warning.
     - `listen`: the local UDP address, by default "[::]:0".
     - `state_dir`: a folder for peer addresses and operator statements.
     - `connect_timeout`: in seconds, by default 30.
@@ -91,7 +91,7 @@ class Config:
     def from_descriptor(
         cls, path: str | os.PathLike[str], *, secret: str | None = None, **options: Unpack[Options]
     ) -> Self:
-        """Take the instance, its layout, addresses, pins and floors from a descriptor file."""
+        """Take the instance, layout, addresses, pins, floors and client settings from this file."""
         return cls._wrap(_with_options(_load(descriptor=os.fspath(path), secret=secret), options))
 
     @classmethod

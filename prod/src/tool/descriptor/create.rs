@@ -12,9 +12,10 @@ use zipnet_core::wire::registry::CLIENTS_MAX;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::UNIVERSE;
 use zipnet_node::config::parse_peer;
-use zipnet_node::descriptor::{Descriptor, Required, parse_statement};
+use zipnet_node::descriptor::{ClientSettings, Descriptor, Required, parse_statement};
 
-use super::{Destination, Document, changes, file_argument, file_option, read, reused_sequence, show};
+use super::adoption::adopt;
+use super::{Destination, Document, changes, client_settings, file_argument, file_option, read, show};
 use crate::error::{CliError, Outcome};
 use crate::tool::deployment::lock_folder_of;
 use crate::tool::parameters;
@@ -51,6 +52,7 @@ pub(super) fn command() -> Command {
                 .help("Stop requiring attested servers"),
         ])
         .args(parameters::arguments())
+        .args(client_settings::arguments())
         .arg(
             flags::option("archive", "URL")
                 .action(ArgAction::Append)
@@ -87,6 +89,7 @@ pub(super) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) 
     };
     set_floors(&mut descriptor, matches)?;
     set_others(&mut descriptor, matches);
+    client_settings::edit(&mut descriptor, matches)?;
     let text = descriptor.text();
     Descriptor::parse(&text)?;
     let is_earlier = |there: &Descriptor| {
@@ -98,7 +101,7 @@ pub(super) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) 
     let destination =
         Destination::new(matches, |there| matches!(there, Document::Descriptor(there) if is_earlier(there)))?;
     let risks = match &old {
-        Some(old) => changes::risks(old, &descriptor),
+        Some(old) => [changes::risks(old, &descriptor), client_settings::risks(old, &descriptor)].concat(),
         None => Vec::from_iter(show::unusable(&descriptor)),
     };
     changes::accept(&risks, matches)?;
@@ -113,7 +116,16 @@ pub(super) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) 
             show::attestation(&descriptor)
         )),
     }
+    for (variable, value) in descriptor.client_settings.iter() {
+        let before = old.as_ref().and_then(|old| old.client_settings.get(variable)).unwrap_or("none");
+        if before != value {
+            terminal::to_stderr(&format!("{variable}: {before} -> {value}"));
+        }
+    }
     terminal::to_stderr(&show::announcement(&descriptor));
+    if let Some(advice) = old.and_then(|old| client_settings::to_pass(&old, &descriptor)) {
+        terminal::to_stderr(&advice);
+    }
     let warnings = [
         changes::stall(&descriptor).filter(|stall| !risks.contains(stall)),
         (descriptor.min_participants < 2).then(|| "a participant floor of 1 gives no anonymity".to_owned()),
@@ -140,6 +152,7 @@ pub(in crate::tool) fn with_defaults(
         min_servers: None,
         attestation: None,
         archives: Vec::new(),
+        client_settings: ClientSettings::default(),
     })
 }
 
@@ -184,28 +197,4 @@ fn refresh(mut descriptor: Descriptor, statements: &[Statement]) -> Result<Descr
         }
     }
     Ok(descriptor)
-}
-
-/// Makes a statement its operator's current one, or returns the sequence number of the one that supersedes it.
-pub(in crate::tool) fn adopt(
-    operators: &mut Operators,
-    statement: &Statement,
-) -> Result<Option<u64>, CliError> {
-    operators.update(statement.clone(), &Strict)?;
-    match operators.held_of(&statement.operator).find(|current| current.declares != statement.declares) {
-        Some(current) if current.declares.sequence == statement.declares.sequence => {
-            Err(reused_sequence(statement))
-        }
-        current => Ok(current.map(|current| current.declares.sequence)),
-    }
-}
-
-/// Takes those statements of `other` that are newer, and belong to the same operators.
-pub(in crate::tool) fn adopt_all(operators: &mut Operators, other: &Operators) -> Result<(), CliError> {
-    for statement in other.statements() {
-        if operators.get(&statement.operator).is_some_and(|own| own != statement) {
-            adopt(operators, statement)?;
-        }
-    }
-    Ok(())
 }

@@ -20,7 +20,7 @@ use zipnet_node::node::{Distribution, Handle};
 use zipnet_transport::client::Embedded;
 
 use self::guard::Guard;
-use super::create::{adopt, adopt_all};
+use super::adoption::{adopt, adopt_all};
 use super::{changes, file_argument, file_option, read, required_path, show};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tool::deployment::lock_folder_of;
@@ -168,7 +168,7 @@ async fn deliver(
         match adopt(&mut known.operators.clone(), statement) {
             Ok(None) => {}
             Ok(Some(newer)) => return Some(Err(superseded(statement, newer))),
-            Err(conflict) => return Some(Err(conflict)),
+            Err(conflict) => return Some(Err(conflict.into())),
         }
         // Peers report only numbers, so their statements are fetched first: one may differ and have the same number.
         if let Some(highest) = reports(&known, statement).map(|(_, reported)| reported).max() {

@@ -6,7 +6,7 @@ use clap::{ArgMatches, Command};
 use serde_json::{Value, json};
 use zipnet_core::signatures::descriptor::{Declaration, Statement};
 use zipnet_core::types::id::PeerId;
-use zipnet_node::descriptor::{Descriptor, statement_text};
+use zipnet_node::descriptor::{ClientSettings, Descriptor, statement_text};
 
 use super::{Document, file_argument, read, required_path};
 use crate::error::Outcome;
@@ -129,6 +129,10 @@ pub(in crate::tool) fn parameter_rows(descriptor: &Descriptor) -> Vec<String> {
         row("attestation", &attestation(descriptor)),
     ];
     rows.extend(descriptor.attestation.map(|required| row("release key", &PeerId(required.release_key))));
+    let settings = descriptor.client_settings.iter();
+    rows.extend(
+        settings.map(|(variable, value)| row(&ClientSettings::key(variable).replace('_', " "), &value)),
+    );
     rows.extend(archives.iter().map(|archive| row("archive", &zipnet_transport::http::redacted(archive))));
     rows
 }

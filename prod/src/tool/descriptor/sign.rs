@@ -15,8 +15,8 @@ use zipnet_input::{FILE_BYTES_MAX, text as read_text};
 use zipnet_node::config::PeerAddress;
 use zipnet_node::descriptor::{Descriptor, parse_statement, statement_text};
 
+use super::adoption::adopt;
 use super::changes::{accept, force_flag, statement_risks};
-use super::create::adopt;
 use super::{Destination, Document, file_option, read, required_path};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tool::secret::identity;

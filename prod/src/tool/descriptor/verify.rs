@@ -8,7 +8,7 @@ use zipnet_core::types::id::Digest;
 use zipnet_node::config::parse_peer;
 use zipnet_node::descriptor::{Descriptor, parse_statement};
 
-use super::create::adopt;
+use super::adoption::adopt;
 use super::show::{announcement, unusable};
 use super::{file_argument, read, required_path};
 use crate::error::{CliError, Context as _, Outcome, bail};

@@ -11,7 +11,7 @@ use zipnet_core::types::instance::Instance;
 use zipnet_facts::untrusted::is_hidden;
 use zipnet_facts::variable as var;
 use zipnet_node::config::{Build, read_files};
-use zipnet_node::descriptor::{Descriptor, Required};
+use zipnet_node::descriptor::{ClientSettings, Descriptor, Required};
 use zipnet_sim_world::util::identity_of;
 
 use super::manual::{Env, Program, expect_lines};
@@ -147,6 +147,7 @@ fn words(instance: &Instance, secret: &str) -> BTreeMap<&'static str, String> {
         min_servers: Some(2),
         attestation: None,
         archives: vec!["https://example.org".to_owned()],
+        client_settings: ClientSettings::default(),
     };
     let attested = |countersignatures| {
         Descriptor { attestation: Some(Required { release_key: a.0, countersignatures }), ..plain.clone() }
@@ -161,6 +162,7 @@ fn words(instance: &Instance, secret: &str) -> BTreeMap<&'static str, String> {
         ("me", identity_of(secret).peer().to_string()),
         ("secret", secret.to_owned()),
         ("plain", plain.text()),
+        ("shared", Descriptor { client_settings: ClientSettings::recommended(), ..plain.clone() }.text()),
         ("attested", attested(false)),
         ("countersigned", attested(true)),
         ("coded", Descriptor { params: RoundParams::coded(Code::DEFAULT), ..plain.clone() }.text()),

@@ -118,6 +118,9 @@ impl Meant {
         if program.role != Role::Client {
             return Ok(meant);
         }
+        for (variable, value) in descriptor.client_settings.iter() {
+            meant.set.entry(variable).or_insert_with(|| value.to_owned());
+        }
         if let Some(required) = descriptor.attestation {
             meant.set.insert(var::RELEASE_KEY, PeerId(required.release_key).to_string());
             meant.set.extend(

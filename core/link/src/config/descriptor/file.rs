@@ -13,8 +13,10 @@ use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::types::instance::{Instance, InstanceError};
 use zipnet_facts::formats::{DESCRIPTOR, Format, HISTORY, STATEMENT};
 
-use super::{Descriptor, Required};
+use super::{ClientSettings, Descriptor, Required};
 use crate::config::{Warning, is_hidden, parse_peer};
+
+const WITH_CLIENT_SETTINGS: Format<'static> = Format { version: 3, ..DESCRIPTOR };
 
 /// Why a text is not a valid descriptor or statement.
 #[derive(Debug, thiserror::Error)]
@@ -50,6 +52,9 @@ pub enum Unreadable {
     /// A statement is rejected.
     #[error(transparent)]
     Statement(#[from] Invalid),
+    /// A client setting is unknown, or has a value that a client would refuse.
+    #[error("the client setting {}", .0.replace(is_hidden, "?"))]
+    ClientSetting(String),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -68,6 +73,8 @@ struct DescriptorFile {
     attestation: Option<AttestationFile>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     archives: Vec<String>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    client_settings: BTreeMap<String, serde_json::Value>,
     statements: Vec<StatementFile>,
 }
 
@@ -105,7 +112,10 @@ impl Descriptor {
     /// The first problem.
     pub fn parse(text: &str) -> Result<Self, Unreadable> {
         let file: DescriptorFile = read(text, DESCRIPTOR)?;
-        if check_label(&file.format, DESCRIPTOR)? < format_for(file.parameters.layout()).version {
+        let version = check_label(&file.format, DESCRIPTOR)?;
+        if version < WITH_CLIENT_SETTINGS.version && !file.client_settings.is_empty() {
+            return Err(Unreadable::Field("client settings need the format `zipnet descriptor 3`"));
+        } else if version < format_for(file.parameters.layout()).version {
             return Err(Unreadable::Field("the coded layout needs the format `zipnet descriptor 2`"));
         }
         let is_plain =
@@ -116,6 +126,10 @@ impl Descriptor {
         let is_url = |text: &String| ["http://", "https://"].iter().any(|scheme| text.starts_with(scheme));
         if !file.archives.iter().all(|archive| is_plain(archive) && is_url(archive)) {
             return Err(Unreadable::Field("an archive must be an http:// or https:// URL"));
+        }
+        let mut client_settings = ClientSettings::default();
+        for (key, value) in &file.client_settings {
+            client_settings.set_key(key, value.as_str().unwrap_or(&value.to_string()))?;
         }
         let statements = file.statements.into_iter().map(Statement::try_from).collect::<Result<_, _>>()?;
         Ok(Self {
@@ -133,6 +147,7 @@ impl Descriptor {
                 Required { release_key: release_key.0, countersignatures }
             }),
             archives: file.archives,
+            client_settings,
         })
     }
 
@@ -156,8 +171,13 @@ impl Descriptor {
     /// The content of its file.
     #[must_use]
     pub fn text(&self) -> String {
+        let settings = &self.client_settings;
         pretty(&DescriptorFile {
-            format: label(format_for(self.params.layout())),
+            format: label(if settings.is_empty() {
+                format_for(self.params.layout())
+            } else {
+                WITH_CLIENT_SETTINGS
+            }),
             instance: self.operators.instance().name().to_owned(),
             universe: self.universe.clone(),
             parameters: self.params,
@@ -168,6 +188,10 @@ impl Descriptor {
                 AttestationFile { release_key: PeerId(release_key), countersignatures }
             }),
             archives: self.archives.clone(),
+            client_settings: settings
+                .iter()
+                .map(|(variable, value)| (ClientSettings::key(variable), value.into()))
+                .collect(),
             statements: self.operators.statements().map(StatementFile::from).collect(),
         })
     }

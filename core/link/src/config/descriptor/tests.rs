@@ -33,7 +33,12 @@ pub(crate) fn descriptor() -> Descriptor {
         min_servers: Some(2),
         attestation: None,
         archives: vec!["https://example.org/archive".to_owned()],
+        client_settings: ClientSettings::default(),
     }
+}
+
+pub(crate) fn with_settings() -> Descriptor {
+    Descriptor { client_settings: ClientSettings::recommended(), ..descriptor() }
 }
 
 fn coded() -> Descriptor {
@@ -41,8 +46,12 @@ fn coded() -> Descriptor {
 }
 
 #[test]
-fn only_the_coded_layout_needs_format_2() {
-    for (written, label) in [(descriptor(), "zipnet descriptor 1"), (coded(), "zipnet descriptor 2")] {
+fn a_descriptor_has_the_oldest_format_that_can_hold_it() {
+    for (written, label) in [
+        (descriptor(), "zipnet descriptor 1"),
+        (coded(), "zipnet descriptor 2"),
+        (with_settings(), "zipnet descriptor 3"),
+    ] {
         assert!(written.text().contains(label));
         assert_eq!(Descriptor::parse(&written.text()).unwrap(), written);
     }
@@ -72,7 +81,14 @@ fn an_error_names_its_cause() {
         (secret.clone(), "it is not a zipnet descriptor"),
         (statement_text(&statement(1, 1, &[1])), "it is not a zipnet descriptor, but a statement"),
         (text[..text.len() / 2].to_owned(), "it is damaged or incomplete: EOF"),
-        (text.replace("descriptor 1\"", "descriptor 3\", \"layout\": 1"), "format version 3"),
+        (text.replace("descriptor 1\"", "descriptor 4\", \"layout\": 1"), "format version 4"),
+        (
+            with_settings().text().replace("descriptor 3", "descriptor 2"),
+            "need the format `zipnet descriptor 3`",
+        ),
+        (with_settings().text().replace("cadence", "message"), "`message` is unknown"),
+        (with_settings().text().replace("15m", "1s"), "key_lifetime=1s is invalid"),
+        (with_settings().text().replace("15m", ""), "has no value"),
         (coded().text().replace("descriptor 2", "descriptor 1"), "needs the format `zipnet descriptor 2`"),
         (coded().text().replace("\"row_bytes\": 32", "\"row_bytes\": 129"), "a row must have 1 to 128 bytes"),
         (text.replace("min_servers", "min_server"), "unknown field `min_server`"),
@@ -108,6 +124,20 @@ fn the_fingerprint_covers_what_no_signature_does() {
     let mut updated = descriptor();
     assert_eq!(updated.operators.update(statement(1, 2, &[3]), &Strict), Ok(true));
     assert_eq!(updated.fingerprint(), descriptor().fingerprint());
+}
+
+#[test]
+fn the_fingerprint_covers_each_client_setting_but_not_its_spelling() {
+    let (text, original) = (with_settings().text(), with_settings().fingerprint());
+    assert_ne!(original, descriptor().fingerprint());
+    for variable in ClientSettings::variables() {
+        let mut changed = with_settings();
+        let larger = format!("1{}", changed.client_settings.get(variable.name).unwrap());
+        changed.client_settings.set(variable.name, &larger).unwrap();
+        assert_ne!(changed.fingerprint(), original);
+    }
+    let respelled = text.replace("15m", "0.25h").replace("\"3\"", "3");
+    assert_eq!(Descriptor::parse(&respelled).unwrap().fingerprint(), original);
 }
 
 fn operators(statements: Vec<Statement>, min_operators: Option<u32>) -> Operators {

@@ -19,8 +19,8 @@ use zipnet_transport::system;
 use super::POLL;
 use crate::error::{CliError, Context as _, bail};
 use crate::terminal;
+use crate::tool::descriptor::adoption::adopt;
 use crate::tool::descriptor::changes::statement_risks;
-use crate::tool::descriptor::create::adopt;
 
 /// How long a linked reader may take to show the nodes' records.
 const RECORDS: Duration = Duration::from_secs(4);

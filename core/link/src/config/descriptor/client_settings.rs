@@ -1,0 +1,122 @@
+//! The settings that all clients of an instance should have, because an unusual value can identify an author.
+
+use std::collections::BTreeMap;
+
+use zipnet_core::types::id::Role;
+use zipnet_facts::duration::UNITS;
+use zipnet_facts::variable::{Holds, Origin, Scope};
+use zipnet_facts::{VARIABLES, Variable};
+
+use super::Unreadable;
+use crate::config::reader::Reader;
+use crate::config::{Derivations, Warning, parse_duration};
+
+/// The client settings in a descriptor, by variable. Each value is valid, and has its canonical spelling.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClientSettings(BTreeMap<&'static str, String>);
+
+impl ClientSettings {
+    /// The variables that it can hold: those that clients share, and that no other field of a descriptor supplies.
+    pub fn variables() -> impl Iterator<Item = &'static Variable> {
+        VARIABLES.iter().filter(|variable| {
+            let policy = variable.policy();
+            variable.roles.contains(&Role::Client)
+                && matches!(
+                    (policy.origin, policy.scope),
+                    (Origin::Description, Scope::Shared | Scope::Equal) | (Origin::Node, Scope::Equal)
+                )
+        })
+    }
+
+    /// The settings of a new deployment.
+    #[must_use]
+    pub fn recommended() -> Self {
+        let setting = |variable: &Variable| {
+            let value = variable.policy().recommended.fixed().or(variable.default())?;
+            Some((variable.name, canonical(variable, value)?))
+        };
+        Self(Self::variables().filter_map(setting).collect())
+    }
+
+    /// A variable's name in a descriptor's file, such as `send_delay`.
+    #[must_use]
+    pub fn key(variable: &str) -> String {
+        variable.trim_start_matches("ZIPNET_").to_ascii_lowercase()
+    }
+
+    /// Whether the descriptor leaves all of them to each client, as formats 1 and 2 do.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The value of a variable.
+    #[must_use]
+    pub fn get(&self, variable: &str) -> Option<&str> {
+        self.0.get(variable).map(String::as_str)
+    }
+
+    /// The variables in alphabetical order, with their values.
+    pub fn iter(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        self.0.iter().map(|(variable, value)| (*variable, value.as_str()))
+    }
+
+    /// Sets one of the [variables](Self::variables).
+    ///
+    /// # Errors
+    /// If it is another variable, or a client would refuse the value.
+    pub fn set(&mut self, variable: &str, value: &str) -> Result<(), Unreadable> {
+        self.set_key(&Self::key(variable), value)
+    }
+
+    pub(super) fn set_key(&mut self, key: &str, value: &str) -> Result<(), Unreadable> {
+        let Some(variable) = Self::variables().find(|variable| Self::key(variable.name) == key) else {
+            let known = Vec::from_iter(Self::variables().map(|variable| Self::key(variable.name))).join(", ");
+            return Err(Unreadable::ClientSetting(format!("`{key}` is unknown: expected {known}")));
+        };
+        let env = &BTreeMap::from([(variable.name.to_owned(), value.to_owned())]);
+        let (errors, warnings, derivations) = (Vec::new(), Vec::new(), Derivations::default());
+        let mut reader = Reader { role: Role::Client, env, errors, warnings, derivations };
+        reader.tuning();
+        reader.client(None);
+        if let Some(error) = reader.errors.first() {
+            return Err(Unreadable::ClientSetting(error.to_string().replacen(variable.name, key, 1)));
+        }
+        let value = canonical(variable, value).ok_or(Unreadable::Field("a client setting has no value"))?;
+        self.0.insert(variable.name, value);
+        Ok(())
+    }
+
+    /// Updates the values that come from a deployment's description. One that `described` lacks becomes the default.
+    ///
+    /// # Errors
+    /// If a client would refuse a value.
+    pub fn follow(&mut self, described: &BTreeMap<&'static str, String>) -> Result<(), Unreadable> {
+        if self.is_empty() {
+            return Ok(());
+        }
+        for variable in Self::variables().filter(|variable| variable.policy().origin == Origin::Description) {
+            let value = described.get(variable.name).map(String::as_str).or(variable.default());
+            self.set(variable.name, value.unwrap_or_default())?;
+        }
+        Ok(())
+    }
+
+    /// The warning for a client whose own value differs from the descriptor's.
+    #[must_use]
+    pub fn overridden(&self, variable: &'static str, value: &str) -> Option<Warning> {
+        let (described, value) =
+            (self.get(variable)?.to_owned(), canonical(Variable::named(variable)?, value)?);
+        (value != described).then_some(Warning::OverridesDescriptor { variable, value, described })
+    }
+}
+
+/// A number without a sign or leading zeros, or a duration in the largest unit that divides it.
+fn canonical(variable: &Variable, value: &str) -> Option<String> {
+    if variable.holds != Holds::Time {
+        return value.parse().ok().as_ref().map(u32::to_string);
+    }
+    let millis = u64::try_from(parse_duration(value)?.as_millis()).ok()?;
+    let (unit, length) = UNITS.into_iter().rfind(|(_, length)| millis.is_multiple_of(*length))?;
+    Some(format!("{}{unit}", millis / length))
+}

@@ -1,0 +1,34 @@
+//! What an operator or a member is shown before consenting to a new fingerprint.
+
+use zipnet_node::descriptor::Descriptor;
+
+use super::show::{parameter_rows, row};
+
+/// The operators that leave and enter, with their servers, and everything else that changes the fingerprint.
+pub(in crate::tool) fn differences(old: &Descriptor, new: &Descriptor) -> Vec<String> {
+    let mut rows = Vec::new();
+    for (verb, one, other) in [("leaves", old, new), ("enters", new, old)] {
+        for statement in
+            one.operators.statements().filter(|statement| other.operators.get(&statement.operator).is_none())
+        {
+            rows.extend([format!("This operator {verb}:"), row("  key", &statement.operator)]);
+            for server in &statement.declares.servers {
+                rows.push(row("  server", server));
+                rows.extend(
+                    statement
+                        .declares
+                        .addresses
+                        .get(server)
+                        .map(|address| row("    at", &address.escape_debug())),
+                );
+            }
+        }
+    }
+    let [old, new] = [old, new].map(|descriptor| {
+        [vec![row("instance", &descriptor.operators.instance().name())], parameter_rows(descriptor)].concat()
+    });
+    for (sign, one, other) in [('-', &old, &new), ('+', &new, &old)] {
+        rows.extend(one.iter().filter(|row| !other.contains(row)).map(|row| format!("{sign} {row}")));
+    }
+    rows
+}
