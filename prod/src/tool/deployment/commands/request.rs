@@ -1,5 +1,6 @@
 //! `zipnet deployment request`: creates a node's secret on its own machine, and the public file that asks for its admission.
 
+use std::collections::BTreeMap;
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
@@ -10,19 +11,20 @@ use zipnet_core::signatures::descriptor::{Declaration, Statement};
 use zipnet_facts::variable::{ADVERTISE, INSTANCE};
 use zipnet_node::descriptor::{parse_statement, statement_text};
 
-use super::arguments::{root, subcommand};
+use super::arguments::{key_flag, root, subcommand};
 use super::{add, init};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tool::deployment::files::folder::{is_described, read_folders};
 use crate::tool::deployment::files::new_node::fresh_identity;
 use crate::tool::deployment::files::node_folder::{NodeFolder, REQUEST, SETTINGS};
-use crate::tool::deployment::files::statements::{key_flag, record_signed};
+use crate::tool::deployment::files::statements::record_signed;
 use crate::tool::deployment::files::writes::{Files, Mode};
 use crate::tool::deployment::rules::node::{Kind, Node};
 use crate::tool::deployment::rules::request::{Request, request_text};
 use crate::tool::deployment::rules::words::fill;
 use crate::tool::descriptor::sign::read_key;
 use crate::tool::descriptor::{self, last_statement_path};
+use crate::tool::join::location::{Locations, warn_of_second};
 use crate::tool::secret::fresh_secret;
 use crate::tool::shell::word;
 use crate::{files, flags, terminal};
@@ -33,14 +35,15 @@ pub(crate) fn command() -> Command {
         "Create a node's secret on this machine, and a public file that asks the operators to add the node",
     )
     .after_help(
-        "FOLDER is created if necessary. Until the node is admitted, repeating this keeps its secret.",
+        "FOLDER is created if necessary. Until the node is admitted, repeating this keeps its secret. A person who \
+         reads and writes uses zipnet join instead.",
     )
     .arg(add::kind_argument(&["server", "aggregator", "relay", "client"]))
     .arg(add::address_argument("Its UDP address as HOST:PORT. A client has none"))
     .arg(init::instance_flag())
     .arg(
         key_flag().help(
-            "For a server of a new instance: its operator's offline key, which is created if necessary",
+            "For a new operator's server: its offline key, which is created if necessary",
         ),
     )
     .arg(
@@ -50,7 +53,7 @@ pub(crate) fn command() -> Command {
     )
 }
 
-pub(crate) fn run(matches: &ArgMatches) -> Outcome {
+pub(crate) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
     let (root, kind) = (root(matches), add::kind(matches).expect("clap requires it"));
     let (address, instance) =
         (add::address(kind, matches)?, matches.get_one::<String>("instance").expect("clap requires it"));
@@ -73,14 +76,7 @@ pub(crate) fn run(matches: &ArgMatches) -> Outcome {
     // This may create the key, which the next check must protect too.
     let signed =
         key.map(|key| sign(key, instance, &node).map(|it| (last_statement_path(key), it))).transpose()?;
-    let is_own = |path: &Path| match Request::read(path) {
-        Ok(Request::Node { node: earlier, .. }) => earlier.peer == node.peer,
-        Ok(Request::Operator(earlier)) => earlier.declares.servers.contains(&node.peer),
-        Err(_) => false,
-    };
-    if let Some(path) = copy.filter(|path| path.metadata().is_ok_and(|it| it.len() > 0) && !is_own(path)) {
-        bail!("{} exists and is not this node's request: choose another name", path.display());
-    }
+    copy.map_or(Ok(()), |path| Request::check_destination(path, node.peer))?;
     let text = match &signed {
         Some((_, statement)) => statement_text(statement),
         None => request_text(instance, &node),
@@ -92,6 +88,17 @@ pub(crate) fn run(matches: &ArgMatches) -> Outcome {
     files.commit(|| record_signed(&signed.into_iter().collect()))?;
     copy.map_or(Ok(()), |path| files::replace(path, text.as_bytes()).path_context("failed to write", path))?;
 
+    let mut alternative = String::new();
+    if kind == Kind::Client {
+        let (locations, path) = (Locations::new(environment, instance), root.join(&folder.name));
+        locations.default_identity().inspect(|first| warn_of_second(first));
+        locations.remember(&path);
+        alternative = format!(
+            "To read and write on a page instead, you need only the descriptor:\n  \
+             zipnet join descriptor.json --fingerprint DIGITS \\\n    --state-dir {}\n",
+            word(&path)
+        );
+    }
     let offline = if key.is_some() { " Keep the key and its .last file offline." } else { "" };
     let sentence = format!(
         "The secret of this {} is in {}, and stays here.{offline} Give {} to an operator, and tell all operators \
@@ -104,7 +111,7 @@ pub(crate) fn run(matches: &ArgMatches) -> Outcome {
     let command =
         format!("zipnet deployment apply {} deployment.toml \\\n    --fingerprint DIGITS", word(root));
     terminal::to_stdout(&format!(
-        "peer id: {}\n{operator}{}\n  {command}\n",
+        "peer id: {}\n{operator}{}\n  {command}\n{alternative}",
         node.peer,
         fill(&sentence, "", "")
     ));

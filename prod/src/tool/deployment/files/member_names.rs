@@ -1,34 +1,65 @@
 //! An operator's private list of whose peer id is whose. Records show which ids took part, so it is never shared.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use zipnet_core::types::id::PeerId;
-use zipnet_node::config::{list_lines, parse_peer_line};
+use zipnet_node::config::{is_hidden, list_lines, parse_peer_line};
 
+use super::folder::Deployment;
 use super::writes::{Files, Mode};
 use crate::error::CliError;
 
 /// Each line is `ID # NAME`.
 const FILE: &str = "member-names";
 
-/// Names members after the files of their requests.
-pub(crate) fn record(files: &mut Files, requests: &[(PeerId, &Path)]) -> Result<(), CliError> {
+/// The name of the request in every member's folder, which says nothing about its member.
+const UNNAMED: &str = "member";
+
+/// Names members after the files of their requests, and reports those names. A renamed file corrects a name.
+pub(crate) fn record(deployment: &mut Deployment, requests: &[(PeerId, &Path)]) -> Result<(), CliError> {
+    let Deployment { files, next, report, .. } = deployment;
     let text = files.text(Path::new(FILE))?.unwrap_or_default();
-    let known = BTreeSet::from_iter(entries(&text).map(|(peer, _)| peer));
-    let name =
-        |path: &Path| path.file_stem().unwrap_or_default().to_string_lossy().replace(char::is_control, " ");
-    let new = requests.iter().filter(|(peer, _)| !known.contains(peer));
-    let lines = String::from_iter(new.map(|(peer, path)| format!("{peer} # {}\n", name(path))));
-    if !lines.is_empty() {
-        files.write(FILE, format!("{}\n{lines}", text.trim_end()).trim_start(), Mode::Secret);
+    let (mut names, mut changed) = (all(files)?, BTreeMap::new());
+    for (peer, path) in requests {
+        let (name, client) = (name_of(path), format!("client {}", peer.short()));
+        if names.get(peer).is_some_and(|known| *known == name || name == UNNAMED) {
+            continue;
+        }
+        report.note(&client, &format!("is named {name} in this folder"));
+        if names.iter().any(|(other, known)| *known == name && next.kind_of(*other).is_some()) {
+            report.note(&client, "has the same name as another member: rename its request, and add it again");
+        }
+        changed.insert(*peer, format!("{peer} # {name}\n"));
+        names.insert(*peer, name);
+    }
+    if !changed.is_empty() {
+        let kept = list_lines(&text)
+            .map(str::trim_end)
+            .filter(|line| !line.is_empty() && entries(line).all(|(peer, _)| !changed.contains_key(&peer)));
+        let lines = kept.map(|line| format!("{line}\n")).chain(changed.values().cloned());
+        files.write(FILE, String::from_iter(lines), Mode::Secret);
     }
     Ok(())
 }
 
+pub(crate) fn all(files: &Files) -> Result<BTreeMap<PeerId, String>, CliError> {
+    let text = files.text(Path::new(FILE))?.unwrap_or_default();
+    Ok(entries(&text).map(|(peer, name)| (peer, name.to_owned())).collect())
+}
+
+/// Release 0.1.2 names the member of `NAME.request.txt` with the suffix, so that is optional.
 pub(crate) fn find(files: &Files, name: &str) -> Result<BTreeSet<PeerId>, CliError> {
     let text = files.text(Path::new(FILE))?.unwrap_or_default();
-    Ok(entries(&text).filter(|(_, it)| *it == name).map(|(peer, _)| peer).collect())
+    Ok(entries(&text).filter(|(_, known)| bare(known) == bare(name)).map(|(peer, _)| peer).collect())
+}
+
+fn name_of(path: &Path) -> String {
+    bare(&path.file_stem().unwrap_or_default().to_string_lossy()).replace(is_hidden, " ").trim().to_owned()
+}
+
+fn bare(name: &str) -> &str {
+    name.strip_suffix(".request").unwrap_or(name)
 }
 
 fn entries(text: &str) -> impl Iterator<Item = (PeerId, &str)> {
