@@ -1,48 +1,45 @@
 //! `zipnet join`: keeps a member's client connected, and serves a page on which the member reads and writes.
 //!
 //! The library decides everything about rounds. `session` runs its publisher and reader, `board` holds what the page
-//! shows, and `page` serves it. `folder` has the member's files, and `service` installs the command for systemd.
+//! shows, and `page` serves it. `location` finds the member's `folder`, `consent` guards the descriptor in it,
+//! `settings` configures the client, and `service` installs the command for systemd.
 
 mod board;
+mod consent;
 mod folder;
+pub(super) mod location;
 pub(super) mod page;
 mod service;
 pub(super) mod session;
+mod settings;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Arg, ArgMatches, Command};
-use zipnet::{Config, Digest};
-use zipnet_core::types::id::Role;
-use zipnet_facts::Variable;
-use zipnet_facts::variable::{DESCRIPTOR, Holds, Origin, SECRET, STATE_DIR, Scope};
+use zipnet_core::types::instance::Instance;
 use zipnet_node::descriptor::Descriptor;
-use zipnet_transport::addresses::instance_folder;
 
 pub(super) use self::board::Membership;
 use self::folder::MemberFolder;
+use self::location::Locations;
 use self::page::Page;
+use self::settings::Settings;
 use super::control::publish::warn_of_remote_use;
+use super::deployment::rules::request::{Request, member_request};
 use super::deployment::rules::words::fill;
-use super::descriptor::show::{announcement, unusable};
+use super::descriptor::show::announcement;
 use super::shell::word;
 use super::{descriptor, signals};
 use crate::error::{CliError, Context as _, Outcome, bail};
-use crate::{core_dumps, flags, terminal};
+use crate::{core_dumps, files, flags, terminal};
 
 /// The name of the default folder, among the state folders of its instance.
 pub(super) const FOLDER: &str = "member";
 
 pub(super) fn command() -> Command {
     let path = || clap::value_parser!(PathBuf);
-    let setting = |variable: &Variable| {
-        let default = variable.policy().recommended.fixed();
-        let argument =
-            flags::argument(variable).help(variable.help).help_heading("Settings from the operators");
-        default.into_iter().fold(argument, Arg::default_value)
-    };
     Command::new("join")
         .about("Run a member's client, and serve a local web page for reading and publishing messages")
         .after_help(
@@ -53,11 +50,23 @@ pub(super) fn command() -> Command {
             Arg::new("descriptor")
                 .value_name("DESCRIPTOR")
                 .value_parser(path())
-                .required(true)
+                .required_unless_present("instance")
                 .help("The instance's descriptor, a file from its operators"),
         )
         .arg(descriptor::verify::fingerprint_flag())
-        .arg(flags::switch("install-service").help("Keep running in the background, as a systemd user service"))
+        .arg(
+            flags::option("instance", "NAME")
+                .value_parser(|name: &str| Instance::new(name).map(|_| name.to_owned()))
+                .conflicts_with_all(["descriptor", "fingerprint", "install-service"])
+                .help("For a founding member, before there is a descriptor: create the request, and exit"),
+        )
+        .arg(
+            flags::option("request-to", "FILE")
+                .value_parser(path())
+                .conflicts_with("install-service")
+                .help("Write the request to this file, and exit. The operators know you by the file's name"),
+        )
+        .arg(flags::switch("install-service").help("Keep running in the background, as a systemd user service, or update that service"))
         .arg(
             flags::option("state-dir", "FOLDER")
                 .value_parser(path())
@@ -73,39 +82,27 @@ pub(super) fn command() -> Command {
                 .default_value("1h")
                 .help("How long a message may wait for its outcome"),
         )
-        .args(settings().map(setting))
-}
-
-/// The settings that have a flag: those that a member needs from its group, and that the descriptor lacks. The
-/// environment is ignored, so that a service behaves like the command.
-fn settings() -> impl Iterator<Item = &'static Variable> {
-    flags::variables(Role::Client).filter(|variable| {
-        let policy = variable.policy();
-        match policy.origin {
-            Origin::Description | Origin::Membership => policy.scope.is_shared(),
-            Origin::Node => policy.scope == Scope::Equal,
-            Origin::Release => is_path(variable),
-            Origin::Descriptor | Origin::Gating => false,
-        }
-    })
-}
-
-const fn is_path(variable: &Variable) -> bool {
-    matches!(variable.holds, Holds::File | Holds::Folder)
+        .args(settings::arguments())
 }
 
 pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
     let asked = signals::termination()?;
-    let source: &PathBuf = matches.get_one("descriptor").expect("clap requires it");
-    let descriptor = descriptor::read(source, Descriptor::parse)?;
-    let path = match matches.get_one::<PathBuf>("state-dir") {
-        Some(path) => path.clone(),
-        None => instance_folder(environment, descriptor.operators.instance().name())
-            .map_err(|_| "HOME is not set: choose a folder for the secret with --state-dir")?
-            .join(FOLDER),
+    let [source, given, copy] =
+        ["descriptor", "state-dir", "request-to"].map(|name| matches.get_one::<PathBuf>(name));
+    let Some(source) = source else {
+        let instance: &String = matches.get_one("instance").expect("clap requires it without a descriptor");
+        let locations = Locations::new(environment, instance);
+        return request(&locations, &locations.choose(given, None)?, instance, copy);
     };
-    let path = std::path::absolute(&path).path_context("failed to use", &path)?;
-    check(&descriptor, source, &path, matches.get_one("fingerprint"))?;
+    let descriptor = descriptor::read(source, Descriptor::parse)?;
+    let instance = descriptor.operators.instance().name();
+    let locations = Locations::new(environment, instance);
+    let path = locations.choose(given, Some(source))?;
+    consent::check(&descriptor, source, &path, matches.get_one("fingerprint"))?;
+    if copy.is_some() {
+        MemberFolder::lock(&path)?.map(|folder| folder.keep(&descriptor)).transpose()?;
+        return request(&locations, &path, instance, copy);
+    }
 
     let within: Duration = *matches.get_one("within").expect("it has a default");
     if within.is_zero() {
@@ -113,25 +110,23 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     }
 
     let installs = matches.get_flag("install-service");
-    let Some(folder) = MemberFolder::lock(&path)? else {
-        if installs {
-            bail!("zipnet join is running with {}: stop it or its service first", path.display());
-        }
-        let address = folder::await_page(&path).await?;
-        if folder::fingerprint(&path)? != Some(descriptor.fingerprint()) {
-            bail!(
-                "zipnet join is running with a descriptor that has another fingerprint: stop it or its service first"
-            );
-        }
-        say(
-            "zipnet join is running already, and keeps its descriptor and settings until it is started again.",
-        );
-        show_page(&address);
-        return Ok(0);
+    let settings = Settings::read(matches, environment);
+    let mut locked = MemberFolder::lock(&path)?;
+    if locked.is_none() && !installs {
+        return show_running(&path, &descriptor).await;
+    }
+    let warnings = settings.check(&descriptor)?;
+    if locked.is_none() {
+        service::stop(folder::read_identity(&path)?.1, environment).await?;
+        locked = MemberFolder::lock(&path)?;
+    }
+    let Some(folder) = locked else {
+        bail!("zipnet join is running with {}: stop it, and repeat this command", path.display());
     };
     folder.keep(&descriptor)?;
     let (secret, peer) = folder.identity()?;
-    let config = config(matches, &folder, secret)?;
+    locations.remember(&path);
+    let config = settings.config(&descriptor, &folder, &secret)?;
     let membership = Membership::new(&descriptor, peer, config.payload_bytes());
     introduce(&descriptor, matches.contains_id("fingerprint"), &folder.write_request(&membership.request)?);
 
@@ -141,7 +136,8 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     warn_of_remote_use(environment);
 
     if installs {
-        let arguments = service_arguments(matches, &folder)?;
+        warnings.iter().for_each(|warning| terminal::to_stderr(&fill(warning, "warning: ", "")));
+        let arguments = [service_arguments(matches, &folder), settings.words()?].concat();
         drop(folder);
         let unit = service::install(peer, &arguments, environment).await?;
         let advice = format!("see why with: journalctl --user --unit {unit}");
@@ -172,57 +168,52 @@ pub(super) fn owns(path: &Path) -> bool {
     is_members(path) || (path.ends_with("client") && path.parent().is_some_and(is_members))
 }
 
-/// Refuses a descriptor that is unusable, or is not the one that the member expects or has joined with.
-fn check(
-    descriptor: &Descriptor,
-    source: &Path,
-    folder: &Path,
-    expected: Option<&Digest>,
-) -> Result<(), CliError> {
-    descriptor::verify::check_fingerprint(descriptor, source, expected)?;
-    let (actual, source) = (descriptor.fingerprint(), source.display());
-    if expected.is_none() && folder::fingerprint(folder)?.is_some_and(|earlier| earlier != actual) {
+/// Creates the member's secret if necessary, and its request, without connecting.
+fn request(locations: &Locations, path: &Path, instance: &str, copy: Option<&PathBuf>) -> Outcome {
+    let folder = MemberFolder::lock(path)?;
+    let (_, peer) = folder.as_ref().map_or_else(|| folder::read_identity(path), MemberFolder::identity)?;
+    locations.remember(path);
+    let text = member_request(instance, peer);
+    folder.map(|folder| folder.write_request(&text)).transpose()?;
+    if let Some(copy) = copy {
+        Request::check_destination(copy, peer)?;
+        files::replace(copy, text.as_bytes()).path_context("failed to write", copy)?;
+    }
+    let is_found = locations.choose(None, None).is_ok_and(|found| found == path);
+    let option = if is_found { String::new() } else { format!(" \\\n    --state-dir {}", word(path)) };
+    terminal::to_stdout(&format!(
+        "peer id: {peer}\n\
+         Send the operators this file under your name. It holds no secret:\n  {}\n\
+         If the instance already runs, they admit you with `add client --pending`.\n\
+         Get the descriptor, and its fingerprint from an operator whom you trust. Run:\n  \
+         zipnet join descriptor.json --fingerprint DIGITS{option}\n",
+        word(copy.unwrap_or(&path.join(folder::REQUEST)))
+    ));
+    Ok(0)
+}
+
+async fn show_running(path: &Path, descriptor: &Descriptor) -> Outcome {
+    let address = folder::await_page(path).await?;
+    if folder::joined_with(path)?.is_none_or(|running| running.fingerprint() != descriptor.fingerprint()) {
         bail!(
-            "{source} has another fingerprint than the descriptor that you joined with. If an operator whom you \
-             trust has announced a new fingerprint, pass that one with --fingerprint"
+            "zipnet join is running with a descriptor that has another fingerprint:\n\
+             stop it or its service first, or update the service with --install-service"
         );
     }
-    unusable(descriptor).map_or(Ok(()), |reason| Err(reason.into()))
+    say("zipnet join is running already, and keeps its descriptor and settings until it is started again.");
+    show_page(&address);
+    Ok(0)
 }
 
-fn config(matches: &ArgMatches, folder: &MemberFolder, secret: String) -> Result<Config, CliError> {
-    let text = |path: PathBuf| {
-        path.to_str().map(str::to_owned).ok_or_else(|| format!("the path {} is not UTF-8", path.display()))
-    };
-    let own =
-        [(SECRET, secret), (DESCRIPTOR, text(folder.descriptor())?), (STATE_DIR, text(folder.client())?)];
-    let given = settings()
-        .filter_map(|&Variable { name, .. }| Some((name, matches.get_one::<String>(name)?.clone())));
-    let variables = given.chain(own).map(|(name, value)| (name.to_owned(), value)).collect();
-    let name_flag = |text: String, variable: &Variable| {
-        let flag = format!("--{}", flags::argument(variable).get_long().unwrap_or_default());
-        text.replace(variable.name, &flag)
-    };
-    Config::from_variables(&variables)
-        .map_err(|mistakes| CliError::config(settings().fold(mistakes.to_string(), name_flag).lines()))
-}
-
-/// The arguments of this command, with the folder's own copy of the descriptor and with absolute paths.
-fn service_arguments(matches: &ArgMatches, folder: &MemberFolder) -> Result<Vec<PathBuf>, CliError> {
+/// The arguments of this command besides its settings, with the folder's own copy of the descriptor.
+fn service_arguments(matches: &ArgMatches, folder: &MemberFolder) -> Vec<PathBuf> {
     let mut words = vec!["join".into(), folder.descriptor(), "--state-dir".into(), folder.path().to_owned()];
-    for argument in command().get_arguments() {
-        let (id, Some(flag)) = (argument.get_id().as_str(), argument.get_long()) else { continue };
-        let setting = Variable::named(id);
-        if setting.is_none() && !["port", "within"].contains(&id) {
-            continue;
-        }
-        for value in matches.get_raw(id).into_iter().flatten().map(Path::new) {
-            let value =
-                if setting.is_some_and(is_path) { std::path::absolute(value)? } else { value.to_owned() };
-            words.extend([format!("--{flag}").into(), value]);
+    for flag in ["port", "within"] {
+        for value in matches.get_raw(flag).into_iter().flatten() {
+            words.extend([format!("--{flag}").into(), value.into()]);
         }
     }
-    Ok(words)
+    words
 }
 
 fn introduce(descriptor: &Descriptor, is_compared: bool, request: &Path) {

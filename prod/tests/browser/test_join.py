@@ -260,6 +260,7 @@ class Join(unittest.TestCase):
                 ({}, 401),
                 ({"Authorization": "Bearer " + "0" * 32}, 401),
                 ({**token, "Host": f"example.invalid:{parts.port}"}, 403),
+                ({"Host": "127.0.0.1:9090"}, 401),
                 ({**token, "Origin": "http://127.0.0.1:1"}, 403),
                 ({**token, "Origin": "null"}, 403),
             ):
@@ -395,7 +396,7 @@ class Join(unittest.TestCase):
         peer = subprocess.check_output([BIN / "zipnet-client", "keys", "id"], env=environment, text=True)
         carol = self.member("carol")
         carol.address()
-        self.assertEqual((folder / "member.request").read_text(), f"zipnet-request-1 readers.club client\n{peer}")
+        self.assertRegex((folder / "member.request").read_text(), rf"^zipnet-request-1 readers.club client-\w+\n{peer}")
 
         init("impostor")
         other = re.search(r"fingerprint +(\S+)", zipnet("descriptor", "show", "impostor/descriptor.json"))[1]

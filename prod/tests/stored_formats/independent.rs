@@ -70,7 +70,9 @@ fn the_founding_requests_give_the_same_descriptor() {
     let requests = ["alice", "bob", "carol", "aggregator", "dave", "erin", "grace"];
     let requests = requests.map(|name| format!("requests/{name}.request")).join(" ");
     let flags = "--min-operators 2 --min-participants 2 --max-absent 2 --num-slots 8 --slot-bytes 64";
-    folders.zipnet(&format!("deployment create founder {requests} {flags}")).assert_code(0);
+    folders
+        .zipnet(&format!("deployment create founder {requests} {flags} --client-settings false"))
+        .assert_code(0);
     assert_eq!(
         json(&folders.read("founder/descriptor.json")),
         json(&stored("outdated-server/descriptor.json"))
@@ -149,7 +151,8 @@ fn a_member_joins_again_with_its_identity_and_its_newer_pins() {
     let mut joined = folders.join("frank/descriptor.json", "frank");
     until_fits("the stored statements", || folders.read("frank/client/statements"), |it| *it == statements);
     joined.stop();
-    for path in ["frank/secret", "frank/member.request", "frank/descriptor.json"] {
+    assert_eq!(folders.requester("frank/member.request"), member("frank"));
+    for path in ["frank/secret", "frank/descriptor.json"] {
         assert_eq!(folders.read(path), stored(path), "{path}");
     }
 }
@@ -158,7 +161,80 @@ fn a_member_joins_again_with_its_identity_and_its_newer_pins() {
 fn a_member_joins_with_the_secret_of_its_request() {
     let folders = Folders::unpack();
     folders.join("alice/descriptor.json", "heidi/client").stop_after("http://127.0.0.1").assert_code(0);
-    assert_eq!(folders.read("heidi/client/member.request"), stored("requests/heidi.request"));
+    assert_eq!(folders.requester("heidi/client/member.request"), member("heidi"));
+}
+
+#[test]
+fn a_member_gets_a_second_identity_only_on_purpose() {
+    let folders = Folders::unpack();
+    let join = |flags: &str| folders.zipnet(&format!("join --instance acme.fixtures {flags}"));
+    folders.zipnet("join dave/descriptor.json --request-to copy").assert_code(1).assert_stderr("dave/client");
+    join("--state-dir heidi").assert_code(1).assert_stderr("heidi/client");
+    folders.zipnet("deployment request heidi client --instance acme.fixtures").assert_code(0);
+    join("").assert_code(1).assert_stderr("heidi/client");
+    for flags in ["--state-dir heidi/client", ""] {
+        join(flags).assert_code(0).assert_stdout(&member("heidi"));
+    }
+    join("--request-to heidi/client/secret").assert_code(1).assert_stderr("choose another name");
+    join("--state-dir second").assert_code(0).assert_stderr("further identity");
+    join("").assert_code(1).assert_stderr("heidi/client").assert_stderr("second");
+}
+
+#[test]
+fn a_member_sees_other_operators_and_consents_with_their_fingerprint() {
+    let folders = Folders::unpack();
+    fs::copy(fixture("07d5a64b/slots/deployment/descriptor.json"), folders.path("other.json")).unwrap();
+    let shown = folders.zipnet("descriptor show other.json --format json").json();
+    let (join, fingerprint) =
+        ("join other.json --state-dir frank --request-to copy", shown["fingerprint"].as_str().unwrap());
+    let refused = folders.zipnet(join);
+    for (verb, descriptor) in [("leaves", &json(&stored("frank/descriptor.json"))), ("enters", &shown)] {
+        let key = descriptor["statements"][0]["operator"].as_str().unwrap();
+        refused.assert_code(1).assert_stdout(&format!("{verb}:\n  key         {key}"));
+    }
+    assert!(!refused.stdout.contains(fingerprint) && !refused.stderr.contains(fingerprint));
+    folders.zipnet(&format!("{join} --fingerprint {fingerprint}")).assert_code(0);
+    assert_eq!(folders.requester("copy"), member("frank"));
+    let earlier = format!("frank/descriptor-{:.10}.json", expected("fingerprint"));
+    assert_eq!(folders.read(&earlier), stored("frank/descriptor.json"));
+}
+
+#[test]
+fn a_renamed_request_corrects_a_members_name() {
+    let folders = Folders::unpack();
+    for (file, note) in [("erin.request", "has the same name"), ("desk7.request.txt", "is named desk7 ")] {
+        fs::write(folders.path(file), stored("requests/heidi.request")).unwrap();
+        folders
+            .zipnet(&format!("deployment add alice client --request {file}"))
+            .assert_code(0)
+            .assert_stdout(note);
+    }
+    let names = format!("{}{} # desk7\n", stored("alice/member-names"), member("heidi"));
+    assert_eq!(folders.read("alice/member-names"), names);
+}
+
+#[test]
+fn a_stored_own_key_outlasts_the_signed_request() {
+    let folders = Folders::unpack();
+    for folder in ["bob/server", "bob/statements"] {
+        fs::remove_dir_all(folders.path(folder)).unwrap();
+    }
+    folders.zipnet("deployment check bob").assert_stdout("own-key");
+    fs::copy(fixture("own-key"), folders.path("bob/own-key")).unwrap();
+    assert!(!folders.zipnet("deployment check bob").assert_code(0).stdout.contains("own-key"));
+}
+
+#[test]
+fn stored_extents_reveal_lost_records() {
+    let folders = Folders::unpack();
+    let verify = || folders.zipnet("archive archive --verify --descriptor alice/descriptor.json");
+    fs::copy(fixture("extents"), folders.path("archive/extents")).unwrap();
+    verify().assert_code(0);
+    let log = text("extents").split_whitespace().nth(3).unwrap().to_owned();
+    let path = folders.path(&format!("archive/{log}/00000000.partial"));
+    let records = fs::read(&path).unwrap();
+    fs::write(path, &records[..records.len() / 2]).unwrap();
+    verify().assert_code(1).assert_stderr("has lost");
 }
 
 /// A writable copy of all stored folders. Nodes are installed below its `machine`.
@@ -176,7 +252,10 @@ impl Folders {
     }
 
     fn run(&self, folder: &str, binary: &str, arguments: &str) -> Ended {
-        let environment = variables([("DESTDIR", self.path("machine").to_str().unwrap())]);
+        let environment = variables([
+            ("DESTDIR", self.path("machine").to_str().unwrap()),
+            ("HOME", self.path("home").to_str().unwrap()),
+        ]);
         let mut command = command(binary, &environment);
         let ended =
             command.args(arguments.split_whitespace()).current_dir(self.path(folder)).output().unwrap();
@@ -188,6 +267,11 @@ impl Folders {
     fn join(&self, descriptor: &str, folder: &str) -> Process {
         let [descriptor, folder] = [descriptor, folder].map(|it| self.path(it).display().to_string());
         Process::of("zipnet", &["join", &descriptor, "--state-dir", &folder], &variables([]))
+    }
+
+    /// The peer id in a request.
+    fn requester(&self, path: &str) -> String {
+        self.read(path).lines().last().unwrap().to_owned()
     }
 
     fn read(&self, path: &str) -> String {

@@ -3,14 +3,15 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use zipnet::{Digest, PeerId};
+use zipnet::PeerId;
 use zipnet_node::descriptor::Descriptor;
 use zipnet_transport::folder::{FolderError, StateFolder};
 
 use crate::error::{CliError, Context as _, bail};
-use crate::files;
 use crate::tool::descriptor;
 use crate::tool::secret::{fresh_secret, identity};
+use crate::tool::shell::word;
+use crate::{files, terminal};
 
 const SECRET: &str = "secret";
 pub(super) const REQUEST: &str = "member.request";
@@ -51,29 +52,23 @@ impl MemberFolder {
         self.path().join("client")
     }
 
+    /// A copy with another fingerprint is set aside, because it may be the only one that confirms earlier records.
     pub(super) fn keep(&self, descriptor: &Descriptor) -> Result<(), CliError> {
+        if let Ok(Some(old)) = joined_with(self.path())
+            && old.fingerprint() != descriptor.fingerprint()
+        {
+            let path = self.write(&format!("descriptor-{}.json", old.fingerprint().short()), &old.text())?;
+            terminal::to_stdout(&format!("The earlier descriptor is kept as:\n  {}\n\n", word(&path)));
+        }
         self.write(descriptor::FILE, &descriptor.text()).map(drop)
     }
 
     /// The member's secret and peer id. A secret is created only for a member that has never had one.
     pub(super) fn identity(&self) -> Result<(String, PeerId), CliError> {
-        let path = self.path().join(SECRET);
-        let remedy = || {
-            let request = self.path().join(REQUEST);
-            format!(
-                "restore it. To ask for admission as a new member instead, remove it if it exists, and also {}",
-                request.display()
-            )
-        };
-        if path.symlink_metadata().is_err() && !self.path().join(REQUEST).exists() {
+        if !has_identity(self.path()) {
             self.write(SECRET, &fresh_secret())?;
         }
-        let bytes = zipnet_input::bytes(&path, zipnet_input::FILE_BYTES_MAX);
-        let secret = files::decode(&bytes.path_context("failed to read", &path).advice(remedy())?);
-        let Some(identity) = identity(&secret) else {
-            bail!("{} does not hold 64 hexadecimal digits; {}", path.display(), remedy());
-        };
-        Ok((secret.trim().to_owned(), identity.peer()))
+        read_identity(self.path())
     }
 
     /// Returns the path of the file.
@@ -102,11 +97,30 @@ impl Drop for MemberFolder {
     }
 }
 
-/// The fingerprint of the descriptor that the member has joined with, if there is one.
-pub(super) fn fingerprint(folder: &Path) -> Result<Option<Digest>, CliError> {
+/// A folder that has lost its secret counts, so that its member is told to restore it.
+pub(super) fn has_identity(folder: &Path) -> bool {
+    [SECRET, REQUEST].iter().any(|name| folder.join(name).symlink_metadata().is_ok())
+}
+
+pub(super) fn read_identity(folder: &Path) -> Result<(String, PeerId), CliError> {
+    let path = folder.join(SECRET);
+    let remedy = format!(
+        "restore it. To ask for admission as a new member instead, remove it if it exists, and also {}",
+        folder.join(REQUEST).display()
+    );
+    let bytes = zipnet_input::bytes(&path, zipnet_input::FILE_BYTES_MAX);
+    let secret = files::decode(&bytes.path_context("failed to read", &path).advice(&remedy)?);
+    let Some(identity) = identity(&secret) else {
+        bail!("{} does not hold 64 hexadecimal digits; {remedy}", path.display());
+    };
+    Ok((secret.trim().to_owned(), identity.peer()))
+}
+
+/// The descriptor that the member has joined with, if there is one.
+pub(super) fn joined_with(folder: &Path) -> Result<Option<Descriptor>, CliError> {
     let path = folder.join(descriptor::FILE);
     let earlier = path.exists().then(|| descriptor::read(&path, Descriptor::parse)).transpose();
-    Ok(earlier.advice("pass --fingerprint to replace that copy")?.map(|it| it.fingerprint()))
+    earlier.advice("pass --fingerprint to replace that copy")
 }
 
 /// The address of the page of the program that runs, or is about to run, with this folder.

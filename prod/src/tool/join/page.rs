@@ -127,7 +127,8 @@ impl Access {
         let value = |name| headers.get(name).map(|value: &HeaderValue| value.to_str().unwrap_or_default());
         // Another site can make its own name resolve to loopback, but cannot change the name that the browser sends.
         let is_own = |host: &&str| {
-            ["127.0.0.1", "localhost"].iter().any(|name| *host == format!("{name}:{}", self.port))
+            let (name, port) = host.split_once(':').unwrap_or((host, "80"));
+            ["127.0.0.1", "localhost"].contains(&name) && port.parse::<u16>().is_ok()
         };
         let Some(host) = value(header::HOST).filter(is_own) else {
             return Err((StatusCode::FORBIDDEN, "Open the address that zipnet has printed."));

@@ -17,11 +17,7 @@ pub(super) async fn install(
     arguments: &[PathBuf],
     environment: &BTreeMap<String, String>,
 ) -> Result<String, CliError> {
-    let set = |name: &str| environment.get(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-    let base = set("XDG_CONFIG_HOME").or_else(|| Some(set("HOME")?.join(".config")));
-    let folder = base.ok_or("failed to install the service: HOME is not set")?.join("systemd/user");
-    let folder = std::path::absolute(&folder).path_context("failed to use", &folder)?;
-    let name = format!("zipnet-join-{}", member.short());
+    let (folder, name) = place(member, environment)?;
     let path = folder.join(format!("{name}.service"));
     let variables = http_variables()?;
     let text = unit(&std::env::current_exe().context("failed to find this command")?, arguments, &variables)?;
@@ -42,6 +38,25 @@ pub(super) async fn install(
         ));
     }
     Ok(name)
+}
+
+/// Stops the member's service, if it has one.
+pub(super) async fn stop(member: PeerId, environment: &BTreeMap<String, String>) -> Result<(), CliError> {
+    let (folder, name) = place(member, environment)?;
+    if folder.join(format!("{name}.service")).exists() {
+        systemctl(&["stop", &name]).await.context("failed to stop the service")?;
+        super::say("The service was stopped for this update. Messages that were still queued are not sent.");
+    }
+    Ok(())
+}
+
+/// The folder and the name of the member's unit.
+fn place(member: PeerId, environment: &BTreeMap<String, String>) -> Result<(PathBuf, String), CliError> {
+    let set = |name: &str| environment.get(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+    let base = set("XDG_CONFIG_HOME").or_else(|| Some(set("HOME")?.join(".config")));
+    let folder = base.ok_or("failed to install the service: HOME is not set")?.join("systemd/user");
+    let folder = std::path::absolute(&folder).path_context("failed to use", &folder)?;
+    Ok((folder, format!("zipnet-join-{}", member.short())))
 }
 
 /// The variables with which this command would fetch archives. A service does not inherit them.

@@ -150,7 +150,8 @@ async fn retried<T>(
 fn report(board: &SharedBoard, warning: &Warning) {
     let is_on_page =
         ["stalled", "resumed", "just-joined", "short-lived", "new-log"].contains(&warning.name());
-    if !is_on_page && board.lock().warn(&warning.to_string()) {
-        terminal::to_stderr(&format!("warning: {warning}"));
+    let text = super::settings::with_flags(warning.to_string());
+    if !is_on_page && board.lock().warn(&text) {
+        terminal::to_stderr(&format!("warning: {text}"));
     }
 }

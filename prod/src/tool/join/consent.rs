@@ -1,0 +1,55 @@
+//! A member accepts another descriptor only by naming its fingerprint, and is shown what changes.
+
+use std::path::Path;
+
+use zipnet::Digest;
+use zipnet_node::descriptor::Descriptor;
+
+use super::{folder, say};
+use crate::error::CliError;
+use crate::terminal;
+use crate::tool::descriptor::comparison::differences;
+use crate::tool::descriptor::show::unusable;
+use crate::tool::descriptor::verify::check_fingerprint;
+
+/// Refuses a descriptor that is unusable, or is not the one that the member expects or has joined with.
+pub(super) fn check(
+    new: &Descriptor,
+    source: &Path,
+    folder: &Path,
+    expected: Option<&Digest>,
+) -> Result<(), CliError> {
+    // A fingerprint also replaces a damaged copy.
+    let old = folder::joined_with(folder).or_else(|error| expected.map(|_| None).ok_or(error))?;
+    if let Some(old) = old.filter(|old| old.fingerprint() != new.fingerprint()) {
+        show(&old, new);
+        if expected.is_none() {
+            // It omits the fingerprint, which the member must not take from the file.
+            return Err("this descriptor has another fingerprint than the one you joined with.\n\
+                        To consent, ask an operator whom you already trust for the new fingerprint,\n\
+                        and pass it with --fingerprint."
+                .into());
+        }
+    }
+    check_fingerprint(new, source, expected)?;
+    unusable(new).map_or(Ok(()), |reason| Err(reason.into()))
+}
+
+fn show(old: &Descriptor, new: &Descriptor) {
+    let rows = differences(old, new).join("\n");
+    terminal::to_stdout(&format!("This descriptor differs from the one that you joined with.\n{rows}\n\n"));
+    let [before, after] = [old, new].map(|descriptor| descriptor.operators.sequences());
+    let staying = before.keys().filter(|key| after.contains_key(key)).count();
+    if before.keys().ne(after.keys()) {
+        say(&format!(
+            "It keeps {staying} of your {} operators. You stay anonymous only if at least one of its operators is honest.",
+            before.len()
+        ));
+    }
+    if staying < after.len() {
+        say(
+            "Earlier messages that the entering operators' servers have not signed become provisional, so the page does \
+             not show them. The earlier descriptor still confirms them in an archive.",
+        );
+    }
+}
