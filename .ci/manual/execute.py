@@ -17,8 +17,8 @@ from .pages import Command, Follow, Page, Session
 
 FIRST_PAGE = "start-an-instance"
 HOST = re.compile(r"(new)?(server|aggregator|relay|client|member)(\d+)|releaser")
-# These commands change nothing, so they are repeated until they show what the page expects.
-QUERY = re.compile(r"journalctl |curl |zipnet (status|members|nodes|plan|health)\b")
+# These commands are safe to repeat, so they run until they show what the page expects.
+QUERY = re.compile(r"journalctl |curl |zipnet (status|members|nodes|plan|health|wait|deployment count)\b")
 # This only ends a hang.
 QUERY_SECONDS = 240
 
@@ -51,8 +51,6 @@ class Rehearsal:
                                 await self._command("server1", Command("zipnet wait rounds --count 2"))
                     elif isinstance(action, Follow):
                         await self.page(action.load(), is_second_instance or bool(staged.new_instance))
-                if staged.admits_by == step.number:
-                    await self.check_rounds()
             except Failure as failure:
                 raise Failure(f"{page.name}, step {step.number}: {failure}") from None
 
@@ -125,7 +123,7 @@ class Rehearsal:
                 continue
             if values is not None or time.monotonic() >= deadline:
                 break
-            await asyncio.sleep(0.5)
+            await asyncio.sleep(traffic.POLL_SECONDS)
         shown = f"{name}$ {command.text}\n{printed}"
         print(f"[{time.monotonic() - self.began:.1f} s] {shown}", end="", file=self.transcript, flush=True)
         if values is None:

@@ -9,6 +9,7 @@ The items of its numbered list are the steps. A step may contain:
 - `<!-- id id -->`, which claims these steps of the page's scenarios.
 """
 
+import functools
 import re
 from dataclasses import dataclass, field
 
@@ -131,6 +132,7 @@ def sessions(block: str) -> list[Session]:
     return found
 
 
+@functools.cache
 def definitions() -> str:
     """The shell definitions that the index gives for all pages."""
     tokens = MarkdownIt().parse((PAGES / "README.md").read_text(encoding="utf-8"))

@@ -30,7 +30,7 @@ COMMANDS = {
     "admit": r"zipnet-tdx manifest sign|install .* release-manifest\.json",
     "publish": r"zipnet publish",
     "publish-statement": r"deployment publish ",
-    "allow-clients": r"updated allowed-clients",
+    "allow-clients": r"updated allowed-clients|deployment count",
     "allow-servers": r"updated allowed-servers",
     "set-env ZIPNET_NEW_LOG": r"new-log\.conf",
     "set-env ZIPNET_RELAYS": r"updated ZIPNET_RELAYS|--relays ",

@@ -23,7 +23,6 @@ class Staging:
     changes: dict[str, list[str]] = field(default_factory=dict)
     limits: list[Limit] = field(default_factory=list)
     commands_max: int = 0
-    admits_by: int = 0
     founds: bool = False
     has_scenario: bool = True
     is_routine: bool = False

@@ -2,7 +2,6 @@
 
 import asyncio
 import fnmatch
-import json
 import shlex
 import shutil
 import signal
@@ -34,10 +33,10 @@ class Systemd:
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Answers one call of relay.py."""
         try:
-            answer = 0, await self._call(json.loads(await reader.readline()))
+            code, text = 0, await self._call((await reader.readline()).decode().rstrip("\n").split("\0"))
         except (Failure, OSError) as error:
-            answer = 1, f"{error}\n"
-        writer.write(json.dumps(answer).encode())
+            code, text = 1, f"{error}\n"
+        writer.write(bytes([code]) + text.encode())
         writer.close()
 
     async def _call(self, arguments: list[str]) -> str:

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from .hosts import Host
 from .members import Browser
 
-POLL_SECONDS = 0.5
+POLL_SECONDS = 1
 
 
 @dataclass
