@@ -113,6 +113,7 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
         committee.perhaps_suspend(left);
         committee.disturb_readers(left == 0);
     }
+    committee.perhaps_readmit();
     if !is_pinned {
         committee.pardon();
     }

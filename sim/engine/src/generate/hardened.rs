@@ -160,11 +160,30 @@ impl Committee {
 
     /// A new client is pending at first, and counts later. Some nodes are late with each of the two changes.
     pub(super) fn admit(&mut self, client: (Role, u32)) {
-        let running = Vec::from_iter(self.clients().into_iter().filter(|member| self.up[member]));
         self.up.insert(client, true);
         self.spare.remove(&client);
         let start = self.starts(client, ", identity = \"fresh\", state = \"empty\"");
         self.step("join", &format!("{} is new.", name(client)), &format!("do.{start}"));
+        self.list_as_pending_and_count(client);
+    }
+
+    /// Few procedures have a spare client to admit, so others make a member pending for a while.
+    pub(super) fn perhaps_readmit(&mut self) {
+        let (mut random, clients) = (self.random.fork("readmission"), self.clients());
+        let is_possible = self.operators.is_some() && !self.is_pinned && clients.len() > self.floor.fixed;
+        if is_possible
+            && random.permille(250)
+            && let Some(&client) = random.pick(&clients)
+        {
+            let main = core::mem::replace(&mut self.random, random);
+            self.list_as_pending_and_count(client);
+            self.random = main;
+        }
+    }
+
+    fn list_as_pending_and_count(&mut self, client: (Role, u32)) {
+        let running =
+            Vec::from_iter(self.clients().into_iter().filter(|member| *member != client && self.up[member]));
         self.list_in_two_steps("admit", &format!("Some nodes list {} as pending.", name(client)), &[client]);
         self.perhaps_restart(&self.servers());
         if let Some(&member) = self.random.pick(&running).filter(|_| !self.is_hurried) {
