@@ -458,6 +458,10 @@ impl Property for Reading {
                         self.statements.push(statement.clone());
                     }
                 }
+                let reader = self.readers.entry(subject.node).or_default();
+                reader.sequences.retain(|operator, _| {
+                    operators.statements().any(|statement| statement.operator == *operator)
+                });
             }
             (Seen::Declared(statement), _) => self.statements.push(statement.clone()),
             (Seen::Deviates, _) => _ = self.faulty.insert(subject.peer),
