@@ -70,7 +70,7 @@ pub const STATEMENT: Format<'static> = Format::new("statement", 1);
 /// Files of `zipnet descriptor history`.
 pub const HISTORY: Format<'static> = Format::new("history", 1);
 /// `deployment.toml`, and the requests of `zipnet deployment`.
-pub const DEPLOYMENT: Format<'static> = Format::new("deployment", 2);
+pub const DEPLOYMENT: Format<'static> = Format::new("deployment", 2).reads_from(1);
 /// The index and the record files of `zipnet archive`.
 pub const ARCHIVE: Format<'static> = Format::new("archive", archive::VERSION);
 const _: () = assert!(ARCHIVE.is_named_by(archive::HEADER.as_bytes()));
