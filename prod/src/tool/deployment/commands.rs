@@ -119,16 +119,23 @@ async fn change(name: &str, matches: &ArgMatches, environment: &BTreeMap<String,
     consent(&deployment, matches, is_received)?;
 
     let rehearsal = rehearse::write(&deployment, &steps, matches)?;
-    let are_present = name == "count" && !matches.contains_id("member");
-    terminal::to_stdout(&forecast(&deployment, &steps, are_present));
     let due = if installs { install::due(&deployment, &steps) } else { Vec::new() };
     deployment.describe(&steps, &due);
+    // The author of a change has announced the interruptions that this folder has no part in.
+    let applies = |cause: &Cause| match cause {
+        Cause::Counting => name == "count" && matches.contains_id("member"),
+        Cause::Interruption => !is_received || !deployment.report.steps().is_empty(),
+        _ => true,
+    };
+    terminal::to_stdout(&forecast(&deployment, &steps, applies));
     let is_dry = matches.get_flag("dry-run");
     if !is_dry {
         deployment.save()?;
     }
-    terminal::to_stdout(&(summary + &deployment.report.text(deployment.files.root(), is_dry) + &rehearsal));
-    if installs { install::all(&deployment, &due, matches.get_flag("start")) } else { Ok(0) }
+    terminal::to_stdout(&(summary + &deployment.report.text(deployment.files.root(), is_dry)));
+    let outcome = if installs { install::all(&deployment, &due, matches.get_flag("start")) } else { Ok(0) };
+    terminal::to_stdout(&(deployment.report.steps() + &rehearsal));
+    outcome
 }
 
 /// Fails unless the flags accept every risk.
@@ -145,11 +152,11 @@ fn consent(deployment: &Deployment, matches: &ArgMatches, is_received: bool) -> 
     Ok(())
 }
 
-/// The pauses, and any other operators and fingerprint. `are_present`: the members that come to count take part.
-fn forecast(deployment: &Deployment, steps: &[Step], are_present: bool) -> String {
+/// The pauses, and any other operators and fingerprint.
+fn forecast(deployment: &Deployment, steps: &[Step], applies: impl Fn(&Cause) -> bool) -> String {
     let Deployment { applied, next, .. } = deployment;
     let mut causes = BTreeSet::from_iter(pauses(applied, next, steps).into_iter().map(|pause| pause.cause));
-    causes.retain(|cause| !(are_present && *cause == Cause::Counting));
+    causes.retain(applies);
     let mut paragraphs = Vec::from_iter(causes.iter().map(|cause| fill(&cause.to_string(), "", "")));
     paragraphs.extend(
         turnover(&applied.descriptor, &next.descriptor)

@@ -54,7 +54,10 @@ fn sources(path: &Path) -> Vec<(PathBuf, String)> {
     let full = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/tool/deployment").join(path);
     if full.is_dir() {
         let names = fs::read_dir(full).unwrap().map(|entry| entry.unwrap().file_name());
-        return names.filter(|name| name != "tests.rs").flat_map(|name| sources(&path.join(name))).collect();
+        return names
+            .filter(|name| name != "tests.rs" && !name.to_string_lossy().starts_with("state_machine"))
+            .flat_map(|name| sources(&path.join(name)))
+            .collect();
     }
     let text = fs::read_to_string(full).unwrap();
     vec![(path.to_owned(), text.split("\nmod tests {").next().unwrap().to_owned())]

@@ -79,6 +79,6 @@ pub(crate) fn run(files: Files) -> Outcome {
     }
     deployment.describe(&steps, &[]);
     let report = &deployment.report;
-    terminal::to_stdout(&report.text(deployment.files.root(), true));
+    terminal::to_stdout(&(report.text(deployment.files.root(), true) + &report.steps()));
     Ok(u8::from(!report.is_settled()))
 }

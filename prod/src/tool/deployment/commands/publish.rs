@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{ArgMatches, Command};
@@ -101,8 +101,8 @@ async fn send(statement: &Path, matches: &ArgMatches) -> Result<(), CliError> {
         matches.get_one::<Duration>("within").expect("it has a default").as_millis()
     );
     let flags = ["descriptor", "publish", "--refresh", &within, "--descriptor"].map(OsString::from);
-    let paths =
-        [&root(matches).join(descriptor::FILE), statement].map(|path| Path::new(".").join(path).into());
+    let paths = [&root(matches).join(descriptor::FILE), statement]
+        .map(|path| Path::new(".").join(path).components().collect::<PathBuf>().into());
     let force = matches.get_flag("force").then(|| "--force".into());
     let matches = descriptor::command().try_get_matches_from(flags.into_iter().chain(paths).chain(force))?;
     descriptor::run(&matches, &BTreeMap::new()).await.map(drop)

@@ -77,11 +77,12 @@ impl Deployment {
             all.extend(self.start(folder).into_iter().filter(|_| !is_installed));
             if starts_log {
                 let text = "After the first round, give the server its bootstrap peers, or a lost disk would start a second log:";
-                let flag = if is_installed { " --install" } else { "" };
+                let flag = if is_installed { " --install" } else { "  # with --install for a service" };
                 all.push((text.to_owned(), format!("zipnet deployment apply . --founded{flag}")));
             }
         }
-        if self.folders.iter().any(|folder| folder.kind == Kind::Server) {
+        // The operator of a further server has done this already.
+        if self.folders.iter().filter_map(|folder| folder.peer).any(|peer| self.next.is_published(peer)) {
             all.push(self.invite(", once you have compared the values above"));
         }
         all.iter().for_each(|(text, commands)| self.report.step(text, &[commands]));
@@ -125,8 +126,10 @@ impl Deployment {
                 vec![(text, format!("zipnet deployment publish . --key KEY{}", self.install_flag()))]
             }
             Step::DeclareDead(server) => {
-                let text =
-                    format!("Once {} has stopped, run this on every other server:", self.name(*server));
+                let text = format!(
+                    "If {} still runs, rotate the committee secret. Otherwise, run this on every other server:",
+                    self.name(*server)
+                );
                 vec![(text, format!("zipnet retire --dead {}", server.short()))]
             }
             Step::Count(members) => {

@@ -70,6 +70,7 @@ impl Report {
         !self.has_changes() && self.differences.0.is_empty() && self.steps.is_empty()
     }
 
+    /// Everything but the steps.
     pub(crate) fn text(&self, root: &Path, is_dry: bool) -> String {
         let unchanged = if self.is_settled() { "Nothing needs to change." } else { "No file changes." };
         let mut lines = Vec::from_iter((!self.has_changes()).then(|| unchanged.to_owned()));
@@ -88,7 +89,7 @@ impl Report {
                     .map(|(text, concerned)| fill(&format!("{}: {text}", names(concerned)), "  ", "    ")),
             );
         }
-        lines.join("\n") + "\n" + &self.steps()
+        lines.join("\n") + "\n"
     }
 
     pub(crate) fn steps(&self) -> String {

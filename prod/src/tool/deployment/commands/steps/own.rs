@@ -63,11 +63,17 @@ impl Own<'_> {
     /// Whether this folder's part must follow the earlier steps of others.
     fn waits(&self, step: &Step) -> bool {
         match step {
+            _ if self.deployment.is_member() => false,
             Step::Start(kind, _) => *kind == Kind::Server,
-            Step::Update { effect, .. } => *effect == Effect::Restart && !self.deployment.is_member(),
+            Step::Update { effect, .. } => *effect == Effect::Restart,
             _ => matches!(
                 step,
-                Step::StartAll | Step::Stop(..) | Step::Retire(_) | Step::Publish(_) | Step::Remove(_)
+                Step::StartAll
+                    | Step::SignHistory
+                    | Step::Stop(..)
+                    | Step::Retire(_)
+                    | Step::Publish(_)
+                    | Step::Remove(_)
             ),
         }
     }
@@ -113,7 +119,8 @@ impl Own<'_> {
             })),
             Step::DeclareDead(server) => on_servers(
                 format!(
-                    "Report that {} is dead. If it still runs, its operator must stop it first:",
+                    "Report that {} is dead, unless it is retired already. If it still runs, rotate the \
+                     committee secret instead, as docs/procedures/replace-an-operator.md describes:",
                     deployment.name(*server)
                 ),
                 format!("retire --dead {}", server.short()),

@@ -36,6 +36,7 @@ impl Description {
     pub(crate) fn keep_counted(&mut self, own: &Self) {
         if [own, self].iter().any(|copy| copy.revisions.contains_key(PENDING) || !copy.pending.is_empty()) {
             self.pending = &self.members - &own.counted();
+            self.raise_revisions([(PENDING.to_owned(), 1)]);
         }
     }
 

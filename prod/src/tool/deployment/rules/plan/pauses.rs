@@ -113,7 +113,7 @@ impl fmt::Display for Cause {
                  aggregators last, and remove them there first. A server of release 0.1.2 lacks all pending members."
             }
             Self::Absences => "Rounds pause until members return, if as many are absent as were allowed so far.",
-            Self::Interruption => "Rounds pause briefly whenever a node restarts, joins or leaves.",
+            Self::Interruption => "Rounds pause briefly when a node restarts, joins or leaves, and for as long as one is down for a move.",
         })
     }
 }

@@ -62,9 +62,19 @@ pub(crate) fn replace(
     }
     known.check_instance(description.instance())?;
     description.merge_statements(&known.descriptor.operators, &known.planned)?;
+    for node in description.nodes.iter_mut().filter(|node| node.address.is_none()) {
+        node.address = known.node(node.peer).and_then(|earlier| earlier.address.clone());
+    }
     description.follow_statements()?;
+    for kind in Kind::ALL {
+        for peer in known.beyond(&description, kind) {
+            description.kind_of(peer).map_or(Ok(()), |other| Err(Error::TwoKinds(peer, kind, other)))?;
+        }
+    }
     if known.of_kind(Kind::Server).any(|server| holder.nodes.contains(&server.peer)) {
         description.keep_counted(known);
+    } else {
+        description.pending = &description.pending - &known.counted();
     }
     let (mut risks, mut notes) = (review::risks(known, &description, &holder.nodes), Vec::new());
     let concerns =
@@ -75,7 +85,13 @@ pub(crate) fn replace(
             .extend(turnover(&known.descriptor, &description.descriptor).map(|_| Risk::UnconfirmedOperators));
         notes = agreement::routes(known, &description);
     }
-    description.continue_removals(known);
+    let mut earlier = known.clone();
+    // A member removes no peer, so whatever this copy lacks may come with the next one.
+    if holder.is_member {
+        earlier.members.clear();
+        earlier.nodes.clear();
+    }
+    description.continue_removals(&earlier);
     Ok(Received { description, risks, notes })
 }
 
