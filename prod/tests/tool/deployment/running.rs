@@ -93,7 +93,7 @@ fn a_server_is_rotated_without_a_restart_and_no_statement_stops_the_rounds() {
     // The new voter may have linked only with the leader so far.
     until_fits("a safe stop", || folder.run("plan stop --state-dir ./server-4/state"), |plan| plan.code == 0);
     for (arguments, word) in
-        [("members", "voter"), ("status", "note:"), ("plan stop", "votes"), ("plan stop ff", "error")]
+        [("members", "voter"), ("status", "note:"), ("plan stop", "votes"), ("plan stop ffffffffff", "error")]
     {
         let printed = on_terminal(&folder, &format!("{arguments} --state-dir server-4/state"));
         assert!(
