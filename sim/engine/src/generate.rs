@@ -892,6 +892,7 @@ mod tests {
             "sever",
             "quit",
             "join",
+            "admit",
             "rotate",
             "meanwhile",
             "after-change",
