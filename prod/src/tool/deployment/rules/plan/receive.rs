@@ -65,6 +65,12 @@ pub(crate) fn replace(
     for node in description.nodes.iter_mut().filter(|node| node.address.is_none()) {
         node.address = known.node(node.peer).and_then(|earlier| earlier.address.clone());
     }
+    // A member admits no peer, so an outdated copy brings none back.
+    for peer in description.readmitted_since(known) {
+        if holder.is_member && description.removals.get(&peer) < known.removals.get(&peer) {
+            description.remove(peer, "");
+        }
+    }
     description.follow_statements()?;
     for kind in Kind::ALL {
         for peer in known.beyond(&description, kind) {
