@@ -181,6 +181,9 @@ fn nobody_else_is_blamed_for_clients_that_stay_away() {
         next.turnout = next.turnout.map(|turnout| Turnout { round: now, ..turnout });
         assert_eq!(names(&next), ["too-few-envelopes"], "{now}");
     }
+    let folded = round(19, 200, Awaits::Servers(vec![peer(2)]));
+    let over = View { abandoned: open(Awaits::Aggregate), open: folded, turnout: None, ..unattended() };
+    assert_eq!(names(&over), Vec::<&str>::new(), "the clients are back");
     // The aggregator says the same.
     let aggregator = View { me: peer(9), role: Role::Aggregator, servers: BTreeMap::new(), ..unattended() };
     let status = Status::of(&aggregator);

@@ -207,6 +207,8 @@ fn awaited(view: &ServerView, open: &OpenRound) -> Vec<Cause> {
             _ if common.aggregator.is_some_and(|aggregator| !view.linked.contains(&aggregator)) => Vec::new(),
             // The round has waited for the link, not for the aggregator.
             _ if common.aggregator_just_linked => Vec::new(),
+            // The next round's aggregate has just arrived, and has replaced the turnout.
+            _ if matches!(view.round.open, Some(OpenRound { awaits: Awaits::Servers(_), .. })) => Vec::new(),
             // The aggregate may have gone to the leader alone.
             _ if silent_leader.is_some() => of_leader(),
             _ => vec![Cause::NoAggregate { round, aggregator: common.aggregator }],
