@@ -87,6 +87,7 @@ fn additions_pass_and_other_changes_do_not() {
         let mut new = old.clone();
         *new.pointer_mut(pointer).unwrap() = value;
         assert_eq!(breaks(&old, &new, "").is_empty(), is_addition, "{new}");
+        assert_eq!(breaks(&old, &json!({"anyOf": [new]}), "").is_empty(), is_addition, "any of {new}");
     }
 }
 
@@ -95,6 +96,11 @@ fn breaks(old: &Value, new: &Value, path: &str) -> Vec<String> {
     let (Some(old_keywords), Some(new_keywords)) = (old.as_object(), new.as_object()) else {
         return if old == new { Vec::new() } else { vec![format!("{path} is gone or has changed")] };
     };
+    // A schema may become one of several alternatives, if no other keyword restricts them.
+    let alternatives = new["anyOf"].as_array().filter(|_| new_keywords.len() == 1);
+    if alternatives.into_iter().flatten().any(|alternative| breaks(old, alternative, path).is_empty()) {
+        return Vec::new();
+    }
     let keywords: BTreeSet<_> = old_keywords.keys().chain(new_keywords.keys()).map(String::as_str).collect();
     let mut found = Vec::new();
     for keyword in keywords.into_iter().filter(|keyword| !ANNOTATIONS.contains(keyword)) {
