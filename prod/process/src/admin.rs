@@ -1,7 +1,7 @@
 //! The admin socket: HTTP over a Unix socket in the state folder, which only the node's user can open.
 //!
-//! It serves the pages of [`crate::observation`], `/counts` and, on a server, `/refused` and `/parts/<round>`. `POST`
-//! requests control the node: `/stop`, `/retire[?force=true]`, `/retire/<peer id>`, `/leave[?force=true]`,
+//! It serves the pages of [`crate::observation`], `/counts`, `/started` and, on a server, `/refused` and `/parts/<round>`.
+//! `POST` requests control the node: `/stop`, `/retire[?force=true]`, `/retire/<peer id>`, `/leave[?force=true]`,
 //! `/transfer-leadership[/<peer id>]`, `/approve/<peer id>`, `/refuse/<client>`, `/unrefuse/<client>` and, on a client,
 //! `/publish`. [`ask`] is the client side, and `curl --unix-socket` works too.
 
@@ -40,12 +40,14 @@ use zipnet_node::status::View;
 use zipnet_world::network::DEAD_AFTER;
 
 pub use self::publishing::{PENDING, Published};
+pub use self::started::Started;
 use crate::observation::{self, Observed, gone, json, pages};
 use crate::parts;
 use crate::refusals::Refusals;
 
 mod counts;
 mod publishing;
+mod started;
 
 const SOCKET: &str = "admin.sock";
 

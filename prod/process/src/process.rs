@@ -30,7 +30,7 @@ use zipnet_world::{addresses, derivation, environment};
 use self::stdin::{Stdin, publish_lines};
 use self::supervisor::Signals;
 use crate::about::About;
-use crate::admin::Listening;
+use crate::admin::{Listening, Started};
 use crate::allow_list::{List, Source};
 use crate::journal::Journal;
 use crate::observation::{self, Observed, pages};
@@ -108,6 +108,7 @@ struct Task {
     environment: BTreeMap<String, String>,
     stdin: Option<Stdin>,
     server_list: Option<Source>,
+    started: Started,
 }
 
 /// Handles subcommands and invalid settings, and says what is left to do.
@@ -165,6 +166,7 @@ fn answer(role: Role, matches: &ArgMatches, trust: &Trust, runtime: &Runtime) ->
         }
         _ => {
             return Next::Run(Box::new(Task {
+                started: Started::new(&settings.variables(), &config),
                 config,
                 warnings,
                 environment,
@@ -235,7 +237,7 @@ fn fail(refusal: &NoStart) -> ExitCode {
 
 /// Runs the node.
 fn run(task: Task, trust: &Trust, runtime: Runtime, signals: &Signals) -> u8 {
-    let Task { config, mut warnings, environment, stdin, server_list } = task;
+    let Task { config, mut warnings, environment, stdin, server_list, started } = task;
     warnings.extend(core_dumps::turn_off_or_warn(&environment));
     let journal = match Journal::start(config.format, &config.log_filter) {
         Ok(journal) => journal,
@@ -244,7 +246,7 @@ fn run(task: Task, trust: &Trust, runtime: Runtime, signals: &Signals) -> u8 {
     stop_on_panic(&journal);
     let code = runtime.block_on(async {
         let ground = Ground::take(config, &environment, trust.clone())?;
-        serve(ground, &warnings, &journal, signals, stdin, server_list).await
+        serve(ground, &warnings, &journal, signals, stdin, server_list, started).await
     });
     let written = journal.close();
     // Blocking tasks that are still running must not delay the exit.
@@ -283,6 +285,7 @@ async fn serve(
     signals: &Signals,
     stdin: Option<Stdin>,
     server_list: Option<Source>,
+    started: Started,
 ) -> Result<ExitCode, NoStart> {
     journal.identify(ground.me);
     let migrated = migrate(&ground)?;
@@ -312,7 +315,7 @@ async fn serve(
         ),
         Role::Aggregator | Role::Client => None,
     };
-    start_endpoints(&config, &folder, &link, observed, refusals.clone()).await?;
+    start_endpoints(&config, &folder, &link, observed, refusals.clone(), started).await?;
     let watching = tokio::spawn(watch_folder(folder.clone(), journal.clone()));
     if let Some(refusals) = refusals {
         drop(tokio::spawn(refusals.watch(warn_in(journal.clone()))));
@@ -408,6 +411,7 @@ async fn start_endpoints(
     link: &QuicLink,
     observed: Observed,
     refusals: Option<Refusals>,
+    started: Started,
 ) -> Result<(), NoStart> {
     let mut listening =
         Listening { udp_port: link.local_address().ok().map(|local| local.port()), metrics_port: None };
@@ -421,7 +425,7 @@ async fn start_endpoints(
         admin::open(folder.path()).map_err(|reason| NoStart::failed_to("open the admin socket", &reason))?;
     drop(tokio::spawn(observation::serve(
         socket,
-        admin::routes(observed, refusals).merge(listening.route()),
+        admin::routes(observed, refusals).merge(listening.route()).merge(started.route()),
     )));
     Ok(())
 }

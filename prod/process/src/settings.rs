@@ -61,6 +61,10 @@ impl Settings {
         Ok((config, of_file.chain(warnings.iter().map(ToString::to_string)).collect()))
     }
 
+    pub(crate) fn variables(&self) -> BTreeMap<String, String> {
+        self.0.variables()
+    }
+
     /// See [`Sources::other_folder`].
     pub(crate) fn other_folder(&self) -> Option<String> {
         self.0.other_folder()

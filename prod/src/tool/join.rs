@@ -185,7 +185,7 @@ fn request(locations: &Locations, path: &Path, instance: &str, copy: Option<&Pat
         "peer id: {peer}\n\
          Send the operators this file under your name. It holds no secret:\n  {}\n\
          If the instance already runs, they admit you with `add client --pending`.\n\
-         Get the descriptor, and its fingerprint from an operator whom you trust. Run:\n  \
+         With the descriptor, and its fingerprint from an operator whom you trust, run:\n  \
          zipnet join descriptor.json --fingerprint DIGITS{option}\n",
         word(copy.unwrap_or(&path.join(folder::REQUEST)))
     ));

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::retire::{announce, force};
 use super::stop::exited;
-use crate::error::{Outcome, bail};
+use crate::error::{CliError, Outcome, bail};
 use crate::tool::node::arguments::{endpoint, with_node};
 use crate::tool::node::status::until;
 use crate::tool::node::{self, Target, page};
@@ -31,6 +31,19 @@ pub(crate) fn command() -> Command {
 /// # Errors
 /// If the node does not answer, a statement pins it, the committee would lose its majority, or a step times out.
 pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
+    leave(matches, environment).await?;
+    terminal::to_stderr("note: pinned clients need a statement without it, or a new ZIPNET_SERVERS");
+    if matches.get_flag("wait") {
+        terminal::to_stderr("next: disable its service, run zipnet wipe, and destroy its ZIPNET_SECRET");
+    }
+    Ok(0)
+}
+
+/// Like [`run`], without the advice on what to do next.
+pub(crate) async fn leave(
+    matches: &ArgMatches,
+    environment: &BTreeMap<String, String>,
+) -> Result<(), CliError> {
     let folder = &node::find(matches, environment).await?;
     let within: Duration = *matches.get_one("within").expect("it has a default");
     let status: Value = page(folder, "/status").await?;
@@ -55,9 +68,8 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     }
     announce(folder, if matches.get_flag("force") { "/leave?force=true" } else { "/leave" }).await?;
     terminal::to_stderr("leaving: the server stops automatically one gossip cycle after its announcement");
-    terminal::to_stderr("note: pinned clients need a statement without it, or a new ZIPNET_SERVERS");
     if !matches.get_flag("wait") {
-        return Ok(0);
+        return Ok(());
     }
     let is_announced = |status: &Value| matches!(own(status, "standing").as_str(), "leaving" | "retired");
     until(&Target::Folder(folder.to_owned()), within, "the announcement to reach the log", is_announced)
@@ -75,6 +87,5 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         }
         None => terminal::to_stderr("the leader now removes its vote: see zipnet members on another server"),
     }
-    terminal::to_stderr("next: disable its service, run zipnet wipe, and destroy its ZIPNET_SECRET");
-    Ok(0)
+    Ok(())
 }

@@ -1,7 +1,7 @@
 //! The commands. Each has a module of its name (`relocate` for `move`),
 //! and those that change the description share [`change`].
 //!
-//! They also share `arguments`, `founding` and `select`. `steps` and `rehearse` turn a plan into output.
+//! They also share `arguments`, `founding`, `running` and `select`. `steps` and `rehearse` turn a plan into output.
 
 mod add;
 mod apply;
@@ -20,6 +20,7 @@ mod remove;
 mod request;
 mod retire;
 mod rotate;
+mod running;
 mod select;
 mod set;
 mod steps;
@@ -91,7 +92,7 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         ("request", matches) => request::run(matches, environment),
         ("retire", matches) => retire::run(matches).await,
         ("install", matches) => install::run(matches),
-        ("check", matches) => check::run(Files::lock(root(matches))?),
+        ("check", matches) => check::run(Files::lock(root(matches))?).await,
         (name, matches) => change(name, matches, environment).await,
     }
 }

@@ -61,6 +61,8 @@ fn a_server_is_rotated_without_a_restart_and_no_statement_stops_the_rounds() {
         .assert_code(1)
         .assert_stderr("would stop all rounds: too many operators");
     folder.ok(&format!("deployment rotate ./ server-3 {four}"));
+    folder.run("deployment check ./").assert_code(1).assert_stdout("Copy server-4 to its machine");
+    folder.ok("deployment publish ./ --dry-run").assert_stdout("add-server-4.json");
     let statement = publish("./statements/add-server-4.json");
     folder
         .run(&format!("{statement} {WITHIN_REFUSED_FOR}"))
@@ -108,10 +110,18 @@ fn a_server_is_rotated_without_a_restart_and_no_statement_stops_the_rounds() {
         || folder.run("plan remove --state-dir ./server-3/state"),
         |plan| plan.code == 0 && plan.stdout.contains("3 servers have a vote afterwards"),
     );
+    folder.run("deployment check ./").assert_code(1).assert_stdout("Retire server-3");
     folder.ok("deployment retire ./ server-3");
+    assert!(!folder.run("deployment check ./").stdout.contains("Next"));
     assert!(!folder.path.join("server-3/secret").exists());
     nodes[3].assert_exits(0);
     lands("after the rotation");
+
+    folder.ok("deployment set ./ --key-lifetime 10m");
+    folder.run("deployment check ./").assert_code(1).assert_stdout("Update server-1");
+    folder.ok(&format!("deployment move ./ aggregator-1 {}", reserved_address()));
+    folder.run("deployment check ./").assert_code(1).assert_stdout("restart it at its new address");
+    folder.run("deployment publish ./").assert_code(1).assert_stderr("still runs at its old address");
 
     // A list that has disappeared does not open the committee.
     folder.edit("server-2/node.env", |text| text.replace("ZIPNET_ALLOWED_SERVERS", "#"));

@@ -47,7 +47,7 @@ pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(
     let is_pending = |operator: &PeerId| published.servers_of(operator) != planned.servers_of(operator);
     if !planned.statements().any(|it| is_pending(&it.operator)) {
         bail!(
-            "no change to the servers is waiting to be published. Take back other changes with add, remove or set"
+            "no change to the servers is waiting to be published. Take back other changes with add, remove, move or set"
         );
     }
     let [key] = &deployment.keys(matches.get_one("key"), |it| is_pending(&it.operator))?[..] else {

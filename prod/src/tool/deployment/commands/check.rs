@@ -1,18 +1,19 @@
 //! `zipnet deployment check`: says what differs from the description, and what is left to do.
 
 use clap::Command;
-use zipnet_facts::variable::{ADVERTISE, BOOTSTRAP, LISTEN};
+use zipnet_facts::variable::{ADVERTISE, BOOTSTRAP, COMMITTEE_SECRET_FILE, LISTEN, SECRET_FILE};
 
 use super::arguments::subcommand;
-use super::install;
+use super::{install, running};
 use crate::error::Outcome;
 use crate::terminal;
 use crate::tool::deployment::files::folder::Deployment;
+use crate::tool::deployment::files::install::site::Site;
 use crate::tool::deployment::files::writes::Files;
 use crate::tool::deployment::rules::description::file;
 use crate::tool::deployment::rules::group;
 use crate::tool::deployment::rules::node::{Kind, port};
-use crate::tool::deployment::rules::plan::{self, order};
+use crate::tool::deployment::rules::plan::{self, progress};
 
 pub(crate) fn command() -> Command {
     subcommand(
@@ -21,21 +22,22 @@ pub(crate) fn command() -> Command {
          complete or undo an interrupted change",
     )
     .after_help(
-        "It also verifies that your own key is an operator. Run it as root to include \
-         the nodes that are installed on this machine.\n\n\
+        "It also verifies that your own key is an operator, and asks your running nodes what they still lack. Run it \
+         as root to include the nodes that are installed on this machine.\n\n\
          Exit codes: 0 nothing differs and no step is left, 1 otherwise.",
     )
 }
 
-pub(crate) fn run(files: Files) -> Outcome {
+pub(crate) async fn run(files: Files) -> Outcome {
     let mut deployment = Deployment::open(files)?;
     let own = deployment.verify_own_key()?;
     deployment.note_unverified_keys(&own);
     deployment.plan()?;
     deployment.verify_copies(&own);
-    let (outdated, steps) = (install::outdated(&deployment), order::remaining(&deployment.next));
+    let (outdated, running) = (install::outdated(&deployment), running::ask(&deployment).await);
+    let steps = progress::remaining(&deployment.next, &running, |key| deployment.acts_for(key));
 
-    let Deployment { report, risks, applied, next, folders, .. } = &mut deployment;
+    let Deployment { report, risks, applied, next, folders, files, .. } = &mut deployment;
     risks.iter().chain(&plan::flaws(applied)).for_each(|risk| report.differs(file::NAME, &risk.to_string()));
     outdated.iter().for_each(|(name, text)| report.differs(name, text));
     if report.has_changes() {
@@ -47,6 +49,18 @@ pub(crate) fn run(files: Files) -> Outcome {
     for folder in folders.iter() {
         if let Some(mistake) = folder.next.mistake(folder.kind).filter(|_| !folder.is_removed) {
             report.differs(&folder.name, &format!("cannot start: {mistake}"));
+        }
+        if let [Some(own), Some(shared)] =
+            [SECRET_FILE, COMMITTEE_SECRET_FILE].map(|variable| folder.file(variable))
+            && folder.is_active()
+            && files.exists(own)
+            && !files.exists(&shared)
+            && Site::find(files, folder).is_none()
+        {
+            report.note(
+                &folder.name,
+                &format!("cannot start until you copy the committee secret to {}", shared.display()),
+            );
         }
         if let [Some(own), Some(announced)] =
             [LISTEN, ADVERTISE].map(|variable| folder.next.settings.get(variable).map(port))

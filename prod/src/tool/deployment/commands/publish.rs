@@ -8,6 +8,7 @@ use std::time::Duration;
 use clap::{ArgMatches, Command};
 
 use super::arguments::{key_flag, root, subcommand};
+use super::running;
 use crate::error::{CliError, bail};
 use crate::flags;
 use crate::tool::deployment::files::folder::Deployment;
@@ -31,10 +32,12 @@ pub(crate) async fn run(mut deployment: Deployment, matches: &ArgMatches) -> Res
     if !is_applied {
         bail!("this folder has a change that is not applied: run zipnet deployment apply first");
     }
-    sign_moves(&mut deployment, matches)?;
-    if matches.get_flag("dry-run") {
-        return Ok(deployment);
+    if let Some(node) = running::ask(&deployment).await.iter().find(|node| node.must_move())
+        && !matches.get_flag("force")
+    {
+        bail!("{} still runs at its old address: restart it first", deployment.name(node.peer));
     }
+    sign_moves(&mut deployment, matches)?;
     Consent { fingerprint: None, is_forced: matches.get_flag("force") }
         .decide(deployment.risks.clone(), &deployment.next)?;
     let own = deployment
@@ -45,6 +48,14 @@ pub(crate) async fn run(mut deployment: Deployment, matches: &ArgMatches) -> Res
     let paths = Vec::from_iter(
         own.filter_map(|key| deployment.statement_file(key)).map(|path| root(matches).join(path)),
     );
+    if matches.get_flag("dry-run") {
+        for path in paths {
+            deployment
+                .report
+                .changed(descriptor::FILE, format!("gets {}, once that is published", path.display()));
+        }
+        return Ok(deployment);
+    }
     // A signature is stored before it leaves this machine, and the folder is not locked during the wait.
     deployment.save()?;
     drop(deployment);

@@ -37,19 +37,23 @@ pub(crate) async fn run(matches: &ArgMatches) -> Outcome {
         .iter()
         .find(|folder| folder.is_removed && (folder.name == name || recorded(folder) == Some(name)));
     let Some((folder, peer)) = found.and_then(|folder| Some((folder, folder.peer?))) else {
-        bail!("no removed node of this name has its folder here: run zipnet deployment remove first");
+        bail!(
+            "no removed node of this name has its folder here: run zipnet deployment remove first, or publish if \
+             it has a successor"
+        );
     };
     if applied.is_published(peer) {
         bail!("clients still wait for {name}: run zipnet deployment publish first");
     }
     let (is_server, is_forced) = (folder.kind == Kind::Server, matches.get_flag("force"));
+    let has_secret = folder.file(SECRET_FILE).is_none_or(|path| files.exists(path));
     if let Some(Site { service, state }) = Site::find(&files, folder) {
         let state = Path::new(".").join(files.root()).join(state);
         let with = |command: Command, flag: &str| {
             command.try_get_matches_from(["zipnet", flag, "--state-dir", &state.to_string_lossy()])
         };
         match (admin::is_answered(&state).await, is_server) {
-            (true, true) => _ = leave::run(&with(leave::command(), "--wait")?, &BTreeMap::new()).await?,
+            (true, true) => leave::leave(&with(leave::command(), "--wait")?, &BTreeMap::new()).await?,
             (true, false) => _ = stop::run(&with(stop::command(), "--wait")?, &BTreeMap::new()).await?,
             (false, true) if !is_forced => bail!(
                 "{name} does not run. Unless it has left already, start it, or have the other servers run zipnet \
@@ -65,6 +69,10 @@ pub(crate) async fn run(matches: &ArgMatches) -> Outcome {
             wipe::run(&with(wipe::command(), "--yes")?)?;
         }
         service.map_or(Ok(()), |service| Machine::lock()?.uninstall(&service))?;
+    } else if !is_forced && !has_secret {
+        bail!(
+            "{name} has neither state nor a secret here: it is retired already, unless it runs elsewhere or as root"
+        );
     } else if !is_forced {
         bail!(
             "{name} is not found on this machine: run this as root where it ran, or pass --force if it never did"

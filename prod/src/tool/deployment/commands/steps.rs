@@ -13,6 +13,7 @@ use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::install::site::Site;
 use crate::tool::deployment::files::member_names;
 use crate::tool::deployment::files::node_folder::REQUEST;
+use crate::tool::deployment::files::statements::signed_here;
 use crate::tool::deployment::rules::description::file::NAME as DESCRIPTION;
 use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::Kind;
@@ -134,7 +135,7 @@ impl Deployment {
             }
             Step::Count(members) => {
                 let text = format!(
-                    "Once the pending members take part ({}), make them count for your floor:",
+                    "Make the pending members ({}) count for your floor once they take part, or else remove them:",
                     self.names(members)
                 );
                 vec![(text, format!("zipnet deployment count .{}", self.install_flag()))]
@@ -191,7 +192,7 @@ impl Deployment {
                     format!("zipnet deployment remove . {}{}", word(Path::new(&name)), self.install_flag()),
                 )]
             }
-            Step::Announce => vec![self.invite(" and readers again")],
+            Step::Announce => vec![self.invite(" and readers again, who first stop their programs")],
         }
     }
 
@@ -324,7 +325,8 @@ impl Deployment {
         let own = self
             .signed
             .values()
-            .filter(|statement| peers.iter().all(|peer| statement.declares.servers.contains(peer)));
+            .chain(signed_here(&self.statements))
+            .find(|statement| peers.iter().all(|peer| statement.declares.servers.contains(peer)));
         let key =
             String::from_iter(own.map(|statement| format!(" \\\n  --own-key \\\n  {}", statement.operator)));
         let (start, fingerprint) =

@@ -2,6 +2,7 @@
 //!
 //! - `protections` compares two configurations of one node, by the policies of its settings
 //! - `order` puts the steps in an order that keeps rounds running, and `pauses` says where none does
+//! - `progress` finds the steps that are still unfinished
 //! - `operators`, `nodes` and `installation` find the risks to the descriptor, to the local nodes and to a machine
 //! - `receive` takes a description that another operator may have edited, and `review` has the checks for it
 //! - `agreement` finds the changes that a receiver must confirm although they weaken no setting
@@ -14,6 +15,7 @@ pub(crate) mod operators;
 pub(crate) mod order;
 pub(crate) mod ownership;
 pub(crate) mod pauses;
+pub(crate) mod progress;
 pub(crate) mod protections;
 pub(crate) mod receive;
 pub(crate) mod review;

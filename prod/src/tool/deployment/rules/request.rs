@@ -89,7 +89,8 @@ impl Request {
     /// Its node, which must have this kind.
     pub(crate) fn node(self, description: &Description, kind: Kind) -> Result<Node, RequestError> {
         match self {
-            Self::Operator(_) => Err(RequestError::Signed),
+            Self::Operator(_) if kind == Kind::Server => Err(RequestError::Signed),
+            Self::Operator(_) => Err(RequestError::Kind { found: Kind::Server, expected: kind }),
             Self::Node { instance, .. } if instance != description.instance() => {
                 Err(RequestError::Instance { found: instance, expected: description.instance().to_owned() })
             }

@@ -44,9 +44,10 @@ pub(crate) fn merge(
         received.risks.extend(dropped.cloned().map(Risk::LostArchive));
     }
     if !kept.is_empty() {
-        received
-            .notes
-            .push(format!("keeps its own {}; give it to the other operator", names(&Vec::from_iter(kept))));
+        received.notes.push(format!(
+            "keeps its own {}. Give this copy to the other operator",
+            names(&Vec::from_iter(kept))
+        ));
     }
     Ok(received)
 }
