@@ -163,6 +163,7 @@ class Pages(unittest.TestCase):
     def test_the_steps_and_the_time_axis_follow_the_keyboard(self) -> None:
         page = self.open_trace(1280, report="waiting.html")
         step, event = page.locator("#steps [aria-current]"), page.locator("#events [aria-current]")
+        expect(page.locator("#failure")).to_be_enabled()
         page.locator("#failure").focus()
         page.keyboard.press("Tab")
         expect(page.get_by_role("slider", name="Time")).to_be_focused()
