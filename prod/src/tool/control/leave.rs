@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::retire::{announce, force};
 use super::stop::exited;
-use crate::error::{CliError, Outcome, bail};
+use crate::error::{Outcome, bail};
 use crate::tool::node::arguments::{endpoint, with_node};
 use crate::tool::node::status::until;
 use crate::tool::node::{self, Target, page};
@@ -31,19 +31,15 @@ pub(crate) fn command() -> Command {
 /// # Errors
 /// If the node does not answer, a statement pins it, the committee would lose its majority, or a step times out.
 pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    leave(matches, environment).await?;
-    terminal::to_stderr("note: pinned clients need a statement without it, or a new ZIPNET_SERVERS");
-    if matches.get_flag("wait") {
-        terminal::to_stderr("next: disable its service, run zipnet wipe, and destroy its ZIPNET_SECRET");
-    }
-    Ok(0)
+    leave(matches, environment, terminal::to_stderr).await
 }
 
-/// Like [`run`], without the advice on what to do next.
+/// `advise` gets the steps that are left to the operator.
 pub(crate) async fn leave(
     matches: &ArgMatches,
     environment: &BTreeMap<String, String>,
-) -> Result<(), CliError> {
+    advise: fn(&str),
+) -> Outcome {
     let folder = &node::find(matches, environment).await?;
     let within: Duration = *matches.get_one("within").expect("it has a default");
     let status: Value = page(folder, "/status").await?;
@@ -68,8 +64,9 @@ pub(crate) async fn leave(
     }
     announce(folder, if matches.get_flag("force") { "/leave?force=true" } else { "/leave" }).await?;
     terminal::to_stderr("leaving: the server stops automatically one gossip cycle after its announcement");
+    advise("note: pinned clients need a statement without it, or a new ZIPNET_SERVERS");
     if !matches.get_flag("wait") {
-        return Ok(());
+        return Ok(0);
     }
     let is_announced = |status: &Value| matches!(own(status, "standing").as_str(), "leaving" | "retired");
     until(&Target::Folder(folder.to_owned()), within, "the announcement to reach the log", is_announced)
@@ -87,5 +84,6 @@ pub(crate) async fn leave(
         }
         None => terminal::to_stderr("the leader now removes its vote: see zipnet members on another server"),
     }
-    Ok(())
+    advise("next: disable its service, run zipnet wipe, and destroy its ZIPNET_SECRET");
+    Ok(0)
 }

@@ -53,7 +53,9 @@ pub(crate) async fn run(matches: &ArgMatches) -> Outcome {
             command.try_get_matches_from(["zipnet", flag, "--state-dir", &state.to_string_lossy()])
         };
         match (admin::is_answered(&state).await, is_server) {
-            (true, true) => leave::leave(&with(leave::command(), "--wait")?, &BTreeMap::new()).await?,
+            (true, true) => {
+                _ = leave::leave(&with(leave::command(), "--wait")?, &BTreeMap::new(), |_| ()).await?
+            }
             (true, false) => _ = stop::run(&with(stop::command(), "--wait")?, &BTreeMap::new()).await?,
             (false, true) if !is_forced => bail!(
                 "{name} does not run. Unless it has left already, start it, or have the other servers run zipnet \

@@ -29,7 +29,12 @@ pub(super) async fn ask(deployment: &Deployment) -> Vec<Running<'_>> {
         // Release 0.1.2 lacks this page.
         let Started { settings, descriptor, .. } = page(&state, "/started").await.unwrap_or_default();
         let mut started = folder.stored.clone();
-        settings.iter().for_each(|(variable, value)| started.settings.set(variable, value));
+        // A variable that the folder lacks may come from a flag or the unit, which a restart would not change.
+        for (variable, value) in
+            settings.iter().filter(|(name, _)| folder.stored.settings.get(name).is_some())
+        {
+            started.settings.set(variable, value);
+        }
         started.descriptor = descriptor.and_then(|text| Descriptor::parse(&text).ok()).map(Rc::new);
         all.push(Running { folder, peer, started, voters: voters.collect() });
     }
