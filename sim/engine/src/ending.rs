@@ -167,6 +167,12 @@ impl<S: Site> Run<'_, S> {
         let patience = if self.scenario.strict.is_some() { LASTING } else { LASTING_FOR_WARNING };
         let end = self.now().after(self.allowed(patience));
         let mut lasting = self.status_causes().await;
+        // An unused relay gets no broadcast either, which is the same leftover.
+        let unused = lasting.get("relay-unused").map(|(relays, _)| relays.clone()).unwrap_or_default();
+        lasting.retain(|name, (nodes, _)| {
+            nodes.retain(|node| name != "no-broadcast" || !unused.contains(node));
+            !nodes.is_empty()
+        });
         lasting.retain(|name, _| declared.causes.iter().all(|cause| !cause.names().contains(&name.as_str())));
         while !lasting.is_empty() && self.now() < end {
             self.pass_for(STATUS_INTERVAL).await?;
