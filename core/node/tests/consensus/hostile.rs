@@ -188,6 +188,7 @@ fn a_learner_may_stand_but_not_lead() {
         group.puppet(2);
         change(async || group.node(1).add_learner(id(2)).await).await;
         let node = group.node(1);
+        eventually("it reports the learner", || node.state().members.learners.contains(&id(2))).await;
         node.believe(AcceptedSenders::default());
         let term = node.state().term;
         let ballot = ballot(term + 1, 2, None, true);
