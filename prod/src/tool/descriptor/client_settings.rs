@@ -2,7 +2,6 @@
 
 use clap::{Arg, ArgMatches};
 use zipnet_facts::variable::Weakens;
-use zipnet_node::config::parse_duration;
 use zipnet_node::descriptor::{ClientSettings, Descriptor};
 
 use crate::error::{CliError, bail};
@@ -52,11 +51,14 @@ pub(super) fn edit(descriptor: &mut Descriptor, matches: &ArgMatches) -> Result<
 
 /// The values that both descriptors carry, and that protect less in `new`.
 pub(super) fn risks(old: &Descriptor, new: &Descriptor) -> Vec<String> {
-    let size = |value: &str| (value.parse::<u32>().ok(), parse_duration(value));
     let weaker = ClientSettings::variables().filter_map(|variable| {
         let (old, new) =
             old.client_settings.get(variable.name).zip(new.client_settings.get(variable.name))?;
-        let direction = if size(new) < size(old) { Weakens::Lowering } else { Weakens::Raising };
+        let direction = if variable.amount(new, 0) < variable.amount(old, 0) {
+            Weakens::Lowering
+        } else {
+            Weakens::Raising
+        };
         (old != new && direction == variable.policy().weakens)
             .then(|| format!("this weakens the instance: {}: {old} -> {new}", variable.name))
     });
