@@ -11,7 +11,8 @@ use tokio::process::Command;
 use zipnet_channel::{COLLATERAL, MANIFEST};
 use zipnet_facts::variable;
 
-use crate::{HOST, STATE, read, say};
+use super::{HOST, STATE, read};
+use crate::say;
 
 /// The user and group id of the node.
 pub(crate) const USER: u32 = 1000;

@@ -13,8 +13,9 @@ use nix::kmod::{ModuleInitFlags, finit_module};
 use nix::mount::{MsFlags, mount, umount};
 use tokio::net::UnixStream;
 
-use crate::node::USER;
-use crate::{HOST, STATE, read, say};
+use super::node::USER;
+use super::{HOST, STATE, read};
+use crate::say;
 
 /// Kernel modules, one path per line, in load order.
 const MODULES: &str = "/etc/zipnet/modules";
