@@ -6,8 +6,8 @@ use core::time::Duration;
 use std::fs::File;
 use std::io::{self, Read as _, Write as _};
 use std::os::fd::AsRawFd as _;
-use std::os::unix::net::UnixStream;
-use std::path::Path;
+use std::os::unix::net::{SocketAddr, UnixStream};
+use std::path::{Path, PathBuf};
 
 use httparse::Status;
 
@@ -32,10 +32,7 @@ pub(super) fn ask(
     patience: Duration,
 ) -> io::Result<Answer> {
     let watch = Stopwatch::start();
-    let directory = File::open(folder)?;
-    // Socket paths are limited to about a hundred bytes, and the folder's path may be longer.
-    let socket = format!("/proc/self/fd/{}/admin.sock", directory.as_raw_fd());
-    let mut stream = UnixStream::connect(socket)?;
+    let mut stream = connect(folder)?;
     let late = || io::Error::from(io::ErrorKind::TimedOut);
     let left = || patience.checked_sub(watch.elapsed()).filter(|left| !left.is_zero()).ok_or_else(late);
     let (method, payload) = payload.map_or(("GET", &[][..]), |payload| ("POST", payload));
@@ -48,7 +45,11 @@ pub(super) fn ask(
     let mut bytes = Vec::new();
     let mut chunk = [0; 16_384];
     loop {
-        stream.set_read_timeout(Some(left()?))?;
+        match stream.set_read_timeout(Some(left()?)) {
+            // macOS refuses options on a socket that its peer has closed. Reading from it does not block.
+            Err(reason) if reason.kind() == io::ErrorKind::InvalidInput => {}
+            set => set?,
+        }
         match stream.read(&mut chunk) {
             Ok(0) => break,
             Ok(len) => bytes.extend_from_slice(chunk.get(..len).unwrap_or_default()),
@@ -57,6 +58,17 @@ pub(super) fn ask(
         }
     }
     parse(&bytes).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "the answer is not HTTP"))
+}
+
+/// A socket path is limited to about 100 bytes, so it goes through the folder's file descriptor if the system has `/proc`.
+fn connect(folder: &Path) -> io::Result<UnixStream> {
+    let directory = File::open(folder)?;
+    let by_descriptor = PathBuf::from(format!("/proc/self/fd/{}", directory.as_raw_fd()));
+    let path = if by_descriptor.is_dir() { &by_descriptor } else { folder }.join("admin.sock");
+    let address = SocketAddr::from_pathname(&path).map_err(|reason| {
+        io::Error::new(reason.kind(), format!("{} is too long for a socket without /proc", path.display()))
+    })?;
+    UnixStream::connect_addr(&address)
 }
 
 /// Parses a complete response. Returns `None` if it is truncated or malformed.

@@ -20,8 +20,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::JoinHandle;
 
 use nix::errno::Errno;
-use nix::poll::{PollFd, PollFlags, ppoll};
-use nix::sys::time::TimeSpec;
+use nix::poll::{PollFd, PollFlags};
 use zipnet_core::types::time::Time;
 use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_engine::site::wires::Paths;
@@ -260,7 +259,7 @@ impl Carrier {
         let due = self.under_way.peek().map_or(LOOK, |Reverse(next)| next.at.since(self.now()));
         let mut asked: Vec<_> =
             self.sockets.iter().map(|socket| PollFd::new(socket.as_fd(), PollFlags::POLLIN)).collect();
-        match ppoll(&mut asked, Some(TimeSpec::from(due.min(LOOK))), None) {
+        match poll(&mut asked, due.min(LOOK)) {
             Ok(_) | Err(Errno::EINTR | Errno::EAGAIN) => {}
             Err(error) => panic!("waiting for datagrams failed: {error}"),
         }
@@ -338,6 +337,17 @@ impl Carrier {
             count.fetch_add(1, Ordering::Relaxed);
         }
     }
+}
+
+#[cfg(target_os = "linux")]
+fn poll(sockets: &mut [PollFd<'_>], timeout: Duration) -> nix::Result<i32> {
+    nix::poll::ppoll(sockets, Some(timeout.into()), None)
+}
+
+/// Without `ppoll`, a timeout has whole milliseconds. Rounding up delays a datagram, but avoids a busy loop.
+#[cfg(not(target_os = "linux"))]
+fn poll(sockets: &mut [PollFd<'_>], timeout: Duration) -> nix::Result<i32> {
+    nix::poll::poll(sockets, u16::try_from(timeout.as_nanos().div_ceil(1_000_000)).unwrap_or(u16::MAX))
 }
 
 #[cfg(test)]
