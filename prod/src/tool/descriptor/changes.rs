@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use clap::{Arg, ArgMatches};
-use zipnet_core::signatures::descriptor::Operators;
+use zipnet_core::signatures::descriptor::{Operators, Statement};
 use zipnet_core::types::id::PeerId;
 use zipnet_node::config::parameter_settings;
 use zipnet_node::descriptor::Descriptor;
@@ -100,7 +100,7 @@ pub(in crate::tool) fn between(old: &Descriptor, new: &Descriptor) -> Vec<Change
         );
     }
     // With enough keys of its own, one operator meets the operator floor alone.
-    for added in new.operators.statements().filter(|it| old.operators.get(&it.operator).is_none()) {
+    for added in operators_only_in(new, old) {
         changes.push(Change { text: format!("+ operator {}", added.operator.short()), weakens: true });
     }
     for (sign, one, other) in [('-', old, new), ('+', new, old)] {
@@ -110,4 +110,12 @@ pub(in crate::tool) fn between(old: &Descriptor, new: &Descriptor) -> Vec<Change
         );
     }
     changes
+}
+
+/// The statements of the operators that `one` has and `other` lacks.
+pub(in crate::tool) fn operators_only_in<'a>(
+    one: &'a Descriptor,
+    other: &'a Descriptor,
+) -> impl Iterator<Item = &'a Statement> {
+    one.operators.statements().filter(|statement| other.operators.get(&statement.operator).is_none())
 }

@@ -2,15 +2,14 @@
 
 use zipnet_node::descriptor::Descriptor;
 
+use super::changes::operators_only_in;
 use super::show::{parameter_rows, row};
 
 /// The operators that leave and enter, with their servers, and everything else that changes the fingerprint.
 pub(in crate::tool) fn differences(old: &Descriptor, new: &Descriptor) -> Vec<String> {
     let mut rows = Vec::new();
     for (verb, one, other) in [("leaves", old, new), ("enters", new, old)] {
-        for statement in
-            one.operators.statements().filter(|statement| other.operators.get(&statement.operator).is_none())
-        {
+        for statement in operators_only_in(one, other) {
             rows.extend([format!("This operator {verb}:"), row("  key", &statement.operator)]);
             for server in &statement.declares.servers {
                 rows.push(row("  server", server));

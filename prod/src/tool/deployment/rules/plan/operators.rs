@@ -10,8 +10,7 @@ use crate::tool::descriptor::changes;
 /// `None` if both have the same operators.
 pub(crate) fn turnover(old: &Descriptor, new: &Descriptor) -> Option<Turnover> {
     let [leaving, entering] = [(old, new), (new, old)].map(|(one, other)| {
-        let only =
-            one.operators.statements().filter(|statement| other.operators.get(&statement.operator).is_none());
+        let only = changes::operators_only_in(one, other);
         only.map(|statement| (statement.operator, statement.declares.servers.clone())).collect()
     });
     Some(Turnover { leaving, entering })
