@@ -1,6 +1,7 @@
 //! `zipnet leave`: retires a server and stops it. With `--wait`, it follows each step.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::time::Duration;
 
 use clap::{ArgMatches, Command};
@@ -8,11 +9,14 @@ use serde_json::Value;
 
 use super::retire::{announce, force};
 use super::stop::exited;
-use crate::error::{Outcome, bail};
+use crate::error::{CliError, Outcome, bail};
 use crate::tool::node::arguments::{endpoint, with_node};
 use crate::tool::node::status::until;
 use crate::tool::node::{self, Target, page};
 use crate::{flags, terminal};
+
+/// The default timeout for each step.
+const STEP_MINUTES: u64 = 2;
 
 pub(crate) fn command() -> Command {
     with_node(
@@ -25,65 +29,82 @@ pub(crate) fn command() -> Command {
         ),
     )
     .arg(force())
-    .arg(flags::duration_option("within").default_value("2m").help("Timeout for each step"))
+    .arg(
+        flags::duration_option("within")
+            .default_value(format!("{STEP_MINUTES}m"))
+            .help("Timeout for each step"),
+    )
 }
 
 /// # Errors
 /// If the node does not answer, a statement pins it, the committee would lose its majority, or a step times out.
 pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    leave(matches, environment, terminal::to_stderr).await
-}
-
-/// `advise` gets the steps that are left to the operator.
-pub(crate) async fn leave(
-    matches: &ArgMatches,
-    environment: &BTreeMap<String, String>,
-    advise: fn(&str),
-) -> Outcome {
     let folder = &node::find(matches, environment).await?;
     let within: Duration = *matches.get_one("within").expect("it has a default");
+    let me = &server_id(folder).await?;
+    let other = matches.get_one::<String>("confirm-at").cloned().map(Target::Endpoint);
+    if let Some(other) = &other {
+        let status: Value = other.page("/status").await?;
+        if status["role"] != "server" || status["peer"] == *me || field(&status, me, "vote").is_empty() {
+            bail!("--confirm-at {other} is not another server of this committee");
+        }
+    }
+    begin(folder, if matches.get_flag("force") { "/leave?force=true" } else { "/leave" }).await?;
+    terminal::to_stderr("note: pinned clients need a statement without it, or a new ZIPNET_SERVERS");
+    if matches.get_flag("wait") {
+        follow(folder, me, other.as_ref(), within).await?;
+        terminal::to_stderr("next: disable its service, run zipnet wipe, and destroy its ZIPNET_SECRET");
+    }
+    Ok(0)
+}
+
+/// Makes the server of a state folder leave, and waits until it has stopped.
+pub(crate) async fn leave(folder: &Path) -> Result<(), CliError> {
+    let me = server_id(folder).await?;
+    begin(folder, "/leave").await?;
+    follow(folder, &me, None, Duration::from_secs(STEP_MINUTES * 60)).await
+}
+
+async fn server_id(folder: &Path) -> Result<Value, CliError> {
     let status: Value = page(folder, "/status").await?;
     if status["role"] != "server" {
         bail!("only a server can leave the committee: use zipnet stop for this node");
     }
-    let me = &status["peer"];
-    let own = |status: &Value, field: &str| {
-        let mut servers = status["servers"].as_array().into_iter().flatten();
-        servers
-            .find(|server| server["peer"] == *me)
-            .and_then(|server| server[field].as_str())
-            .unwrap_or_default()
-            .to_owned()
-    };
-    let other = matches.get_one::<String>("confirm-at").cloned().map(Target::Endpoint);
-    if let Some(other) = &other {
-        let status: Value = other.page("/status").await?;
-        if status["role"] != "server" || status["peer"] == *me || own(&status, "vote").is_empty() {
-            bail!("--confirm-at {other} is not another server of this committee");
-        }
-    }
-    announce(folder, if matches.get_flag("force") { "/leave?force=true" } else { "/leave" }).await?;
+    Ok(status["peer"].clone())
+}
+
+async fn begin(folder: &Path, route: &str) -> Result<(), CliError> {
+    announce(folder, route).await?;
     terminal::to_stderr("leaving: the server stops automatically one gossip cycle after its announcement");
-    advise("note: pinned clients need a statement without it, or a new ZIPNET_SERVERS");
-    if !matches.get_flag("wait") {
-        return Ok(0);
-    }
-    let is_announced = |status: &Value| matches!(own(status, "standing").as_str(), "leaving" | "retired");
+    Ok(())
+}
+
+/// Reports each step until the server has stopped, and until `other` has seen its vote removed.
+async fn follow(folder: &Path, me: &Value, other: Option<&Target>, within: Duration) -> Result<(), CliError> {
+    let is_announced = |status: &Value| matches!(field(status, me, "standing"), "leaving" | "retired");
     until(&Target::Folder(folder.to_owned()), within, "the announcement to reach the log", is_announced)
         .await?;
     terminal::to_stderr("announced: the retirement is in the log; waiting for the server to stop");
     exited(folder, within).await?;
     terminal::to_stderr("stopped");
-    match &other {
+    match other {
         Some(other) => {
             let is_removed = |status: &Value| {
-                matches!(own(status, "vote").as_str(), "none" | "") && status["members_settled"] == true
+                matches!(field(status, me, "vote"), "none" | "") && status["members_settled"] == true
             };
             until(other, within, "the removal of its vote", is_removed).await?;
             terminal::to_stderr("removed: it no longer has a vote");
         }
         None => terminal::to_stderr("the leader now removes its vote: see zipnet members on another server"),
     }
-    advise("next: disable its service, run zipnet wipe, and destroy its ZIPNET_SECRET");
-    Ok(0)
+    Ok(())
+}
+
+/// A field of one server in a status page. It is empty if the page does not list that server.
+fn field<'a>(status: &'a Value, peer: &Value, name: &str) -> &'a str {
+    let mut servers = status["servers"].as_array().into_iter().flatten();
+    servers
+        .find(|server| server["peer"] == *peer)
+        .and_then(|server| server[name].as_str())
+        .unwrap_or_default()
 }

@@ -24,11 +24,13 @@ pub(crate) fn command() -> Command {
 /// If the node does not answer, or does not stop in time.
 pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
     let folder = &node::find(matches, environment).await?;
+    if matches.get_flag("wait") { stop(folder).await.map(|()| 0) } else { ask_to_stop(folder).await }
+}
+
+/// Stops the node of a state folder, and waits until it has exited.
+pub(crate) async fn stop(folder: &Path) -> Result<(), CliError> {
     ask_to_stop(folder).await?;
-    if matches.get_flag("wait") {
-        exited(folder, STOP_PATIENCE).await?;
-    }
-    Ok(0)
+    exited(folder, STOP_PATIENCE).await
 }
 
 /// Waits until no process holds the state folder.

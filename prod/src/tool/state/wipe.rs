@@ -1,11 +1,11 @@
 //! `zipnet wipe`: deletes the state folder of a node that is not running.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{ArgMatches, Command};
 use zipnet_world::disk::{Content, Folder};
 
-use crate::error::{Context as _, Outcome, bail};
+use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::{flags, terminal};
 
 pub(crate) fn command() -> Command {
@@ -27,7 +27,33 @@ pub(crate) fn command() -> Command {
 /// # Errors
 /// If a node runs there, or a file cannot be deleted.
 pub(crate) fn run(matches: &ArgMatches) -> Outcome {
-    let given = PathBuf::from(matches.get_one::<String>("state-dir").expect("it is required"));
+    let given = Path::new(matches.get_one::<String>("state-dir").expect("it is required"));
+    if matches.get_flag("yes") {
+        return wipe(given).map(|()| 0);
+    }
+    open_and_list(given)?;
+    terminal::to_stderr(
+        "this deletes the node's log, vote and address book. With the same ZIPNET_SECRET it rejoins \
+         its committee as a new member, and its old vote counts until then. If a majority of the \
+         committee loses its state at once, the log is lost. Round keys are held in memory only, so \
+         this folder contains none. Nothing was deleted. Run again with --yes",
+    );
+    Ok(1)
+}
+
+/// Deletes the files that a node wrote in its state folder, and names them.
+pub(crate) fn wipe(given: &Path) -> Result<(), CliError> {
+    let (path, folder) = open_and_list(given)?;
+    let left = folder.wipe().path_context("failed to wipe", given)?;
+    if !left.known.is_empty() {
+        bail!("failed to wipe {}: {} reappeared", path.display(), list(&left.known));
+    }
+    terminal::to_stderr("wiped. If the server was removed permanently, destroy its ZIPNET_SECRET as well");
+    Ok(())
+}
+
+/// Locks a state folder, and prints its content. Also returns its canonical path.
+fn open_and_list(given: &Path) -> Result<(PathBuf, Folder), CliError> {
     let failed = || format!("failed to wipe {}", given.display());
     if !given.is_dir() {
         bail!("failed to wipe {}: there is no such folder", given.display());
@@ -39,9 +65,6 @@ pub(crate) fn run(matches: &ArgMatches) -> Outcome {
         bail!("failed to wipe {}: it is not a node's state folder", given.display());
     }
     let folder = Folder::open(&path).failed_to()?;
-    let list = |paths: &[PathBuf]| {
-        paths.iter().map(|path| path.display().to_string()).collect::<Vec<_>>().join(", ")
-    };
     terminal::to_stderr(&format!("{}: {}", path.display(), list(&content.known)));
     if !content.foreign.is_empty() {
         terminal::to_stderr(&format!(
@@ -49,19 +72,9 @@ pub(crate) fn run(matches: &ArgMatches) -> Outcome {
             list(&content.foreign)
         ));
     }
-    if !matches.get_flag("yes") {
-        terminal::to_stderr(
-            "this deletes the node's log, vote and address book. With the same ZIPNET_SECRET it rejoins \
-             its committee as a new member, and its old vote counts until then. If a majority of the \
-             committee loses its state at once, the log is lost. Round keys are held in memory only, so \
-             this folder contains none. Nothing was deleted. Run again with --yes",
-        );
-        return Ok(1);
-    }
-    let left = folder.wipe().with_context(failed)?;
-    if !left.known.is_empty() {
-        bail!("failed to wipe {}: {} reappeared", path.display(), list(&left.known));
-    }
-    terminal::to_stderr("wiped. If the server was removed permanently, destroy its ZIPNET_SECRET as well");
-    Ok(0)
+    Ok((path, folder))
+}
+
+fn list(paths: &[PathBuf]) -> String {
+    paths.iter().map(|path| path.display().to_string()).collect::<Vec<_>>().join(", ")
 }

@@ -1,6 +1,5 @@
 //! `zipnet deployment retire`: ends a removed node on this machine.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 
 use clap::{ArgMatches, Command};
@@ -49,14 +48,9 @@ pub(crate) async fn run(matches: &ArgMatches) -> Outcome {
     let has_secret = folder.file(SECRET_FILE).is_none_or(|path| files.exists(path));
     if let Some(Site { service, state }) = Site::find(&files, folder) {
         let state = Path::new(".").join(files.root()).join(state);
-        let with = |command: Command, flag: &str| {
-            command.try_get_matches_from(["zipnet", flag, "--state-dir", &state.to_string_lossy()])
-        };
         match (admin::is_answered(&state).await, is_server) {
-            (true, true) => {
-                _ = leave::leave(&with(leave::command(), "--wait")?, &BTreeMap::new(), |_| ()).await?
-            }
-            (true, false) => _ = stop::run(&with(stop::command(), "--wait")?, &BTreeMap::new()).await?,
+            (true, true) => leave::leave(&state).await?,
+            (true, false) => stop::stop(&state).await?,
             (false, true) if !is_forced => bail!(
                 "{name} does not run. Unless it has left already, start it, or have the other servers run zipnet \
                  retire --dead {}. Then pass --force",
@@ -68,7 +62,7 @@ pub(crate) async fn run(matches: &ArgMatches) -> Outcome {
             systemctl(&["disable", "--now", &format!("zipnet-{}@{service}", folder.kind.unit())])?;
         }
         if !files.names(&std::path::absolute(&state)?)?.is_empty() {
-            wipe::run(&with(wipe::command(), "--yes")?)?;
+            wipe::wipe(&state)?;
         }
         service.map_or(Ok(()), |service| Machine::lock()?.uninstall(&service))?;
     } else if !is_forced && !has_secret {
