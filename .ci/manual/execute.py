@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TextIO
 
-from . import Failure, effort, hosts, output, pages, protections, staging, traffic
+from . import Failure, effort, hosts, output, pages, protections, rounds, staging, traffic
 from .layout import Layout, Network, reserve_network
 from .members import Browser
 from .pages import Command, Follow, Page, Session
@@ -21,6 +21,8 @@ HOST = re.compile(r"(new)?(server|aggregator|relay|client|member)(\d+)|releaser"
 QUERY = re.compile(r"journalctl |curl |zipnet (status|members|nodes|plan|health|wait|deployment count)\b")
 # This only ends a hang.
 QUERY_SECONDS = 240
+# A routine step must take effect sooner.
+ROUTINE_QUERY_SECONDS = 90
 
 
 @dataclass
@@ -39,16 +41,17 @@ class Rehearsal:
 
     async def page(self, page: Page, is_second_instance: bool = False) -> None:
         staged = staging.load(page.name)
+        seconds = ROUTINE_QUERY_SECONDS if staged.is_routine else QUERY_SECONDS
         for step in page.steps:
             try:
                 for action in [*staged.sessions(step), *step.actions]:
                     if isinstance(action, Session):
                         for name in pages.machines(action):
                             for command in action.commands:
-                                await self._command(name, command, is_second_instance)
+                                await self._command(name, command, is_second_instance, seconds)
                             # The next operator may be late, so rounds must not depend on it.
                             if staged.is_routine and effort.commands(action):
-                                await self._command("server1", Command("zipnet wait rounds --count 2"))
+                                await self._command("server1", Command("zipnet wait rounds --count 2"), seconds=seconds)
                     elif isinstance(action, Follow):
                         await self.page(action.load(), is_second_instance or bool(staged.new_instance))
             except Failure as failure:
@@ -67,7 +70,8 @@ class Rehearsal:
         staged, before, processes = staging.load(page.name), self._protections(), self._processes()
         await _eventually(self._idle_members)
         async with traffic.writing(list(self._members().values())) as messages:
-            await self.page(page)
+            async with rounds.watching(self.network.address("server1")) as pauses:
+                await self.page(page)
             earlier = set(messages.outcomes)
             await self.check_rounds()
 
@@ -88,9 +92,10 @@ class Rehearsal:
 
         await _eventually(differences)
         restarts = [f"{name} restarted" for name, pid in self._processes().items() if processes.get(name, pid) != pid]
-        if staged.is_routine and (problems := [*restarts, *messages.losses()]):
+        if staged.is_routine and (problems := [*restarts, *messages.losses(), *pauses.problems()]):
             raise Failure("\n".join(problems))
-        return f", {len(messages.landed())} messages, {effort.total(page)} commands"
+        pause = f", longest pause {pauses.longest} polls" if staged.is_routine else ""
+        return f", {len(messages.landed())} messages, {effort.total(page)} commands{pause}"
 
     def _members(self) -> dict[str, hosts.Host]:
         """The members who are online."""
@@ -107,14 +112,16 @@ class Rehearsal:
         systems = {name: host.systemd for name, host in self.machines.items()}
         return {name: systemd.processes[unit].pid for name, systemd in systems.items() for unit in systemd.running()}
 
-    async def _command(self, name: str, command: Command, is_second_instance: bool = False) -> None:
+    async def _command(
+        self, name: str, command: Command, is_second_instance: bool = False, seconds: int = QUERY_SECONDS
+    ) -> None:
         """A second instance has the same members, but its own machines and handed-over files."""
         if is_second_instance and not name.startswith("member"):
             name = f"new{name}"
         host, text = await self._host(name), command.text
         if is_second_instance:
             text = f"name={self.new_instance}; mkdir -p second; cd second\n{text}"
-        deadline = time.monotonic() + (QUERY_SECONDS if QUERY.match(command.text) else 0)
+        deadline = time.monotonic() + (seconds if QUERY.match(command.text) else 0)
         while True:
             code, printed = await host.run(text, self.variables, self.folder)
             values = output.match(command.expected, printed) if code == 0 else None

@@ -7,7 +7,7 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-from . import Failure, effort, output, pages, pauses, protections, scenarios
+from . import Failure, effort, output, pages, pauses, protections, rounds, scenarios
 from .hosts import Host
 from .layout import Layout, Network, reserve_network
 from .scenarios import Scenario
@@ -100,6 +100,17 @@ class Preserved(unittest.TestCase):
     def test_an_unknown_outcome_is_a_loss(self) -> None:
         messages = Traffic({"a": "landed", "b": "collided", "c": None, "d": "unknown"})
         self.assertEqual(messages.losses(), ["1 messages ended as unknown"])
+
+    def test_a_long_pause_fails_although_rounds_resume(self) -> None:
+        def found(*counts: int | None) -> list[str]:
+            seen = rounds.Pauses()
+            for count in counts:
+                seen.record(count)
+            return seen.problems()
+
+        self.assertEqual(found(*[1] * 10, *[2] * 10, 3), [])
+        self.assertEqual(found(*[1] * 11, 2, 3), ["no round was finalized for at least 10 s"])
+        self.assertEqual(found(1, *[None, 1] * 5, 2), ["no round was finalized for at least 10 s"])
 
     def test_a_missing_and_a_repeated_message_fail(self) -> None:
         self.assertEqual(misread({"missing", "once"}, ["once", "twice", "twice", "other"]), ["missing", "twice"])
