@@ -1,6 +1,7 @@
 //! The flags that put client settings into a descriptor, or leave them out for an older release.
 
 use clap::{Arg, ArgMatches};
+use zipnet_facts::Variable;
 use zipnet_facts::variable::Weakens;
 use zipnet_node::descriptor::{ClientSettings, Descriptor};
 
@@ -42,7 +43,7 @@ pub(super) fn edit(descriptor: &mut Descriptor, matches: &ArgMatches) -> Result<
     for variable in ClientSettings::variables() {
         let Some(value) = matches.get_one::<String>(variable.name) else { continue };
         if descriptor.client_settings.is_empty() {
-            bail!("{} has no effect with --{SWITCH} false", flag(variable.name));
+            bail!("{} has no effect with --{SWITCH} false", flag(variable));
         }
         descriptor.client_settings.set(variable.name, value)?;
     }
@@ -73,12 +74,13 @@ pub(super) fn to_pass(old: &Descriptor, new: &Descriptor) -> Option<String> {
     let rows = String::from_iter(lost.filter_map(|variable| {
         let (name, value) = (variable.name, old.client_settings.get(variable.name)?);
         let is_default = variable.default() == Some(value) && variable.policy().recommended.fixed().is_none();
-        (!is_default).then(|| format!("\n  {:<24}{name}={value}", format!("{} {value}", flag(name))))
+        (!is_default).then(|| format!("\n  {:<24}{name}={value}", format!("{} {value}", flag(variable))))
     }));
     (!rows.is_empty())
         .then(|| format!("Every client with this descriptor must pass these flags or variables:{rows}"))
 }
 
-fn flag(variable: &str) -> String {
-    format!("--{}", ClientSettings::key(variable).replace('_', "-"))
+/// A variable's flag as the user types it, such as `--send-delay`.
+pub(in crate::tool) fn flag(variable: &Variable) -> String {
+    format!("--{}", flags::argument(variable).get_long().unwrap_or_default())
 }

@@ -15,6 +15,7 @@ use super::folder::MemberFolder;
 use crate::error::CliError;
 use crate::flags;
 use crate::tool::descriptor::FILE;
+use crate::tool::descriptor::client_settings::flag;
 
 /// The values that the member has chosen.
 pub(super) struct Settings(Vec<(&'static Variable, String)>);
@@ -109,10 +110,6 @@ fn variables() -> impl Iterator<Item = &'static Variable> {
 /// Replaces the names of variables in a message by their flags.
 pub(super) fn with_flags(text: String) -> String {
     variables().fold(text, |text, variable| text.replace(variable.name, &flag(variable)))
-}
-
-fn flag(variable: &Variable) -> String {
-    format!("--{}", flags::argument(variable).get_long().unwrap_or_default())
 }
 
 const fn is_path(variable: &Variable) -> bool {
