@@ -36,6 +36,35 @@ fn hardened() -> Folder {
 }
 
 #[test]
+fn init_and_set_say_what_rounds_need_of_the_members() {
+    let folder = Folder::init(&format!("{ADDRESSES} --clients 8"));
+    let said = |command: &str| {
+        let printed = folder.ok(&format!("{command} --dry-run")).stdout;
+        let mut lines = printed.lines().skip_while(|line| !line.contains("must be online")).take(2);
+        assert!(lines.all(|line| line.len() <= 80), "{printed}");
+        Vec::from_iter(printed.split_whitespace()).join(" ")
+    };
+    let init = format!("init ./new --instance a {ADDRESSES} --clients 8");
+    for (command, flags, floor, uplink) in [
+        (init.as_str(), "--layout slots", 7, 128),
+        (&init, "--layout coded", 7, 128),
+        (&init, "--layout coded --row-bytes 128 --max-absent 3", 5, 448),
+        (&init, "--num-slots 8", 7, 16),
+        ("deployment set ./", "--num-slots 128", 7, 240),
+        ("deployment set ./", "--max-absent 0", 8, 128),
+        ("deployment set ./", "--round-period 30s", 7, 128),
+    ] {
+        let (said, needs) = (
+            said(&format!("{command} {flags}")),
+            format!(" {floor} of 8 members must be online at once, each with an uplink of {uplink} kbit/s"),
+        );
+        assert!(said.contains(&needs), "{flags}: {said}");
+    }
+    assert!(said(&init).contains("use machines that stay on, or agree on an hour"));
+    assert!(!said("deployment set ./ --send-delay 5").contains("must be online"));
+}
+
+#[test]
 fn every_change_keeps_the_floors_lists_and_attestation_settings() {
     let folder = hardened();
     let [server, aggregator, client] =
@@ -157,6 +186,7 @@ fn the_floor_follows_the_list_unless_only_a_fixed_one_is_given() {
         assert_eq!(folder.settings("client-2")["SEND_DELAY"], "3");
         let printed = folder.ok(&format!("init ./new --instance a {ADDRESSES} {flags} --dry-run"));
         printed.assert_stdout(&format!("A message hides among at least {among} clients"));
+        printed.assert_stdout(&format!("{} members must be online at once", among.replace("the ", "")));
         assert_eq!(printed.stderr.contains("rounds stall unless all"), among == "4 of the 4");
     }
 

@@ -13,6 +13,7 @@ use crate::flags;
 use crate::tool::deployment::rules::description::Description;
 use crate::tool::deployment::rules::node::{Kind, Node};
 use crate::tool::deployment::rules::settings::SHARED;
+use crate::tool::deployment::rules::traffic::requirements;
 use crate::tool::deployment::rules::words::fill;
 use crate::tool::descriptor::{self, client_settings, show};
 use crate::tool::parameters;
@@ -164,7 +165,11 @@ pub(crate) fn promise(description: &Description) -> String {
     if operators.min_operators() > 1 && operators.min_operators() as usize == operators.statements().len() {
         text += " Clients stop if any operator gives up its last server. See --min-operators.";
     }
-    fill(&text, "", "")
+    let needs = format!(
+        "{}. With fewer, rounds stop, so use machines that stay on, or agree on an hour.",
+        requirements(description)
+    );
+    [text, needs].map(|paragraph| fill(&paragraph, "", "")).join("\n\n")
 }
 
 pub(crate) fn warn_of_stalls(description: &Description) {

@@ -8,7 +8,7 @@ use crate::error::CliError;
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::rules::description::file;
 use crate::tool::deployment::rules::settings::{SHARED, Shared};
-use crate::tool::deployment::rules::traffic::{Group, MESSAGES, Rounds};
+use crate::tool::deployment::rules::traffic::{Group, MESSAGES, Rounds, requirements};
 use crate::tool::descriptor::client_settings;
 use crate::tool::descriptor::create::{floor_arguments, set_floors};
 use crate::tool::parameters;
@@ -27,6 +27,7 @@ pub(crate) fn command() -> Command {
 
 pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {
     let Deployment { next, overrides, report, .. } = deployment;
+    let former = requirements(next);
     let (mut descriptor, given) = (next.descriptor.clone(), given_settings(matches));
     descriptor.params = parameters::edit(matches, &descriptor.params)?;
     set_floors(&mut descriptor, matches)?;
@@ -39,7 +40,11 @@ pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(
     report.equivalent = Some(format!("set FOLDER{}", String::from_iter(flags)));
     next.settings.extend(given);
     next.set_descriptor(descriptor)?;
-    if next.settings.contains_key(ROUND_PERIOD) {
+    let (needs, has_period) = (requirements(next), next.settings.contains_key(ROUND_PERIOD));
+    if has_period || needs != former {
+        report.note(file::NAME, &needs);
+    }
+    if has_period {
         let megabytes = Group::of(next, MESSAGES).megabytes(Rounds::of(next));
         report.note(file::NAME, &format!("each client will transfer about {megabytes:.0} MB per day"));
     }

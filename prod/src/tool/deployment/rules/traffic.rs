@@ -1,9 +1,10 @@
-//! Estimates a client's traffic and a message's delay, and sizes rounds for a daily budget.
+//! Estimates a client's traffic, its uplink and a message's delay, and sizes rounds for a daily budget.
 
 use std::time::Duration;
 
 use zipnet_core::layout::params::RoundParams;
-use zipnet_facts::variable::{KEY_LIFETIME, ROUND_PERIOD, SEND_DELAY};
+use zipnet_facts::Variable;
+use zipnet_facts::variable::{FOLD_DEADLINE, KEY_LIFETIME, ROUND_PERIOD, SEND_DELAY};
 use zipnet_link::config::parse_duration;
 use zipnet_link::config::tuning::Tuning;
 use zipnet_reports::words::counted_len;
@@ -23,6 +24,13 @@ const PER_SECOND: f64 = 73.0;
 const PER_SERVER_AND_SECOND: f64 = 5.7;
 /// While a client repeats its next key, which it does for up to a period.
 const PER_SECOND_OF_A_KEY_CHANGE: f64 = 290.0;
+
+/// An envelope's fields besides the vector, and its framing, rounded up.
+const ENVELOPE_FIELD_BYTES: f64 = 200.0;
+/// The share of the fold deadline that sending an envelope may take. The rest is for latency and retransmissions.
+const SENDING_SHARE: f64 = 0.6;
+/// An uplink is rounded up to a multiple of this.
+const UPLINK_STEP_KBIT_S: f64 = 16.0;
 
 /// The periods to choose from, in seconds. The first is the default.
 const PERIODS_S: [f64; 6] = [3.0, 5.0, 10.0, 15.0, 20.0, 30.0];
@@ -64,6 +72,15 @@ impl Rounds {
             params: description.descriptor.params,
             period_s: period.map_or(PERIODS_S[0], |it| it.as_secs_f64()),
         }
+    }
+
+    /// The kbit/s with which an envelope arrives within the default fold deadline. This peak rate does not depend on the
+    /// period, and also holds for a repeat, which has a whole vector and a fold of its own.
+    pub(crate) fn uplink_kbit_s(self) -> u64 {
+        let deadline = Variable::named(FOLD_DEADLINE).and_then(Variable::default).and_then(parse_duration);
+        let seconds = deadline.expect("the fold deadline has a default").as_secs_f64() * SENDING_SHARE;
+        let bytes = (self.params.vector_bytes() as f64 + ENVELOPE_FIELD_BYTES) * PER_VECTOR_BYTE;
+        ((bytes * 8.0 / 1e3 / seconds / UPLINK_STEP_KBIT_S).ceil() * UPLINK_STEP_KBIT_S) as u64
     }
 }
 
@@ -146,6 +163,16 @@ impl Group {
         }
         text
     }
+}
+
+/// What rounds need of the members, as a sentence without its full stop.
+pub(crate) fn requirements(description: &Description) -> String {
+    format!(
+        "{} of {} members must be online at once, each with an uplink of {} kbit/s",
+        description.floor(),
+        description.counted().len(),
+        Rounds::of(description).uplink_kbit_s()
+    )
 }
 
 #[cfg(test)]
