@@ -20,7 +20,7 @@ COMMANDS = {
     "stop": r"systemctl (stop|restart|disable --now)|deployment retire",
     "restart": r"systemctl (--user )?restart|--install-service",
     # In scenarios, an upgrade also sets the round parameters.
-    "upgrade": r"apt (install|upgrade)|image boot|IMAGE=/|deployment set .*--num-slots",
+    "upgrade": r"apt (install|upgrade)|image boot|IMAGE=/|deployment set .*--row-bytes",
     "wipe": r"deployment retire|(mv|rm -r) /var/lib/private/zipnet/",
     "retire": r"deployment retire",
     "retire dead": r"zipnet retire --dead",
