@@ -102,6 +102,8 @@ const FIXTURES: &[(Format<'_>, u32, &str)] = &[
     (formats::RESULTS, 1, "sim/tests/fixtures/9ac9bf62/shard-1.jsonl"),
     (formats::RESULTS, 1, "sim/tests/fixtures/9ac9bf62/shard-2.jsonl"),
     (formats::BASELINE, 3, "sim/tests/fixtures/9ac9bf62/baseline.jsonl"),
+    (formats::DEPLOYMENT, 1, "prod/tests/fixtures/member-folders"),
+    (formats::RESULTS, 1, "sim/tests/fixtures/optional-fields"),
 ];
 
 /// The format that a top-level key of a file of test vectors belongs to.

@@ -164,6 +164,23 @@ fn result_lines_are_merged_to_the_same_totals() {
 }
 
 #[test]
+fn the_optional_fields_of_results_read_back() {
+    let text = fixtures("optional-fields").read("results.jsonl");
+    let rewrite = |line| zipnet_reports::Line::read(line).unwrap().to_text();
+    let lines = Value::from(json_lines(&String::from_iter(text.lines().map(rewrite))));
+    assert_contains(&lines, &json_lines(&text).into(), "lines");
+    let [run, .., scenario, sweep] = lines.as_array().unwrap().as_slice() else { panic!("{lines}") };
+    assert_eq!(run["strict"], true);
+    assert!(run["thresholds"]["stalls:lowest"].is_array(), "{run}");
+    has(&run["waived"].to_string(), "anonymity");
+    assert_eq!(sweep["scope"]["unchecked"]["off"], run["waived"]);
+    has(&sweep["scope"]["unchecked"]["without_case"].to_string(), "durability");
+    let item = &scenario["without_effect"][0];
+    assert_eq!((&item["id"], &item["precautionary"]), (&"precaution".into(), &true.into()));
+    assert!(item["why_not"].is_string() && run["items"].as_array().unwrap().contains(item), "{run}");
+}
+
+#[test]
 fn a_baseline_keeps_every_rate_when_another_scenario_is_added() {
     // Lines are sorted by scenario.
     for (release, line) in [("8f9bb1c", 0), ("07d5a64b", 1), ("3998179a", 1), ("9ac9bf62", 1)] {

@@ -225,6 +225,22 @@ fn a_stored_own_key_outlasts_the_signed_request() {
 }
 
 #[test]
+fn a_stored_list_of_member_folders_leads_to_the_identity() {
+    let folders = Folders::unpack();
+    let list = "home/.local/state/zipnet/acme.fixtures/member-folders";
+    let root = folders.path(".").canonicalize().unwrap();
+    let listed = text("member-folders").replace("/home/frank", root.to_str().unwrap());
+    fs::create_dir_all(folders.path(list).parent().unwrap()).unwrap();
+    fs::write(folders.path(list), &listed).unwrap();
+    let join = |flags: &str| folders.zipnet(&format!("join --instance acme.fixtures {flags}"));
+    join("").assert_code(1).assert_stderr("/frank\n").assert_stderr("/usb stick/member' (not found)");
+
+    join("--state-dir frank").assert_code(0).assert_stdout(&member("frank"));
+    join("--state-dir second").assert_code(0).assert_stderr("further identity");
+    assert_eq!(folders.read(list), format!("{listed}{}/second\n", root.display()));
+}
+
+#[test]
 fn stored_extents_reveal_lost_records() {
     let folders = Folders::unpack();
     let verify = || folders.zipnet("archive archive --verify --descriptor alice/descriptor.json");
