@@ -74,6 +74,8 @@ pub const DEPLOYMENT: Format<'static> = Format::new("deployment", 2).reads_from(
 /// The index and the record files of `zipnet archive`.
 pub const ARCHIVE: Format<'static> = Format::new("archive", archive::VERSION);
 const _: () = assert!(ARCHIVE.is_named_by(archive::HEADER.as_bytes()));
+/// The messages that `zipnet join` keeps.
+pub const CONVERSATION: Format<'static> = Format::new("conversation", 1);
 /// Scenario files.
 pub const SCENARIO: Format<'static> = Format::new("scenario", 1);
 /// Traces of simulated runs. Version 1 has Rust debug text in place of typed effects.
@@ -88,8 +90,20 @@ pub const BASELINE: Format<'static> = Format::new("baseline", 3).reads_from(1);
 pub const NETWORK: &[Format<'static>] = &[LINK, FRAME, GOSSIP, WIRE, MACHINE, CONSENSUS];
 /// What nodes and their tools store.
 pub const STORED: &[Format<'static>] = &[
-    STATE, SECRETS, BACKUP, AUDIT_LOG, LOG_LINES, RECEIPT, EVIDENCE, MANIFEST, DESCRIPTOR, STATEMENT,
-    ARCHIVE, HISTORY, DEPLOYMENT,
+    STATE,
+    SECRETS,
+    BACKUP,
+    AUDIT_LOG,
+    LOG_LINES,
+    RECEIPT,
+    EVIDENCE,
+    MANIFEST,
+    DESCRIPTOR,
+    STATEMENT,
+    ARCHIVE,
+    HISTORY,
+    DEPLOYMENT,
+    CONVERSATION,
 ];
 /// What only the simulator stores.
 pub const SIMULATOR: &[Format<'static>] = &[SCENARIO, TRACE, RESULTS, BASELINE];

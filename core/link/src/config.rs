@@ -205,6 +205,8 @@ pub struct AggregatorPart {
     pub relays: BTreeSet<PeerId>,
     /// `ZIPNET_RELAY_OF`. If there are any, this node is their relay, and the other fields are unused.
     pub relay_of: Vec<PeerAddress>,
+    /// `ZIPNET_HISTORY_DAYS`; `None`: it keeps no history.
+    pub history: Option<Duration>,
 }
 
 /// The settings of a client.
@@ -226,6 +228,8 @@ pub struct ClientPart {
     pub send_delay: u32,
     /// `ZIPNET_RELAYS`: the relays that it uses instead of the aggregator.
     pub relays: Vec<PeerAddress>,
+    /// Whether it keeps trying when the committee refuses it, instead of exiting. Set by the caller, not by a variable.
+    pub outlasts_refusals: bool,
 }
 
 /// The settings of a reader: a client that follows the broadcasts, but does not register or send envelopes.

@@ -7,6 +7,7 @@
 pub mod admit;
 pub mod allowance;
 pub mod attestation;
+pub mod download;
 pub mod frame;
 pub mod gossip;
 pub mod limits;

@@ -6,6 +6,7 @@ use core::pin::Pin;
 use core::task::{Context, Poll};
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::sync::Arc;
 
 use futures_channel::{mpsc, oneshot};
@@ -18,6 +19,7 @@ use zipnet_core::machine::{Outcome, Report, RequestId};
 use zipnet_core::signatures::attestation::Gate;
 use zipnet_core::signatures::checkpoint::Checkpoint;
 use zipnet_core::signatures::descriptor::{Invalid, Operators, Statement};
+use zipnet_core::signatures::history::History;
 use zipnet_core::signatures::signed::SignedRecord;
 use zipnet_core::types::id::{Digest, LogId, PeerId, Role, Round};
 use zipnet_facts::ExitCode;
@@ -25,7 +27,10 @@ use zipnet_facts::ExitCode;
 use crate::committee::consensus::Fault;
 use crate::committee::members::{NoRemoval, may_retire};
 use crate::config::ClientList;
+use crate::config::descriptor::history_text;
 use crate::connection::admit::edition::Older;
+use crate::connection::download::{CHUNK_BYTES_MAX, Chunk, NAME_LEN_MAX, Range};
+use crate::connection::frame::HISTORY_LEN_MAX;
 use crate::status::{Nodes, View};
 
 /// A request to a node.
@@ -52,6 +57,17 @@ pub enum Control {
     Statement { statement: Box<Statement>, reply: oneshot::Sender<Result<bool, Invalid>> },
     Statements(oneshot::Sender<Distribution>),
     JudgeBy { gate: Arc<dyn Gate>, reply: oneshot::Sender<Result<(), NotTaken>> },
+    Download { range: Range, reply: oneshot::Sender<Downloaded> },
+    History(String),
+}
+
+/// The answer to [`Handle::download`].
+#[derive(Clone, Debug)]
+pub struct Downloaded {
+    /// What the peer has sent. It is not verified.
+    pub chunk: Chunk,
+    /// The time since the request was sent, which leaves out any wait for a link.
+    pub took: Duration,
 }
 
 /// Receives the reports of a client's or reader's state machine, in order. Must not block.
@@ -181,19 +197,35 @@ pub struct Handle(mpsc::UnboundedSender<Control>);
 
 /// The node's end of its [`Handle`]s.
 #[derive(Debug)]
-pub struct Controls(pub(crate) mpsc::UnboundedReceiver<Control>, pub(crate) Option<Arc<dyn Consumer>>);
+pub struct Controls {
+    pub(crate) requests: mpsc::UnboundedReceiver<Control>,
+    pub(crate) consumer: Option<Arc<dyn Consumer>>,
+    archive: Option<Arc<dyn Archive>>,
+}
 
 impl Controls {
-    /// Has a reader pass its records on to this consumer. Other roles ignore it.
+    /// Has a reader pass its records on to this consumer. A client then reads too, over its own links. Other roles ignore
+    /// it.
     pub fn read_with(&mut self, consumer: Arc<dyn Consumer>) {
-        self.1 = Some(consumer);
+        self.consumer = Some(consumer);
+    }
+
+    /// Has an aggregator keep its records in this archive, and serve it. Other roles ignore it.
+    pub fn archive_in(&mut self, archive: Arc<dyn Archive>) {
+        self.archive = Some(archive);
+    }
+
+    /// See [`Self::archive_in`].
+    #[must_use]
+    pub fn archive(&self) -> Option<Arc<dyn Archive>> {
+        self.archive.clone()
     }
 }
 
 /// This also ends a consumer's stream if the node panics or never starts.
 impl Drop for Controls {
     fn drop(&mut self) {
-        self.1.iter().for_each(|consumer| consumer.close());
+        self.consumer.iter().for_each(|consumer| consumer.close());
     }
 }
 
@@ -201,7 +233,7 @@ impl Drop for Controls {
 #[must_use]
 pub fn control() -> (Handle, Controls) {
     let (sender, receiver) = mpsc::unbounded();
-    (Handle(sender), Controls(receiver, None))
+    (Handle(sender), Controls { requests: receiver, consumer: None, archive: None })
 }
 
 impl Handle {
@@ -332,6 +364,25 @@ impl Handle {
         self.ask(|reply| Control::Statement { statement: Box::new(statement), reply }).await
     }
 
+    /// Sends an operator's history to the linked aggregators that keep an archive. An aggregator stores it in its own.
+    /// Returns false if it is too large for that.
+    #[must_use]
+    pub fn offer_history(&self, history: &History) -> bool {
+        let text = history_text(history);
+        let fits = text.len() <= HISTORY_LEN_MAX;
+        fits.then(|| self.send(Control::History(text))).is_some()
+    }
+
+    /// Requests a part of a file from the archive of the aggregator in use. It waits for as long as no aggregator or
+    /// relay is linked. `None` if the node has ended.
+    pub async fn download(&self, range: Range) -> Option<Downloaded> {
+        if range.name.len() > NAME_LEN_MAX {
+            return Some(Downloaded { chunk: Chunk::NotFound, took: Duration::ZERO });
+        }
+        let range = Range { len: range.len.min(CHUNK_BYTES_MAX), ..range };
+        self.ask(|reply| Control::Download { range, reply }).await
+    }
+
     /// Which operator statements are in force. `None` if the node has ended or has no descriptor.
     pub async fn statements(&self) -> Option<Distribution> {
         self.ask(Control::Statements).await
@@ -390,6 +441,19 @@ impl Exit {
     }
 }
 
+/// The files in which an aggregator keeps its records. Every method blocks, and returns the errors of the file system.
+#[expect(clippy::missing_errors_doc, reason = "the trait's own comment covers them")]
+pub trait Archive: Debug + Send + Sync {
+    /// The log and round of the newest confirmed record.
+    fn last(&self) -> io::Result<Option<(LogId, Round)>>;
+    /// Durably stores records, and deletes those that have expired.
+    fn add(&self, records: &[SignedRecord]) -> io::Result<()>;
+    /// Durably stores a verified history, unless the stored one says as much.
+    fn add_history(&self, history: &History) -> io::Result<()>;
+    /// Reads a part of a public file. The name may come from any peer.
+    fn read(&self, range: &Range) -> io::Result<Chunk>;
+}
+
 /// Takes a reader's records, and may get further ones from archives. No method may block.
 pub trait Consumer: Debug + Send + Sync {
     /// Takes each report of the machine, in order.
@@ -400,6 +464,10 @@ pub trait Consumer: Debug + Send + Sync {
     fn lacks(&self, log: Option<LogId>);
     /// The positions that it has reached without the reader since the last call; see `Reader::resume_after`.
     fn take_positions(&self) -> Vec<(LogId, Round, Digest)>;
+    /// The first round that a client's reader should deliver, unless it has a position. `None` means the oldest available.
+    fn first_round(&self) -> Option<Round> {
+        None
+    }
     /// The reader has ended.
     fn close(&self);
 }

@@ -6,6 +6,7 @@
 //! - `start`: construction; `inbox`: the queues; `alarm`: timers; `check`, `invariants`: what holds between events
 //! - `handshake`, `links`: from a connection to a link; `frames`: incoming messages; `records`: shorter forms
 //! - `evidence`, `counterparts`: attestation of linked peers, and of the nodes that share pads with this one
+//! - `downloads`: requests for the files of an aggregator's archive
 //! - `freezes`: when this node itself did not run
 //! - `readers`: the limits on readers that are exempt from attestation
 //! - `peers`, `dial`, `last_seen`: where peers are, and when they are dialled
@@ -16,6 +17,7 @@ mod alarm;
 mod check;
 mod counterparts;
 mod dial;
+mod downloads;
 pub mod driver;
 mod evidence;
 mod frames;
@@ -55,6 +57,7 @@ use zipnet_facts::ExitCode;
 use self::alarm::Alarm;
 pub use self::dial::BACKOFF_MAX;
 use self::dial::Dial;
+use self::downloads::Downloads;
 use self::evidence::Attesting;
 use self::freezes::Freezes;
 pub use self::inbox::Mailbox;
@@ -163,6 +166,7 @@ pub struct Endpoint<H: Host> {
     remembered: Remembered,
     /// `None` without a descriptor.
     statements: Option<Statements>,
+    downloads: Downloads,
 
     /// The history of stalled rounds.
     pub stalls: Stalls,
@@ -219,8 +223,9 @@ impl<H: Host> Endpoint<H> {
                 if let Some(due) = driver.next_expiry().filter(|_| self.host.times_deadlines()) {
                     expiry.set(&self.host, due);
                 }
-                let asked =
-                    async { if orphaned { std::future::pending().await } else { controls.0.next().await } };
+                let asked = async {
+                    if orphaned { std::future::pending().await } else { controls.requests.next().await }
+                };
                 match select(self.inbox.next(), select(pin!(asked), select(&mut alarm, &mut expiry))).await {
                     Either::Left((Some(event), _)) => self.handle(driver, event),
                     Either::Left((None, _)) => unreachable!("the event queue was closed"),
@@ -295,6 +300,7 @@ impl<H: Host> Endpoint<H> {
         self.listener.is_none()
             && self.active_until <= now
             && self.pending_exit.is_none()
+            && self.downloads.is_idle()
             && self.config.attestation.gate.is_none()
             && self.attesting.boot().is_none()
             && self.links.iter().all(|(_, entry)| entry.stage() == Stage::Linked)
@@ -361,6 +367,8 @@ impl<H: Host> Endpoint<H> {
                     drop(reply.send(known));
                 }
             }
+            Control::Download { range, reply } => self.download(driver, range, reply),
+            Control::History(text) => self.send_history(text),
             // The rest are requests that this role does not serve.
             Control::Nodes(reply) => drop(reply.send(Nodes { nodes: Vec::new(), complete: true })),
             Control::Transfer { reply, .. } => _ = reply.send(Err(NoTransfer::NotLeader(None))),
@@ -386,6 +394,11 @@ impl<H: Host> Endpoint<H> {
             self.host.observe(Event::Departing);
             self.feed(driver, Input::Stop);
         }
+    }
+
+    /// Keeps this node running when the committee refuses it, as if it had been accepted before.
+    pub(crate) fn outlast_refusals(&mut self) {
+        self.admission.takes_part();
     }
 
     /// Ends the event loop, unless it is already ending for another reason.
@@ -464,6 +477,7 @@ impl<H: Host> Endpoint<H> {
             }
         }
         self.dial(driver, now);
+        self.advance_downloads(driver);
         driver.housekeep(self, now);
         self.log_stalls(driver);
     }

@@ -6,6 +6,7 @@
 //! - `server`, `aggregator`, `relay`, `client`, `reader`: the state of each role; `common`, `round`: what they share
 //! - `node_view`: the conversions; `view`: the flat form
 //! - `cause`: why rounds do not finish; `notes`, `damage`: other warnings; `anonymity`: what protects a message
+//! - `standing`: a client's status in one word, for a member's page
 //! - `table`: the text rendering; `nodes`: the table of all nodes
 //! - [`own_rounds`]: how roles other than the server measure progress
 
@@ -23,6 +24,7 @@ mod reader;
 mod relay;
 mod round;
 mod server;
+mod standing;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -45,7 +47,7 @@ use self::anonymity::anonymity;
 pub(crate) use self::cause::diagnose;
 use self::cause::text::names;
 pub use self::cause::{Cause, causes};
-pub use self::client::{ClientView, Declined, Floors, RoutingView};
+pub use self::client::{Attendance, ClientView, Declined, Floors, RoutingView};
 pub use self::common::CommonView;
 pub use self::damage::RecentDamage;
 pub use self::node_view::NodeView;
@@ -56,6 +58,7 @@ pub use self::reader::ReaderView;
 pub use self::relay::RelayView;
 pub use self::round::{Awaits, Finalized, OpenRound, Progress, RecordView, RoundView, announced_repeat};
 pub use self::server::{Admission, AggregatorChoice, ConsensusView, Exclusions, ServerView};
+pub use self::standing::Standing;
 pub use self::view::{Relaying, View};
 use crate::committee::members::ServerState;
 

@@ -126,6 +126,7 @@ async fn play(clients: usize, rounds: u64) -> Took {
         log_filter: String::new(),
         format: Format::default(),
         part: Part::Aggregator(AggregatorPart {
+            history: None,
             fold_deadline: Duration::from_secs(60),
             pins: BTreeSet::from([server.peer()]),
             relays: BTreeSet::new(),

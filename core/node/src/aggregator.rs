@@ -1,8 +1,12 @@
-//! The driver of an aggregator. Besides running its machine, it saves which servers it trusts and relays quotes.
+//! The driver of an aggregator. Besides running its machine, it saves which servers it trusts, relays quotes, and
+//! keeps the history.
 
+mod archiving;
+mod history;
 pub(crate) mod trusted;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::sync::Arc;
 
 use zipnet_core::aggregator::{self, Aggregator, TrustedServers};
@@ -10,15 +14,18 @@ use zipnet_core::checks::Checks;
 use zipnet_core::committee::Transition;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{Effect, Input, Report};
+use zipnet_core::signatures::descriptor::Operators;
 use zipnet_core::step::Step;
 use zipnet_core::types::id::{Epoch, PeerId, Role};
 use zipnet_core::types::time::Time;
+use zipnet_link::connection::frame::Shortage;
 use zipnet_link::control::{Control, Controls, Exit};
 use zipnet_link::drivers::runner::Runner;
 use zipnet_link::endpoint::driver::{Counterparts, DialTargets, Driver, Handshake, Peers, Status};
 use zipnet_link::endpoint::{Entry, Gone, Mailbox, RESEND, Startup, Written};
 use zipnet_link::host::{Conn, Host};
 
+use self::history::History;
 use crate::admit::ConnectionId;
 use crate::admit::evidence::Question;
 use crate::config::{AggregatorPart, Config};
@@ -26,7 +33,9 @@ use crate::event::{Event, Observer};
 use crate::frame::{Frame, Refusal};
 use crate::gossip::Gossip;
 use crate::host::{Node, NodeHost};
+use crate::services::downloads::Request;
 use crate::services::quotes::Forwarding;
+use crate::services::shortage::Announced;
 use crate::services::survey::{self, Survey};
 use crate::status::{AggregatorView, Awaits, NodeView, OpenRound, RecordView, RoundView, announced_repeat};
 use crate::{services::quotes, services::witness};
@@ -53,11 +62,18 @@ pub(crate) async fn run<W: Observer, C: Checks>(
         expire_after: config.announce_interval.saturating_mul(2),
     };
     host.follow(Step::Aggregator(&settings));
+    let mailbox = startup.mailbox();
+    let history = match controls.archive() {
+        Some(archive) => Some(History::open(host, archive, mailbox.clone()).await),
+        None => None,
+    };
     let mut driver = AggregatorDriver {
         runner: Runner::with_params(Aggregator::new(settings, host.checks.clone()), startup.own.params),
         pins: part.pins.clone(),
         saved,
-        writes: startup.mailbox(),
+        mailbox,
+        history,
+        shortage: Announced::default(),
         unlinked_quotes: BTreeMap::new(),
         survey: Survey::default(),
         relays: part.relays.clone(),
@@ -70,7 +86,21 @@ pub(crate) async fn run<W: Observer, C: Checks>(
         driver.allow_clients(host, Arc::new(list.admitted()));
     }
     let mut node = startup.listening(Gossip::new).finish(part.pins.iter().copied().collect()).await?;
-    Ok(node.run(&mut driver, controls).await)
+    let exit = node.run(&mut driver, controls).await;
+    if let Some(history) = driver.history {
+        history.close(host, &driver.runner.machine).await;
+    }
+    Ok(exit)
+}
+
+/// The end of a background task.
+enum Mail {
+    /// The trusted servers were saved.
+    Saved(Result<(), trusted::StoreError>),
+    /// Records were added to the archive.
+    Archived(io::Result<()>),
+    /// A request for a chunk was answered.
+    Served,
 }
 
 struct AggregatorDriver<W: Observer, C: Checks> {
@@ -78,8 +108,10 @@ struct AggregatorDriver<W: Observer, C: Checks> {
     pins: BTreeSet<PeerId>,
     /// The trusted servers, as the state folder has them.
     saved: Written<TrustedServers>,
-    /// The results of saving the trusted servers.
-    writes: Mailbox<NodeHost<W, C>, Result<(), trusted::StoreError>>,
+    mailbox: Mailbox<NodeHost<W, C>, Mail>,
+    /// `None` without `ZIPNET_HISTORY_DAYS`.
+    history: Option<History<W, C>>,
+    shortage: Announced,
     /// The roles and quotes of registered clients and trusted servers that are offline. A node that restarts asks for
     /// them.
     unlinked_quotes: BTreeMap<PeerId, (Role, Arc<[u8]>)>,
@@ -99,6 +131,20 @@ impl<W: Observer, C: Checks> AggregatorDriver<W, C> {
     /// The servers of the newest accepted headers.
     fn servers(&self) -> BTreeSet<PeerId> {
         self.runner.machine.believed().servers.into_iter().collect()
+    }
+
+    /// Whether too few clients are linked for the open round, or a server says that too few are registered to open one.
+    fn shortage(&self, node: &Node<W, C>) -> Option<Shortage> {
+        let aggregator = &self.runner.machine;
+        // A standby does not know who is online.
+        let registered = aggregator.registry()?.len();
+        let servers = node.links.peers(Role::Server).filter(|server| aggregator.believes(server));
+        let needed = servers.filter_map(|server| Some(node.links.link(&server)?.shortage?.needed)).max();
+        let in_round = || {
+            let (header, turnout) = aggregator.header().zip(aggregator.turnout())?;
+            Shortage::of(header.clients.count.saturating_sub(turnout.absent), header.min_participants)
+        };
+        needed.map_or_else(in_round, |needed| Shortage::of(registered, needed))
     }
 
     /// Answers with the quotes that this node holds, and requests those of relayed clients from their relays.
@@ -189,6 +235,7 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
                 self.allow_clients(&node.host, clients);
                 self.step(&node.host, Input::Tick);
             }
+            Control::History(text) => _ = self.history.as_mut()?.offer(node, &text),
             other => return Some(other),
         }
         None
@@ -216,30 +263,63 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
                     if node.links.get(id)?.role()? == Role::Server { Role::Server } else { Role::Client };
                 self.unlinked_quotes.extend((!quote.is_empty()).then(|| (owner, (role, quote.into()))));
             }
+            Frame::ChunkWanted { request, range } if self.history.is_some() => {
+                let is_known = self.is_registered(&peer) || self.relays.contains(&peer);
+                let history = self.history.as_mut()?;
+                history.downloads.push(Request { id, number: request, range }, is_known);
+                history.serve(node);
+            }
+            Frame::History(text) if let Some(history) = &mut self.history => {
+                history.offer(node, &text).unwrap_or_else(|reason| node.rejected("history", reason, peer));
+            }
             other => return Some(other),
         }
         None
+    }
+
+    fn statements_changed(&mut self, _: &NodeHost<W, C>, operators: &Operators) {
+        if let Some(history) = &mut self.history {
+            history.operators = operators.sequences().into_keys().collect();
+        }
     }
 
     fn save(&mut self, node: &Node<W, C>) {
         let trusted = self.runner.machine.believed();
         if self.saved.begin(&trusted) {
             let saving = trusted::save::<W>(node.host.world.disk().clone(), node.own.instance, trusted);
-            self.writes.spawn(async { Some(saving.await) });
+            self.mailbox.spawn(async { Some(Mail::Saved(saving.await)) });
+        }
+        if let Some(history) = &mut self.history {
+            history.advance(node, &self.runner.machine);
         }
     }
 
     fn mail(&mut self, node: &mut Node<W, C>) {
-        self.saved.end();
-        if let Some(Err(reason)) = self.writes.take() {
-            node.host.observe(Event::FileFailed(format!(
-                "failed to save this aggregator's trusted servers: {reason}; check the disk of the state folder"
-            )));
+        match (self.mailbox.take(), &mut self.history) {
+            (Some(Mail::Saved(result)), _) => {
+                self.saved.end();
+                if let Err(reason) = result {
+                    node.host.observe(Event::FileFailed(format!(
+                        "failed to save this aggregator's trusted servers: {reason}; check the disk of the state folder"
+                    )));
+                }
+            }
+            (Some(Mail::Archived(result)), Some(history)) => history.written(node, result),
+            (Some(Mail::Served), Some(history)) => {
+                history.downloads.finish();
+                history.serve(node);
+            }
+            (None, _) | (_, None) => {}
         }
     }
 
     fn housekeep(&mut self, node: &mut Node<W, C>, now: Time) {
         self.relayed_quotes.expire(now);
+        // Relays have the role of an aggregator.
+        self.shortage.update(node, &[Role::Client, Role::Aggregator], self.shortage(node));
+        self.history
+            .iter_mut()
+            .for_each(|history| history.downloads.retain(|id| node.links.get(id).is_some()));
         let (registry, servers) = (self.runner.machine.registry(), self.servers());
         let is_client = |peer: &PeerId| registry.is_some_and(|registry| registry.get(peer).is_some());
         self.unlinked_quotes
@@ -299,6 +379,13 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for AggregatorDriver<W, C
     /// A relay sends its clients' bundles, and a server the whole registry.
     fn sends_batches(&self, node: &Node<W, C>, peer: &PeerId, role: Role) -> bool {
         self.relays.contains(peer) || role == Role::Server && self.vouches(node, peer, role)
+    }
+
+    fn linked(&mut self, node: &Node<W, C>, _: ConnectionId, peer: PeerId, role: Role) {
+        if role != Role::Server {
+            self.shortage.greet(node, &peer);
+            self.history.iter().for_each(|_| node.links.send_on_v2(&peer, &Frame::ArchiveOffered));
+        }
     }
 
     fn unlinked(&mut self, _: &Node<W, C>, gone: &Gone) {

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use zipnet_core::wire::relay::RelayMessage;
 use zipnet_core::wire::{self, abridged, compact};
 
+use zipnet_link::connection::download::Chunk;
+
 use crate::consensus::codec;
 use crate::frame::Frame;
 use crate::world::{Channel, LinkVersion};
@@ -48,6 +50,7 @@ fn distinction(channel: Channel, message: &[u8]) -> [u8; 2] {
     let byte = |place: usize| message.get(place).copied().unwrap_or_default();
     match channel {
         Channel::Control | Channel::Protocol => [byte(1), 0],
+        Channel::Bulk if Chunk::is_marked(message) => [u8::MAX; 2],
         // A variable-length number follows the version and the reply flag.
         Channel::Consensus | Channel::Bulk => {
             let number = message.iter().skip(2).take_while(|byte| **byte >= 0x80).count();
@@ -64,6 +67,7 @@ pub fn name(channel: Channel, message: &[u8]) -> &'static str {
         Channel::Control => {
             Frame::decode_on(LinkVersion::V2, message).ok().flatten().map(|frame| frame.name())
         }
+        Channel::Bulk if Chunk::is_marked(message) => Some("chunk"),
         Channel::Consensus | Channel::Bulk => codec::decode_frame(message).ok().map(|frame| frame.name()),
         // The content decides the form of a record, and must not decide its delay.
         Channel::Protocol if compact::is_compact(message) => Some("record"),

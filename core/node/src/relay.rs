@@ -5,16 +5,18 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use futures_channel::oneshot;
 use zipnet_core::checks::Checks;
 use zipnet_core::machine::{Effect, Input};
 use zipnet_core::relay::{self, Relay};
 use zipnet_core::step::Step;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::time::Time;
+use zipnet_link::connection::download::Chunk;
 use zipnet_link::control::{Control, Controls, Exit};
 use zipnet_link::drivers::runner::Runner;
 use zipnet_link::endpoint::driver::{Counterparts, DialTargets, Driver, Handshake, Peers, Status};
-use zipnet_link::endpoint::{Entry, RESEND, Startup};
+use zipnet_link::endpoint::{Entry, Mailbox, RESEND, Startup};
 use zipnet_link::host::{Conn, Host};
 
 use crate::admit::ConnectionId;
@@ -23,7 +25,9 @@ use crate::config::{AggregatorPart, Config};
 use crate::event::Observer;
 use crate::frame::{Frame, Refusal};
 use crate::host::{Node, NodeHost};
+use crate::services::downloads::{self, Downloads, Request};
 use crate::services::quotes::{self, Forwarding};
+use crate::services::shortage::Announced;
 use crate::services::survey;
 use crate::status::{NodeView, RecordView, RelayView};
 
@@ -49,6 +53,9 @@ pub(crate) async fn run<W: Observer, C: Checks>(
         aggregators,
         serves: true,
         quotes: Forwarding::default(),
+        downloads: Downloads::default(),
+        served: startup.mailbox(),
+        shortage: Announced::default(),
     };
     if let Some(list) = config.client_list() {
         driver.runner.machine.allow_clients(Arc::new(list.admitted()));
@@ -60,7 +67,7 @@ pub(crate) async fn run<W: Observer, C: Checks>(
     Ok(node.run(&mut driver, controls).await)
 }
 
-struct RelayDriver<C> {
+struct RelayDriver<W: Observer, C: Checks> {
     runner: Runner<Relay<C>>,
     /// `ZIPNET_RELAY_OF`.
     aggregators: BTreeSet<PeerId>,
@@ -68,11 +75,25 @@ struct RelayDriver<C> {
     serves: bool,
     /// Clients' requests for the quotes of servers.
     quotes: Forwarding,
+    /// Clients' requests for the files of the aggregator's archive.
+    downloads: Downloads,
+    /// One event for each of them that was answered.
+    served: Mailbox<NodeHost<W, C>, ()>,
+    shortage: Announced,
 }
 
-impl<C: Checks> RelayDriver<C> {
+impl<W: Observer, C: Checks> RelayDriver<W, C> {
+    /// Passes the next request for a chunk on to the aggregator, if its turn has come.
+    fn serve(&mut self, node: &mut Node<W, C>) {
+        let Some(request) = self.downloads.next() else { return };
+        let (reply, answer) = oneshot::channel();
+        node.download(self, request.range.clone(), reply);
+        let chunk = async { answer.await.map_or(Chunk::Unavailable, |downloaded| downloaded.chunk) };
+        downloads::answer(node, &request, chunk, (&self.served, ()));
+    }
+
     /// An aggregator gets the quotes of clients. A client gets those of the roster, through the aggregator.
-    fn quotes_wanted<W: Observer>(
+    fn quotes_wanted(
         &mut self,
         node: &mut Node<W, C>,
         id: ConnectionId,
@@ -94,7 +115,7 @@ impl<C: Checks> RelayDriver<C> {
     }
 }
 
-impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for RelayDriver<C> {
+impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for RelayDriver<W, C> {
     fn deadline(&self) -> Time {
         self.runner.deadline()
     }
@@ -140,12 +161,26 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for RelayDriver<C> {
                 node.links.get_mut(id)?.quote = Some(quote.into());
             }
             Frame::Quote { peer: owner, quote } => _ = self.quotes.answer(node, peer, owner, &quote),
+            Frame::ChunkWanted { request, range } => {
+                self.downloads.push(Request { id, number: request, range }, self.is_registered(&peer));
+                self.serve(node);
+            }
             other => return Some(other),
         }
         None
     }
 
-    fn housekeep(&mut self, _: &mut Node<W, C>, now: Time) {
+    fn mail(&mut self, node: &mut Node<W, C>) {
+        if self.served.take().is_some() {
+            self.downloads.finish();
+            self.serve(node);
+        }
+    }
+
+    fn housekeep(&mut self, node: &mut Node<W, C>, now: Time) {
+        let shortage = self.upstream(node).and_then(|aggregator| node.links.link(&aggregator)?.shortage);
+        self.shortage.update(node, &[Role::Client], shortage);
+        self.downloads.retain(|id| node.links.get(id).is_some());
         self.serves = self.runner.machine.serves(now);
         self.quotes.expire(now);
     }
@@ -181,7 +216,7 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for RelayDriver<C> {
     }
 }
 
-impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for RelayDriver<C> {
+impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for RelayDriver<W, C> {
     fn bars(&self, peer: &PeerId, role: Role) -> Option<Refusal> {
         let expected = if self.aggregators.contains(peer) { Role::Aggregator } else { Role::Client };
         if role != expected {
@@ -200,14 +235,26 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for RelayDriver<C> {
         entry.quote = quotes::of_hello(evidence, question);
     }
 
+    /// Whether the aggregator has an archive shows in the answers.
+    fn linked(&mut self, node: &Node<W, C>, _: ConnectionId, peer: PeerId, role: Role) {
+        if role == Role::Client {
+            self.shortage.greet(node, &peer);
+            node.links.send_on_v2(&peer, &Frame::ArchiveOffered);
+        }
+    }
+
     fn stale_links(&self, node: &Node<W, C>) -> Vec<ConnectionId> {
         if self.serves { Vec::new() } else { node.links.of_role(Role::Client) }
     }
 }
 
-impl<W: Observer, C: Checks> Peers<NodeHost<W, C>> for RelayDriver<C> {
+impl<W: Observer, C: Checks> Peers<NodeHost<W, C>> for RelayDriver<W, C> {
     fn dial_targets(&self, _: &Node<W, C>) -> DialTargets {
         DialTargets { servers: false, expired: false, aggregators: false }
+    }
+
+    fn upstream(&self, _: &Node<W, C>) -> Option<PeerId> {
+        self.runner.machine.aggregator()
     }
 
     fn is_registered(&self, peer: &PeerId) -> bool {
@@ -215,9 +262,9 @@ impl<W: Observer, C: Checks> Peers<NodeHost<W, C>> for RelayDriver<C> {
     }
 }
 
-impl<W: Observer, C: Checks> Counterparts<NodeHost<W, C>> for RelayDriver<C> {}
+impl<W: Observer, C: Checks> Counterparts<NodeHost<W, C>> for RelayDriver<W, C> {}
 
-impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for RelayDriver<C> {
+impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for RelayDriver<W, C> {
     fn is_stalled(&self, node: &Node<W, C>, now: Time) -> bool {
         self.runner.progress_since(node.started, now).is_stalled()
     }

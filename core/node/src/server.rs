@@ -37,11 +37,12 @@ use futures_util::future::BoxFuture;
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::machine::{Effect, Input};
 use zipnet_core::signatures::checkpoint::{Checkpoint, Origin};
-use zipnet_core::types::id::{LogId, PeerId, RaftId};
+use zipnet_core::types::id::{LogId, PeerId, RaftId, Role};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::{Command, Message};
 use zipnet_core::{server, wire};
 use zipnet_facts::ExitCode;
+use zipnet_link::connection::frame::Shortage;
 use zipnet_link::control::{Control, Controls, Exit, Made};
 use zipnet_link::endpoint::Mailbox;
 use zipnet_link::endpoint::driver::Driver;
@@ -61,6 +62,7 @@ use crate::consensus::{self, Consensus, Fault};
 use crate::event::{Event, Observer};
 use crate::frame::{Farewell, Frame, Refusal};
 use crate::host::{Node, NodeHost};
+use crate::services::shortage::Announced;
 use crate::services::survey::{self, Survey};
 use crate::services::witness;
 use crate::world::Channel;
@@ -192,6 +194,7 @@ struct ServerDriver<W: Observer, C: Checks> {
     /// The committee's aggregator at the end of the last step.
     last_aggregator: Option<PeerId>,
     survey: Survey,
+    shortage: Announced,
     heartbeats: Heartbeats,
 }
 
@@ -397,6 +400,12 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
         self.review_membership(node);
         self.review_reach(node, now);
         self.look_for_cut_links(now);
+        let shortage = {
+            let server = &lock(&self.member).server;
+            let clients = server.committee().clients().len();
+            Shortage::of(clients, server.round_floor().max(server.participant_floor()))
+        };
+        self.shortage.update(node, &[Role::Aggregator], shortage);
     }
 
     /// The machine's deadline is not checked, because consensus steps the machine concurrently.

@@ -254,6 +254,9 @@ pub struct Client<C> {
     delay: Delay,
     /// `None` after an absence.
     streak: Option<Streak>,
+    /// See [`Client::was_included`] and [`Client::left_out`].
+    was_included: bool,
+    left_out: u32,
     /// Envelopes of `log` whose rounds have no confirmed record yet, by round and header.
     awaited: BTreeMap<(Round, Digest), Awaited>,
     current: Option<Current>,
@@ -373,6 +376,8 @@ impl<C: Checks> Client<C> {
             queue: SendQueue::default(),
             delay: Delay::default(),
             streak: None,
+            was_included: false,
+            left_out: 0,
             awaited: BTreeMap::new(),
             current: None,
             series: Participation::default(),
@@ -555,6 +560,12 @@ impl<C: Checks> Client<C> {
         self.named.filter(|named| !self.aggregators.contains(named))
     }
 
+    /// Whether this peer is linked, and claims to be an aggregator or a relay.
+    #[must_use]
+    pub fn is_aggregator(&self, peer: &PeerId) -> bool {
+        self.aggregators.contains(peer)
+    }
+
     /// The aggregator that the newest trusted header names.
     #[must_use]
     pub fn named_aggregator(&self) -> Option<PeerId> {
@@ -607,6 +618,24 @@ impl<C: Checks> Client<C> {
     #[must_use]
     pub fn last_roster(&self) -> &[PeerId] {
         self.headers.last_key_value().map_or(&[], |(_, known)| &known.roster)
+    }
+
+    /// The last round with a record, according to the newest header that this client has accepted.
+    #[must_use]
+    pub fn last_finalized(&self) -> Option<(LogId, Round)> {
+        self.log.zip(self.headers.last_key_value().map(|(_, known)| known.previous.0))
+    }
+
+    /// Whether any confirmed record has had this process among its participants.
+    #[must_use]
+    pub const fn was_included(&self) -> bool {
+        self.was_included
+    }
+
+    /// How many confirmed records in a row lack this client, although it sealed an envelope for their rounds.
+    #[must_use]
+    pub const fn left_out(&self) -> u32 {
+        self.left_out
     }
 
     /// The minimum roster size that this client currently accepts.

@@ -18,6 +18,7 @@
 //! replaces it.
 
 mod chain;
+mod sharing;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -25,6 +26,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use self::chain::{Chain, Growth, Kept, Seen, Stage};
+use self::sharing::Sharing;
 use crate::aggregator::RECORD_BYTES_KEPT;
 use crate::checks::{Check, Checks};
 use crate::committee::RECORDS_KEPT;
@@ -118,6 +120,8 @@ pub struct Reader<C> {
     later_from: Option<Round>,
     /// What a descriptor adds to [`Config::pins`].
     described: Pins,
+    /// Set if this reader shares a client's links.
+    sharing: Option<Sharing>,
     stopped: bool,
 }
 
@@ -149,6 +153,7 @@ impl<C: Checks> Reader<C> {
             answered: false,
             later_from: None,
             described: Pins::default(),
+            sharing: None,
             stopped: false,
         }
     }
@@ -177,6 +182,8 @@ impl<C: Checks> Reader<C> {
     pub fn set_pins(&mut self, pins: Pins) {
         self.config.pins.clone_from(&pins.servers);
         self.described = pins;
+        // Records that lacked a former pin were refused, and only a request brings them again.
+        self.answered &= self.sharing.is_none();
     }
 
     /// Applies one input.
@@ -288,7 +295,7 @@ impl<C: Checks> Reader<C> {
         self.peers.insert(peer, role);
         let from = self.wanted();
         out.send(peer, &Message::RecordsWanted { from });
-        if self.peers.len() == 1 {
+        if self.peers.len() == 1 || self.sharing.is_some() {
             self.ask_due = self.now.after(self.config.resend);
         }
     }
@@ -582,8 +589,9 @@ impl<C: Checks> Reader<C> {
             chain.grow(*log, now, Growth { start, gap, is_only_log, is_strict }, out);
             chain.show(now, confirm, shown_max, out);
         }
+        self.schedule_request();
         if !self.peers.is_empty() && self.ask_due <= self.now {
-            self.ask_due = self.now.after(self.config.resend);
+            self.ask_due = self.now.after(self.pause());
             self.ask(out);
         }
     }

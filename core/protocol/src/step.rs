@@ -53,6 +53,10 @@ pub enum Step<'a> {
     Restored(&'a [u8]),
     /// A server has installed this snapshot from a peer, with these effects.
     Installed(&'a [u8], &'a Outbox),
+    /// An operation on the reader that shares a client's links.
+    Shared(&'a Step<'a>),
+    /// See [`reader::Reader::expect`].
+    Expects(LogId, Round),
 }
 
 /// The input of any machine.

@@ -48,6 +48,9 @@ pub const SERVERS_MAX: usize = 256;
 
 /// The kind of [`Message::Envelope`].
 const ENVELOPE: u8 = 5;
+/// The kinds of [`Message::Record`] and [`Message::RecordSigned`].
+const RECORD: u8 = 11;
+const RECORD_SIGNED: u8 = 12;
 
 /// The number of [`Message`] kinds.
 const KINDS: u8 = 19;
@@ -136,6 +139,18 @@ pub fn decode_command(bytes: &[u8]) -> Result<Command, DecodeError> {
     Ok(command)
 }
 
+/// Whether these bytes claim to be an envelope.
+#[must_use]
+pub fn is_envelope(bytes: &[u8]) -> bool {
+    bytes.get(1) == Some(&ENVELOPE)
+}
+
+/// Whether these bytes claim to be a record, or signatures of one.
+#[must_use]
+pub fn is_about_record(bytes: &[u8]) -> bool {
+    matches!(bytes.get(1), Some(&(RECORD | RECORD_SIGNED)))
+}
+
 /// The kind byte of a message.
 #[must_use]
 pub const fn kind(message: &Message) -> u8 {
@@ -151,8 +166,8 @@ pub const fn kind(message: &Message) -> u8 {
         Message::Registry { .. } => 8,
         Message::RegistryChanged { .. } => 9,
         Message::RegistryWanted => 10,
-        Message::Record { .. } => 11,
-        Message::RecordSigned { .. } => 12,
+        Message::Record { .. } => RECORD,
+        Message::RecordSigned { .. } => RECORD_SIGNED,
         Message::RecordsWanted { .. } => 13,
         Message::TestifyWanted { .. } => 14,
         Message::Retired { .. } => 15,

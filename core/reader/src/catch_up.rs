@@ -65,6 +65,8 @@ pub struct CatchUp<I, C> {
     lacked_pin: Option<Time>,
     /// Whether this process has delivered a live record.
     has_been_live: bool,
+    /// See [`Self::with_previews`].
+    previews: bool,
 }
 
 /// How far a log was delivered.
@@ -128,6 +130,7 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
             held: VecDeque::new(),
             lacked_pin: None,
             has_been_live: false,
+            previews: false,
         }
     }
 
@@ -136,6 +139,14 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
     #[must_use]
     pub fn for_archive(mut self) -> Self {
         self.archives.use_queues();
+        self
+    }
+
+    /// Offers the live records that wait for earlier ones to [`Feed::next_to_queue`], so that a program can show them at
+    /// once. They still come in the stream, in order.
+    #[must_use]
+    pub const fn with_previews(mut self) -> Self {
+        self.previews = true;
         self
     }
 
@@ -269,7 +280,7 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
     fn begin_filling(&mut self, live: LogId, goal: Option<&Delivered>) {
         self.feed.set_filling(true);
         self.archives.live = Some(live);
-        if self.archives.has_queue() && self.checks.enforce(Check::LiveQueued) {
+        if self.previews || self.archives.has_queue() && self.checks.enforce(Check::LiveQueued) {
             self.feed.set_goal(live, goal.cloned());
         }
     }

@@ -30,6 +30,7 @@ pub struct Feed {
     waker: AtomicWaker,
     queue_waker: AtomicWaker,
     params: RoundParams,
+    first_round: Option<Round>,
 }
 
 #[derive(Debug, Default)]
@@ -81,6 +82,7 @@ impl Feed {
             waker: AtomicWaker::new(),
             queue_waker: AtomicWaker::new(),
             params: settings.params,
+            first_round: None,
         }
     }
 
@@ -88,6 +90,12 @@ impl Feed {
     #[must_use]
     pub fn with_capacity(self, capacity: usize) -> Self {
         Self { capacity: capacity.max(1), ..self }
+    }
+
+    /// The same queue for a client's reader that begins at this round.
+    #[must_use]
+    pub fn starting_at(self, first_round: Option<Round>) -> Self {
+        Self { first_round, ..self }
     }
 
     /// How many reports were dropped because the queue was full.
@@ -102,6 +110,12 @@ impl Feed {
         let state = lock(&self.state);
         let has_later_end = |at: Position| state.trust.end_of(at.log).is_some_and(|end| end.round > at.round);
         state.is_filling || state.lacking.is_some() || state.resumed.is_some_and(has_later_end)
+    }
+
+    /// Whether the node has ended.
+    #[must_use]
+    pub fn is_closed(&self) -> bool {
+        lock(&self.state).is_closed
     }
 
     /// The next event, or `None` once the node has ended.
@@ -120,7 +134,8 @@ impl Feed {
         .await
     }
 
-    /// The next confirmed live record that waits for an [archive's](crate::CatchUp::for_archive) catch-up. Cancel-safe.
+    /// The next confirmed live record that waits for an [archive's](crate::CatchUp::for_archive) catch-up, or for one
+    /// [with previews](crate::CatchUp::with_previews). Cancel-safe.
     pub async fn next_to_queue(&self) -> Delivered {
         poll_fn(|context| {
             self.queue_waker.register(context.waker());
@@ -241,6 +256,10 @@ impl Consumer for Feed {
 
     fn take_positions(&self) -> Vec<(LogId, Round, Digest)> {
         lock(&self.state).reached.drain(..).map(|position| position.parts()).collect()
+    }
+
+    fn first_round(&self) -> Option<Round> {
+        self.first_round
     }
 
     fn close(&self) {

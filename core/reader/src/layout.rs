@@ -49,6 +49,19 @@ pub fn history_name(operator: PeerId) -> String {
     format!("{HISTORIES}/{operator}.json")
 }
 
+/// Whether a reader may ask for a file of this name. No such name leads out of the archive.
+pub(crate) fn is_public(name: &str) -> bool {
+    let Some((folder, file)) = name.split_once('/') else { return name == INDEX };
+    let (stem, extension) = file.split_once('.').unwrap_or((file, ""));
+    match (parse_log(folder), stem.parse()) {
+        (Some(log), Ok(number)) => {
+            [SEALED, PARTIAL].contains(&extension) && name == file_name(log, number, extension)
+        }
+        (Some(log), Err(_)) => name == parameters_name(log),
+        (None, _) => parse_peer(stem).is_some_and(|operator| name == history_name(operator)),
+    }
+}
+
 /// Reads the history at this path of an instance's archive, or says what is wrong with it.
 pub(crate) fn parse_history_at(name: &str, bytes: &[u8], instance: &str) -> Result<History, String> {
     let history = parse_history(&String::from_utf8_lossy(bytes)).map_err(|flaw| format!("{name}: {flaw}"))?;
@@ -106,4 +119,41 @@ fn body(bytes: &[u8]) -> Option<impl Iterator<Item = &str>> {
     let text = str::from_utf8(bytes).ok()?.trim_start_matches('\u{feff}');
     let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
     (lines.next()? == HEADER.trim()).then_some(lines)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_files_that_readers_need_are_public() {
+        let (log, operator) = (LogId([1; 32]), PeerId([2; 32]));
+        let public = [
+            INDEX.to_owned(),
+            file_name(log, 3, SEALED),
+            file_name(log, 0, PARTIAL),
+            parameters_name(log),
+            history_name(operator),
+        ];
+        for name in public {
+            assert!(is_public(&name), "{name}");
+            for other in [
+                format!("../{name}"),
+                format!("/{name}"),
+                format!("{name}/../../secret"),
+                format!("{name}\0"),
+            ] {
+                assert!(!is_public(&other), "{other}");
+            }
+        }
+        for name in [
+            String::new(),
+            "..".to_owned(),
+            ".lock".to_owned(),
+            format!("{log}/../../secret"),
+            damaged_name(log, 1, 0),
+        ] {
+            assert!(!is_public(&name), "{name}");
+        }
+    }
 }

@@ -12,9 +12,11 @@
 
 mod archives;
 mod catch_up;
+mod download;
 mod feed;
 mod io;
 pub mod layout;
+mod node_archive;
 mod position;
 mod queue;
 mod trust;
@@ -22,8 +24,10 @@ mod verification;
 mod writer;
 
 pub use self::catch_up::{ARCHIVE_WAIT, CatchUp, Settings};
+pub use self::download::Downloader;
 pub use self::feed::Feed;
 pub use self::io::{Delivered, FetchError, Gap, Io, Item, Limits};
+pub use self::node_archive::NodeArchive;
 pub use self::position::{NoPosition, Position, Positions, Saved};
 pub use self::queue::Queue;
 pub use self::verification::{Summary, Verdict, Verification};

@@ -30,6 +30,7 @@ use super::*;
 use crate::trust::Trust;
 
 mod damage;
+mod node_archive;
 mod queue;
 
 const INSTANCE: &str = "acme.test";

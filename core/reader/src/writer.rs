@@ -31,6 +31,17 @@ pub trait Store: Debug + Send + Sync {
     fn list(&self, folder: &str) -> io::Result<Vec<String>>;
     /// A whole file, or `None` if it does not exist.
     fn read(&self, name: &str) -> io::Result<Option<Vec<u8>>>;
+    /// Up to `len` bytes of a file from this offset on, and whether it ends with them. `None` if it does not exist.
+    fn read_at(&self, name: &str, offset: u64, len: u32) -> io::Result<Option<(Vec<u8>, bool)>> {
+        Ok(self.read(name)?.map(|file| {
+            let rest = usize::try_from(offset).ok().and_then(|offset| file.get(offset..)).unwrap_or_default();
+            (rest[..rest.len().min(len as usize)].to_vec(), rest.len() <= len as usize)
+        }))
+    }
+    /// The size of a file, which is 0 if it does not exist.
+    fn size(&self, name: &str) -> io::Result<u64> {
+        Ok(self.read(name)?.map_or(0, |file| file.len() as u64))
+    }
     /// How long ago a file was last written.
     fn age(&self, name: &str) -> Option<Duration>;
     /// Creates or replaces a file and its folder, atomically and durably.
@@ -178,22 +189,46 @@ impl Writer {
     /// If the store fails.
     pub fn prune(&mut self, retention: Retention) -> io::Result<()> {
         while let Some((log, number)) = self.expired(retention) {
-            // A kill must not leave a listed file that does not exist.
-            self.catalog.log_mut(log).files.remove(&number);
-            let next = self.catalog.first_record(log)?;
-            self.change_extents(|Extents(extents)| {
-                if let Some(((_, last), next)) = extents.remove(&log).zip(next)
-                    && next.round <= last
-                {
-                    extents.insert(log, (next.round, last));
-                }
-            })?;
-            self.write_index()?;
-            for extension in [SEALED, PARTIAL] {
-                self.catalog.store.remove(&file_name(log, number, extension))?;
-            }
+            self.remove_file(log, number)?;
         }
         Ok(())
+    }
+
+    /// Like [`Self::prune`], until the record files have at most this many bytes.
+    pub(crate) fn shrink_to(&mut self, bytes_max: u64) -> io::Result<()> {
+        let files = self.catalog.logs.iter().flat_map(|log| log.files.keys().map(|number| (log.id, *number)));
+        let mut bytes = files.map(|(log, number)| self.size_of(log, number)).sum::<io::Result<u64>>()?;
+        while bytes > bytes_max
+            && let Some((log, number)) = self.expired(Retention { age: None, rounds: Some(0) })
+        {
+            bytes = bytes.saturating_sub(self.size_of(log, number)?);
+            self.remove_file(log, number)?;
+        }
+        Ok(())
+    }
+
+    fn size_of(&self, log: LogId, number: u64) -> io::Result<u64> {
+        [SEALED, PARTIAL]
+            .iter()
+            .map(|extension| self.catalog.store.size(&file_name(log, number, extension)))
+            .sum()
+    }
+
+    fn remove_file(&mut self, log: LogId, number: u64) -> io::Result<()> {
+        // A kill must not leave a listed file that does not exist.
+        self.catalog.log_mut(log).files.remove(&number);
+        let next = self.catalog.first_record(log)?;
+        self.change_extents(|Extents(extents)| {
+            if let Some(((_, last), next)) = extents.remove(&log).zip(next)
+                && next.round <= last
+            {
+                extents.insert(log, (next.round, last));
+            }
+        })?;
+        self.write_index()?;
+        [SEALED, PARTIAL]
+            .iter()
+            .try_for_each(|extension| self.catalog.store.remove(&file_name(log, number, extension)))
     }
 
     /// Deletes a log with its folder.

@@ -18,7 +18,7 @@ use zipnet_node::event::Event;
 use zipnet_node::metrics::{BuildInfo, Metrics};
 use zipnet_node::node::{self, Controls, Exit, Handle};
 use zipnet_node::world::{Address, Link};
-use zipnet_transport::platform;
+use zipnet_transport::{archive, platform};
 use zipnet_world::attestation::Trust;
 use zipnet_world::disk::{Folder, KEPT};
 use zipnet_world::ground::{Ground, GroundError};
@@ -289,7 +289,10 @@ async fn serve(
 ) -> Result<ExitCode, NoStart> {
     journal.identify(ground.me);
     let migrated = migrate(&ground)?;
-    let (handle, controls) = node::control();
+    let (handle, mut controls) = node::control();
+    if let Some(archive) = archive::of_node(&ground.config, ground.folder.path()) {
+        controls.archive_in(Arc::new(archive));
+    }
     signals.stop(&handle);
     if let (Some(folder), Some(secret)) = (&ground.config.audit_log, &ground.config.secret) {
         journal.keep(Path::new(folder), &ground.config, Identity::from_secret(secret), handle.clone());

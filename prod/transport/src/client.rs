@@ -112,7 +112,7 @@ impl Embedded {
         Self::with_trust(Config { state_dir: folder, ..config }, environment, trust)
     }
 
-    /// Has a reader pass its records on to this consumer.
+    /// Has a reader pass its records on to this consumer. A client then reads too.
     #[must_use]
     pub fn read_with(self, consumer: Arc<dyn reader::Consumer>) -> Self {
         Self { consumer: Some(consumer), ..self }

@@ -352,6 +352,9 @@ async fn accept(endpoint: quinn::Endpoint, accepted: mpsc::Sender<QuicConnection
     }
 }
 
+/// The most bytes that quinn keeps for a peer until they are acknowledged.
+const SEND_WINDOW: u64 = 8 << 20;
+
 fn transport(limits: Limits) -> TransportConfig {
     let mut transport = TransportConfig::default();
     let idle = IdleTimeout::try_from(IDLE_TIMEOUT).expect("the idle timeout is out of range for QUIC");
@@ -363,7 +366,7 @@ fn transport(limits: Limits) -> TransportConfig {
         .max_concurrent_uni_streams(VarInt::from_u32(4))
         .stream_receive_window(VarInt::from_u32(2 << 20))
         .receive_window(limits.window(false))
-        .send_window(8 << 20)
+        .send_window(SEND_WINDOW)
         .datagram_receive_buffer_size(Some(64 * DATAGRAM_BYTES_MAX))
         .datagram_send_buffer_size(64 * DATAGRAM_BYTES_MAX);
     transport

@@ -1,6 +1,7 @@
 //! Adds databases to a node's state folder. They are created atomically, and a node sets them aside rather than
 //! deleting them.
 
+use std::cmp::Reverse;
 use std::fs;
 use std::io;
 use std::ops::Deref;
@@ -11,6 +12,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use redb::backends::FileBackend;
 use zipnet_node::node::DATABASES;
 use zipnet_node::world::Disk;
+use zipnet_transport::archive::{HISTORY, INDEX};
 pub use zipnet_transport::folder::{FolderError, LEGACY_IDS, OWN, PORT};
 use zipnet_transport::folder::{LOCK, StateFolder, UNFINISHED, sync};
 
@@ -90,6 +92,10 @@ impl Content {
                 content.known.extend(whole.then_some(name));
                 continue;
             }
+            if kind.is_dir() && text == HISTORY && entry.path().join(INDEX).exists() {
+                content.add_history(folder, name)?;
+                continue;
+            }
             let finished = text.strip_suffix(UNFINISHED).unwrap_or(&text);
             let database = DATABASES.contains(&finished);
             if kind.is_dir() || kind.is_symlink() || !(database || FILES.contains(&finished)) {
@@ -103,9 +109,20 @@ impl Content {
             content.known.push(name);
         }
         let rank = |path: &PathBuf| FILES.iter().position(|file| path.as_os_str() == *file);
-        content.known.sort_by_key(|path| (rank(path), path.components().count() == 1, path.clone()));
+        content.known.sort_by_key(|path| (rank(path), Reverse(path.components().count()), path.clone()));
         content.foreign.sort();
         Ok(content)
+    }
+
+    /// Adds a folder of an aggregator's archive with everything in it.
+    fn add_history(&mut self, root: &Path, folder: PathBuf) -> io::Result<()> {
+        for entry in fs::read_dir(root.join(&folder))? {
+            let entry = entry?;
+            let path = folder.join(entry.file_name());
+            if entry.file_type()?.is_dir() { self.add_history(root, path)? } else { self.known.push(path) }
+        }
+        self.known.push(folder);
+        Ok(())
     }
 
     /// Whether this is the state folder of a node.

@@ -194,6 +194,7 @@ async fn a_peer_that_does_not_take_messages_fills_its_own_queue_only() {
         tokio::task::yield_now().await;
     };
     assert_eq!(refused, LinkError::Full);
+    assert!(accepted.is_backlogged(4 << 10) && !dialled.is_backlogged(4 << 10));
     // Other connections are not affected.
     let third = link("third");
     let (to_other, from_third) = meet(&third, &other).await;
@@ -210,6 +211,24 @@ async fn a_peer_that_does_not_take_messages_fills_its_own_queue_only() {
         }
     })
     .await;
+}
+
+/// On this runtime, nothing is acknowledged until the test waits.
+#[tokio::test]
+async fn a_link_is_backlogged_until_the_peer_has_acknowledged_a_message() {
+    let (_one, _other, dialled, accepted) = connected().await;
+    let message = Bytes::from(vec![3; 16 << 10]);
+    for _ in 0..3 {
+        dialled.send(Channel::Protocol, message.clone()).unwrap();
+        assert!(dialled.is_backlogged(4 << 10) && !dialled.is_backlogged(32 << 10));
+        assert_eq!(next(&accepted).await, Ok((Channel::Protocol, message.clone())));
+        soon("the acknowledgment", async {
+            while dialled.is_backlogged(4 << 10) {
+                sleep(Duration::from_millis(10)).await;
+            }
+        })
+        .await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -55,6 +55,8 @@ use super::{Property, Seen, Subject};
 #[derive(Debug, Default)]
 pub struct Model {
     machines: LiteMap<usize, Machine>,
+    /// The readers that share the links of these clients.
+    readers: LiteMap<usize, Machine>,
     disks: LiteMap<usize, Disk>,
     statements: Statements,
     snapshots: Snapshots,
@@ -82,13 +84,17 @@ enum Machine {
 
 impl Model {
     fn follow(&mut self, node: usize, step: Step<'_>) -> Verdict {
-        let machine = self.machines.entry(node).or_insert(Machine::Unknown);
+        let (machines, step, is_shared) = match step {
+            Step::Shared(step) => (&mut self.readers, *step, true),
+            own => (&mut self.machines, own, false),
+        };
+        let machine = machines.entry(node).or_insert(Machine::Unknown);
         match (step, &mut *machine) {
             (Step::Server(config), _) => *machine = Machine::Server(Server::new(config).into()),
             (Step::Aggregator(config), _) => *machine = Machine::Aggregator(Aggregator::new(config).into()),
             (Step::Relay(config), _) => *machine = Machine::Relay(Relay::new(config).into()),
             (Step::Client(config), _) => *machine = Machine::Client(Client::new(config).into()),
-            (Step::Reader(config), _) => *machine = Machine::Reader(Reader::new(config).into()),
+            (Step::Reader(config), _) => *machine = Machine::Reader(Reader::new(config, is_shared).into()),
             (Step::Took { now, input, effects, wakes }, machine) => {
                 let turn = &Turn::new(now, input, effects, wakes);
                 if matches!(turn.common, Some(Stop))
@@ -117,6 +123,7 @@ impl Model {
             (Step::Pinned(pins), Machine::Client(client)) => client.pin(pins),
             (Step::Pinned(pins), Machine::Reader(reader)) => reader.pin(pins),
             (Step::Resumed(log, round, digest), Machine::Reader(reader)) => reader.resume(log, round, digest),
+            (Step::Expects(log, round), Machine::Reader(reader)) => reader.expect(log, round),
             (_, Machine::Server(server)) => {
                 let is_known = server.resume(step, node, &mut self.snapshots)?;
                 if !is_known {

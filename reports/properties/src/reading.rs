@@ -12,6 +12,7 @@
 //! | `requests` | a reader warns of an unavailable archive, respects its `Retry-After`, and waits only in order to ask again |
 //! | `unconfirmed` | a forged provisional record does not lead across a gap, or far ahead |
 //! | `gap` | no record is passed that an archive served, or that the nodes offered to a healthy reader |
+//! | `history` | a member reports no gap while one honest aggregator has kept the history from the start |
 //! | `confirmation` | a record does not stay provisional if its source had all signatures |
 //! | `archive` | an archive soon stores its confirmed records, ends up with all that the nodes offered it, keeps them, seals only complete files, and notices damage |
 
@@ -19,13 +20,17 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use litemap::LiteMap;
+use zipnet_core::machine::Effect;
 use zipnet_core::signatures::descriptor::Statement;
+use zipnet_core::step::Step;
 use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::Record;
 use zipnet_facts::Fact;
+use zipnet_link::event::Event;
 
 use self::durability::Durability;
+use self::history::History;
 use self::holdings::Holdings;
 use self::nodes::Nodes;
 use self::owed::Owed;
@@ -33,6 +38,7 @@ use self::requests::Requests;
 use super::{Property, Seen, Subject};
 
 mod durability;
+mod history;
 mod holdings;
 mod nodes;
 mod owed;
@@ -106,6 +112,8 @@ pub enum Read<'a> {
     Warns(&'a str),
     /// An archive's files, with those that have expired, when it starts and when the run ends.
     Holds(&'a Held),
+    /// The history of the aggregator that has just started is so short that records expire within the run.
+    Expires,
 }
 
 /// The rule, and what the reader did.
@@ -131,6 +139,7 @@ pub struct Reading {
     /// The first confirmed record of each round, with the pins of its reader.
     confirmed: BTreeMap<(LogId, Round), (Digest, Vec<PeerId>)>,
     nodes: Nodes,
+    history: History,
     broken: Option<&'static str>,
     cases: u64,
 }
@@ -156,6 +165,8 @@ struct Reader {
     durability: Option<Durability>,
     holdings: Holdings,
     requests: Requests,
+    /// Whether it shares a client's links. Its node then logs the client's records, and not its own.
+    is_member: bool,
 }
 
 /// What the current process knows of a log.
@@ -215,6 +226,20 @@ impl Reading {
     /// Whether any operator has told this reader that the log has ended.
     fn is_ended(&self, reader: &Reader, log: LogId) -> bool {
         self.in_force(reader).any(|it| it.declares.ended_logs.contains_key(&log))
+    }
+
+    /// Takes the reports of a reader that shares a client's links, as the facts that a reader's node would log.
+    fn follow_member(&mut self, now: Time, subject: &Subject, step: &Step<'_>) {
+        let Reader { owed, log, is_member, .. } = self.readers.entry(subject.node).or_default();
+        *is_member = true;
+        let (Step::Took { effects, .. }, Some(owed)) = (step, owed) else { return };
+        for effect in effects.iter() {
+            if let Effect::Report(report) = effect
+                && let Some(fact) = Event::Core(report.clone()).fact()
+            {
+                owed.follow(now, &fact, *log, &self.nodes);
+            }
+        }
     }
 
     /// A reader's node passes on a confirmed record.
@@ -282,6 +307,10 @@ impl Reading {
                 reader.take(now, record, confirmed, self.genuine.get(&record.previous).copied())
             }
             Read::Gap { log, rounds: (from, oldest), archived } => {
+                let is_excused = !reader.is_member || !self.history.is_complete();
+                need(is_excused, "history", || {
+                    format!("reports a gap from {from}, although the aggregator keeps a history")
+                })?;
                 let (pins, has_waited) = (self.pins(reader), reader.progress.after(reader.wait) <= now);
                 let known = reader.logs.entry(log).or_default();
                 let is_usable = |it: &Record| {
@@ -331,6 +360,7 @@ impl Reading {
             Read::Archives => Ok(_ = reader.durability.get_or_insert_default()),
             Read::Served(_)
             | Read::Overflows
+            | Read::Expires
             | Read::Queued(..)
             | Read::Asks(_)
             | Read::Unavailable { .. }
@@ -434,8 +464,16 @@ impl Property for Reading {
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         self.nodes.see(now, subject, seen);
+        if let Seen::Step(step) = seen {
+            if let Step::Shared(step) = step {
+                self.follow_member(now, subject, step);
+            }
+            return Ok(());
+        }
+        self.history.see(subject, seen);
         if let Seen::Fact(fact) = seen
-            && let Some(Reader { owed: Some(owed), log, .. }) = self.readers.get_mut(&subject.node)
+            && let Some(Reader { owed: Some(owed), log, is_member, .. }) = self.readers.get_mut(&subject.node)
+            && !(*is_member && matches!(fact, Fact::RecordSeen { .. }))
         {
             owed.follow(now, fact, *log, &self.nodes);
         }
@@ -490,6 +528,10 @@ impl Property for Reading {
             _ => {}
         }
         Ok(())
+    }
+
+    fn follows_steps(&self) -> bool {
+        true
     }
 
     fn cases(&self) -> u64 {

@@ -8,6 +8,7 @@
 //! - `fields`: the status agrees with what has happened
 //! - `causes`, `notes`: each cause and each note means what the manual says
 //! - `diagnosis`: the causes agree with the true state of the other nodes
+//! - `standing`: so does what a member's page says
 
 mod causes;
 mod diagnosis;
@@ -15,6 +16,7 @@ mod fields;
 mod notes;
 mod process;
 mod progress;
+mod standing;
 #[cfg(test)]
 mod tests;
 
@@ -29,6 +31,7 @@ use zipnet_link::config::Part;
 use zipnet_link::status::{Diagnostic, Status, View};
 
 use self::process::{Opening, Process};
+use self::standing::Truth;
 use super::faults::Faults;
 use super::{Property, Seen, Subject};
 
@@ -52,6 +55,7 @@ pub struct Statuses {
     /// Whether any server has ever set `ZIPNET_MIN_SERVERS`.
     has_roster_floor: bool,
     faults: Faults,
+    truth: Truth,
     checked_at: Time,
     rule: &'static str,
     cases: u64,
@@ -60,6 +64,7 @@ pub struct Statuses {
 /// A status, and what is known when it is read.
 struct Reading<'a> {
     now: Time,
+    node: usize,
     view: &'a View,
     status: &'a Status,
     own: &'a Process,
@@ -78,11 +83,12 @@ impl Statuses {
             return Ok(());
         };
         self.cases += 1;
-        let reading = Reading { now, view, status: &Status::of(view), own, all: self };
+        let reading = Reading { now, node, view, status: &Status::of(view), own, all: self };
         fields::check(&reading).map_err(|text| ("fields", text))?;
         causes::check(&reading).map_err(|text| ("causes", text))?;
         diagnosis::check(&reading).map_err(|text| ("diagnosis", text))?;
         notes::check(&reading).map_err(|text| ("notes", text))?;
+        standing::check(&reading).map_err(|text| ("standing", text))?;
         let is_hindered = self.faults.affected_within(node, CONSENSUS_LAG, now);
         let lagging = fields::check_consensus(&reading).and_then(|()| fields::check_lasting(&reading));
         let wrong = lagging.err().filter(|_| !is_hindered);
@@ -155,6 +161,7 @@ impl Property for Statuses {
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         self.faults.see(now, subject, seen);
+        self.truth.see(now, subject, seen);
         if let Err((rule, text)) = self.follow(now, subject, seen) {
             self.rule = rule;
             return Err(format!("{} {text}", subject.name));

@@ -140,6 +140,7 @@ pub(super) const fn roles(metric: Metric) -> &'static [Role] {
         | Metric::ReaderLateConfirmations
         | Metric::ReaderOverflows
         | Metric::ReaderWrongPositions
+        | Metric::ReaderHistoryFiles
         | Metric::ReaderFailedWrites
         | Metric::ArchiveTornStarts
         | Metric::ArchiveProvisionalStarts

@@ -72,7 +72,7 @@ impl Archive {
     }
 
     /// A folder that no fault or metric concerns.
-    fn plain(sizes: Sizes) -> Self {
+    pub(super) fn plain(sizes: Sizes) -> Self {
         Self::new(sizes, Counters::default(), &Random::new(0), 0)
     }
 

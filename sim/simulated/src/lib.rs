@@ -31,6 +31,7 @@ mod archive;
 mod checkpoints;
 mod collector;
 mod expanding;
+mod history;
 mod impostor;
 mod inspector;
 mod key_scan;

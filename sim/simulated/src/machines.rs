@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use openraft_rt::AsyncRuntime;
 use zipnet_core::checks::Check;
 use zipnet_core::committee::{self, MACHINE_VERSION};
-use zipnet_core::types::id::PeerId;
+use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::WIRE_VERSION;
 use zipnet_node::config::Build;
@@ -67,6 +67,8 @@ pub(crate) struct Machine {
     pub(crate) liar: Liar,
     pub(crate) late: LateSignatures,
     pub(crate) archive: Option<Archive>,
+    /// The folder in which an aggregator keeps its history.
+    pub(crate) history: Option<Archive>,
     pub(crate) counters: Counters,
     /// How far it has read, if it is a reader.
     pub(crate) progress: Arc<Mutex<Progress>>,
@@ -170,6 +172,7 @@ impl Machines {
                     .sharing(recorded.clone()),
                 late: LateSignatures::default(),
                 archive: cast.is_archive(node).then(archive),
+                history: (cast.get(node).role == Role::Aggregator).then(|| Archive::plain(sizes)),
                 counters,
                 progress: Arc::default(),
             });
@@ -264,7 +267,7 @@ impl Machines {
         let machine = self.get_mut(node);
         machine.host.resume();
         machine.host.kill(disk);
-        machine.archive.iter().for_each(|archive| archive.crash(disk));
+        machine.archive.iter().chain(&machine.history).for_each(|archive| archive.crash(disk));
         machine.handle = None;
         machine.process = None;
         machine.exit = None;

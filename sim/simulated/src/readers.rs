@@ -1,4 +1,4 @@
-//! Runs a reader's catch-up, and does with its stream what `zipnet tail --resume` or `zipnet archive` would.
+//! Runs a reader's catch-up, and does with its stream what `zipnet tail --resume`, `zipnet archive` or `zipnet join` would.
 
 use core::future::pending;
 use core::ops::Range;
@@ -18,18 +18,19 @@ use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::{Digest, LogId, Role, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::ExitCode;
+use zipnet_facts::variable::HISTORY_DAYS;
 use zipnet_link::config::descriptor::history_text;
 use zipnet_node::config::{Config, Part};
 use zipnet_node::event::{Event, Observer as _};
-use zipnet_node::node::{Controls, Exit};
+use zipnet_node::node::{Controls, Exit, Handle};
 use zipnet_node::world::{Disk as _, World as _};
 use zipnet_properties::Seen;
 use zipnet_properties::reading::Read;
 use zipnet_properties::remembered::Remembering;
 use zipnet_reader::layout::{FileSize, QUEUE, history_name};
 use zipnet_reader::{
-    Catalog, CatchUp, Delivered, Feed, FetchError, Io, Item, Limits, Position, Positions, Queue, Settings,
-    Writer,
+    Catalog, CatchUp, Delivered, Downloader, Feed, FetchError, Io, Item, Limits, Position, Positions, Queue,
+    Settings, Writer,
 };
 use zipnet_scenarios_format::words::Metric;
 use zipnet_sim_engine::site::cast::NodeId;
@@ -70,7 +71,14 @@ pub(super) struct Progress {
     gaps: u64,
 }
 
-/// The program around one reader process.
+impl Progress {
+    /// The disk is lost.
+    pub(super) fn forget(&mut self) {
+        self.saved = Positions::default();
+    }
+}
+
+/// The program around one process that reads.
 pub(super) struct Application {
     node: NodeId,
     collector: Collector,
@@ -78,6 +86,8 @@ pub(super) struct Application {
     counters: Counters,
     sizes: Sizes,
     resumes: bool,
+    /// A member's way to the aggregator's history, which comes before its other archives.
+    downloader: Option<Downloader>,
     own: Option<Archive>,
     /// The archives of its instance, with their names. Like a descriptor, this lists its own too.
     archives: Vec<(String, Archive)>,
@@ -85,7 +95,7 @@ pub(super) struct Application {
 
 impl Machines {
     /// The program of a process that is about to start.
-    pub(super) fn application(&self, node: NodeId) -> Application {
+    pub(super) fn application(&self, node: NodeId, handle: &Handle) -> Application {
         let (member, machine) = (self.cast.get(node), self.get(node));
         lock(&machine.progress).feed = None;
         let clients = self.cast.of_role(member.home, Role::Client);
@@ -96,6 +106,7 @@ impl Machines {
             counters: machine.counters.clone(),
             sizes: self.sizes,
             resumes: self.cast.resumes(node),
+            downloader: self.is_member(node).then(|| Downloader::new(handle.clone())),
             own: machine.archive.clone(),
             archives: clients
                 .filter_map(|it| Some((self.cast.name(it).to_owned(), self.get(it).archive.clone()?)))
@@ -103,9 +114,26 @@ impl Machines {
         }
     }
 
-    /// An operator that replaces its statement puts its history into the archives, as the manual says.
+    /// Whether a client also reads, like `zipnet join`. Where the aggregators keep a history, every other client does, and
+    /// the rest run like `zipnet-client`.
+    pub(super) fn is_member(&self, node: NodeId) -> bool {
+        let client = self.cast.get(node);
+        let days =
+            || self.cast.deployment(node).env_of(Role::Aggregator).get(HISTORY_DAYS).map(str::to_owned);
+        client.role == Role::Client
+            && client.number % 2 == 1
+            && !self.cast.reads(node)
+            && days().is_some_and(|days| !days.is_empty())
+    }
+
+    /// An operator that replaces its statement sends its history to the aggregators, and puts it into the archives, as the
+    /// manual says.
     pub(super) fn publish_history(&mut self, operator: NodeId, next: &Statement) {
         let history = self.cast.sign_history(operator, next, self.collector.last_rounds());
+        let aggregators = self.cast.of_role(self.cast.get(operator).home, Role::Aggregator);
+        for handle in aggregators.filter_map(|node| self.get(node).handle.as_ref()) {
+            assert!(handle.offer_history(&history), "a simulated history is small");
+        }
         for node in self.cast.of_role(self.cast.get(operator).home, Role::Client) {
             if let Some(archive) = &self.get(node).archive {
                 archive.put(&history_name(history.operator), history_text(&history).as_bytes());
@@ -171,7 +199,13 @@ impl Application {
         config: Config,
         mut controls: Controls,
     ) -> io::Result<Exit> {
-        let Part::Reader(part) = &config.part else { unreachable!("only readers have an application") };
+        let pins = match &config.part {
+            Part::Reader(part) => &part.pins,
+            Part::Client(part) => &part.pins,
+            Part::Server(_) | Part::Aggregator(_) => {
+                unreachable!("only clients and readers have an application")
+            }
+        };
         let (instance, params, disk) = (config.instance.name(), config.build.params, world.disk());
         let folder = |archive| Box::new(Folder { archive, disk: Some(disk.clone()) });
         let open = |archive| Writer::new(Catalog::open(folder(archive), instance, params)?);
@@ -187,11 +221,17 @@ impl Application {
             None if self.resumes => {
                 Positions::parse(&text(POSITION_FILE)?, &text(EARLIER_FILE)?).map_err(io::Error::other)?
             }
+            // `zipnet join` keeps them in a file of its own.
+            None if self.downloader.is_some() => lock(&self.progress).saved.clone(),
             None => Positions::default(),
         };
         let loaded = Vec::from_iter(positions.iter().map(|position| position.parts()));
-        self.show(&Read::Begins { positions: &loaded, pins: &part.pins, wait: ARCHIVE_WAIT });
-        let (is_archive, names) = (writer.is_some(), self.archives.iter().map(|(name, _)| name.clone()));
+        self.show(&Read::Begins { positions: &loaded, pins, wait: ARCHIVE_WAIT });
+        let (is_archive, is_member) = (writer.is_some(), self.downloader.is_some());
+        let names = is_member
+            .then_some(Downloader::NAME)
+            .into_iter()
+            .chain(self.archives.iter().map(|(name, _)| &**name));
         if let Some(archive) = &self.own {
             self.show(&Read::Archives);
             self.show(&Read::Holds(&archive.held()));
@@ -199,9 +239,9 @@ impl Application {
         let settings = Settings {
             instance: instance.to_owned(),
             params,
-            pins: part.pins.clone(),
+            pins: pins.clone(),
             positions,
-            archives: names.chain(is_archive.then(|| QUEUE.to_owned())).collect(),
+            archives: names.chain(is_archive.then_some(QUEUE)).map(str::to_owned).collect(),
             archive_wait: ARCHIVE_WAIT,
         };
         let feed = Arc::new(self.sizes.queue.into_iter().fold(Feed::new(&settings), Feed::with_capacity));
@@ -226,6 +266,7 @@ impl Application {
             failed: Some(failed),
         };
         let catch_up = CatchUp::new(&settings, feed, process, checks.clone());
+        let catch_up = if is_member { catch_up.with_previews() } else { catch_up };
         let catch_up = pin!(if is_archive { catch_up.for_archive() } else { catch_up }.run());
         match select(zipnet_sim_node::run(world.clone(), checks, config, controls), select(failure, catch_up))
             .await
@@ -263,7 +304,9 @@ async fn fill_queue(
 ) -> io::Error {
     loop {
         let live = feed.next_to_queue().await;
-        if let Err(error) = lock(&queue).as_mut().expect("only an archive gets any").add(&live) {
+        // A member only shows it.
+        let Some(added) = lock(&queue).as_mut().map(|queue| queue.add(&live)) else { continue };
+        if let Err(error) = added {
             return error;
         }
         collector.look(node, now(), Seen::Read(&Read::Queued(live.record.log, live.record.round)));
@@ -344,7 +387,7 @@ impl Process {
             self.world.disk().write(POSITION_FILE, &saved.current)?;
             progress.history.push(delivered.position());
         }
-        if application.resumes || self.writer.is_some() {
+        if application.resumes || self.writer.is_some() || application.downloader.is_some() {
             application.show(&Read::Saved(record.log, record.round));
         }
         Ok(())
@@ -361,7 +404,20 @@ impl Io for Process {
         SimRuntime::sleep(duration).await;
     }
 
-    async fn fetch(&mut self, archive: usize, name: &str, _: Limits) -> Result<Vec<u8>, FetchError> {
+    async fn fetch(&mut self, archive: usize, name: &str, limits: Limits) -> Result<Vec<u8>, FetchError> {
+        let Some(archive) = archive.checked_sub(self.application.downloader.iter().count()) else {
+            self.application.show(&Read::Asks(Downloader::NAME));
+            let downloader = self.application.downloader.as_mut().expect("it was counted");
+            let answer = downloader.fetch(name, limits).await;
+            match answer {
+                Ok(_) if name.contains('/') => self.application.counters.add(Metric::ReaderHistoryFiles),
+                Err(FetchError::Unavailable { retry_after, .. }) => {
+                    self.application.show(&Read::Unavailable { archive: Downloader::NAME, retry_after });
+                }
+                Ok(_) | Err(_) => {}
+            }
+            return answer;
+        };
         let Some((host, archive)) = self.application.archives.get(archive) else {
             self.application.show(&Read::Asks(QUEUE));
             return self

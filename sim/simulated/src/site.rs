@@ -28,6 +28,7 @@ use zipnet_sim_engine::site::{
 use zipnet_sim_world::chain::View;
 use zipnet_sim_world::disk::{Crash, DiskImage, Trouble};
 use zipnet_sim_world::runtime::SimRuntime;
+use zipnet_sim_world::util::lock;
 use zipnet_sim_world::{Process, heap};
 
 use crate::answers::Answers;
@@ -243,7 +244,8 @@ impl Site for Machines {
         self.collector.hindered(node, self.simulation.now(), "a bad disk", true);
         let machine = self.get_mut(node);
         machine.refused.clear();
-        machine.archive.iter().for_each(Archive::clear);
+        machine.archive.iter().chain(&machine.history).for_each(Archive::clear);
+        lock(&machine.progress).forget();
         machine.host.platter().replace();
         self.collector.disk_lost(node, self.simulation.now());
         Ok(())

@@ -22,6 +22,7 @@ use zipnet_node::metrics::BuildInfo;
 use zipnet_node::node::{self, Exit};
 use zipnet_node::tuning::{ROUND_DEADLINE, Tuning};
 use zipnet_properties::Seen;
+use zipnet_properties::reading::Read;
 use zipnet_scenarios_format::node::Role;
 use zipnet_sim_engine::site::Started;
 use zipnet_sim_engine::site::cast::{Hint, NodeId};
@@ -126,9 +127,13 @@ impl Machines {
             }
             self.collector.look(node, now, Seen::Configured(config));
         }
-        let application = reads.then(|| self.application(node));
+        let (handle, mut controls) = node::control();
+        let application = (reads || self.is_member(node)).then(|| self.application(node, &handle));
+        let history = self.history(node);
+        if role == Role::Aggregator && self.sizes.retention.rounds.is_some() {
+            self.collector.look(node, now, Seen::Read(&Read::Expires));
+        }
         let machine = self.machines.get_mut(node).expect("machines are never taken away");
-        let (handle, controls) = node::control();
         if !machine.refused.is_empty() {
             handle.refuse(machine.refused.clone());
         }
@@ -147,6 +152,7 @@ impl Machines {
                 for warning in warnings {
                     world.observe(Event::Warned(warning.to_string()));
                 }
+                history(&world, &config).into_iter().for_each(|archive| controls.archive_in(archive));
                 match application {
                     // Unboxed, its state would count toward the memory of every node.
                     Some(application) => Box::pin(application.run(world, checks, config, controls)).await,

@@ -1,9 +1,10 @@
 //! The aggregator's settings.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use zipnet_core::types::id::PeerId;
-use zipnet_facts::variable::{FOLD_DEADLINE, SERVERS};
+use zipnet_facts::variable::{FOLD_DEADLINE, HISTORY_DAYS, SERVERS};
 
 use super::reader::Reader;
 use super::{AggregatorPart, PeerAddress, Warning};
@@ -17,6 +18,7 @@ impl Reader<'_> {
         if pins.is_empty() && bootstrap.is_empty() && relay_of.is_empty() {
             self.warnings.push(Warning::NobodyToBelieve);
         }
-        AggregatorPart { fold_deadline, pins, relays, relay_of }
+        let history = self.number(HISTORY_DAYS).map(|days| Duration::from_hours(24 * u64::from(days)));
+        AggregatorPart { fold_deadline, pins, relays, relay_of, history }
     }
 }

@@ -254,6 +254,7 @@ impl<'a> Reader<'a> {
             self.refuse(SEND_DELAY, format!("a number of rounds from 0 to {SEND_DELAY_MOST}"));
         }
         ClientPart {
+            outlasts_refusals: false,
             pins,
             min_servers: self.floor(MIN_SERVERS),
             min_participants: self.floor(MIN_PARTICIPANTS).unwrap_or_default(),

@@ -17,7 +17,7 @@
 //! | peers-wanted, peers, members, reach, quotes-wanted, quote, checkpoint, vitals | | | | | | read |
 //! | countersignatures, countersignatures-wanted, statements-known, statement | | | | | | read |
 //! | compact-records-wanted, relay-wanted, relay-offered, lists, statement-digests | | | | | | read |
-//! | abridged-wanted | | | | | | read |
+//! | abridged-wanted, archive-offered, chunk-wanted, history, shortage | | | | | | read |
 //!
 //! A welcome is sent only once, so it is also read while this end is still verifying the peer's evidence or choosing
 //! between two connections. In the second case the peer may already use the connection, and ping this node over it. A
@@ -40,6 +40,7 @@ use zipnet_core::wire::{SERVERS_MAX, is_canonical};
 pub use zipnet_facts::{Farewell, Refusal};
 
 use crate::committee::consensus::MEMBERS_MAX;
+use crate::connection::download::{CHUNK_BYTES_MAX, NAME_LEN_MAX, Range};
 use crate::connection::gossip::book::{DIGEST_LEN_MAX, ENTRIES_LEN_MAX, PeerEntry};
 use crate::connection::transport::{ADDRESS_LEN_MAX, Address, LinkVersion};
 
@@ -151,6 +152,41 @@ pub enum Frame {
     /// The sender accepts [abridged messages](zipnet_core::wire::abridged) on this link, and knows no roster. Only on
     /// `zipnet/2`.
     AbridgedWanted,
+    /// From an aggregator or a relay: the sender answers [`Frame::ChunkWanted`]. Only on `zipnet/2`.
+    ArchiveOffered,
+    /// Asks for a [chunk](crate::connection::download::Chunk) of the receiver's archive. Only on `zipnet/2`.
+    ChunkWanted {
+        /// Repeated in the answer.
+        request: u32,
+        /// What is wanted.
+        range: Range,
+    },
+    /// The file of an operator's signed history, for the receiver's archive. At most [`HISTORY_LEN_MAX`] bytes. Only on
+    /// `zipnet/2`.
+    History(String),
+    /// From a server to an aggregator, and from there to clients: rounds wait for clients, or no longer do. Only on
+    /// `zipnet/2`.
+    Shortage(Option<Shortage>),
+}
+
+/// The longest history in a frame.
+pub const HISTORY_LEN_MAX: usize = 60_000;
+
+/// A claim that too few clients are online for a round. It is not signed, and only explains a stall.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Shortage {
+    /// The clients that could take part.
+    pub online: u32,
+    /// The participant floor.
+    pub needed: u32,
+}
+
+impl Shortage {
+    /// `None` if there are enough.
+    #[must_use]
+    pub fn of(online: u32, needed: u32) -> Option<Self> {
+        (online < needed).then_some(Self { online, needed })
+    }
 }
 
 /// Which allow-lists a node has.
@@ -303,6 +339,10 @@ const RELAY_OFFERED: u8 = 21;
 const LISTS: u8 = 22;
 const STATEMENT_DIGESTS: u8 = 23;
 const ABRIDGED_WANTED: u8 = 24;
+const ARCHIVE_OFFERED: u8 = 25;
+const CHUNK_WANTED: u8 = 26;
+const HISTORY: u8 = 27;
+const SHORTAGE: u8 = 28;
 
 impl Frame {
     /// As many [`Frame::Peers`] as these entries need.
@@ -337,6 +377,10 @@ impl Frame {
             Self::Welcome => body(WELCOME, &()),
             Self::CompactRecordsWanted => body(COMPACT_RECORDS_WANTED, &()),
             Self::AbridgedWanted => body(ABRIDGED_WANTED, &()),
+            Self::ArchiveOffered => body(ARCHIVE_OFFERED, &()),
+            Self::ChunkWanted { request, range } => body(CHUNK_WANTED, &(request, range)),
+            Self::History(text) => body(HISTORY, text),
+            Self::Shortage(shortage) => body(SHORTAGE, shortage),
             Self::Lists(lists) => body(LISTS, lists),
             Self::StatementDigests(digests) => body(STATEMENT_DIGESTS, digests),
             Self::Members { log, index, voters } => body(MEMBERS, &(log, index, voters)),
@@ -421,6 +465,12 @@ impl Frame {
             }
             LISTS if link > LinkVersion::V1 => Self::Lists(fields(rest, link)?),
             STATEMENT_DIGESTS if link > LinkVersion::V1 => Self::StatementDigests(fields(rest, link)?),
+            ARCHIVE_OFFERED if link > LinkVersion::V1 => Self::ArchiveOffered,
+            CHUNK_WANTED if link > LinkVersion::V1 => {
+                fields(rest, link).map(|(request, range)| Self::ChunkWanted { request, range })?
+            }
+            HISTORY if link > LinkVersion::V1 => Self::History(fields(rest, link)?),
+            SHORTAGE if link > LinkVersion::V1 => Self::Shortage(fields(rest, link)?),
             kind => return Err(FrameError::Kind(kind)),
         };
         if frame.within_limits() { Ok(frame) } else { Err(FrameError::Limit) }
@@ -435,6 +485,10 @@ impl Frame {
             Self::Welcome => "welcome",
             Self::CompactRecordsWanted => "compact-records-wanted",
             Self::AbridgedWanted => "abridged-wanted",
+            Self::ArchiveOffered => "archive-offered",
+            Self::ChunkWanted { .. } => "chunk-wanted",
+            Self::History(_) => "history",
+            Self::Shortage(_) => "shortage",
             Self::Lists(_) => "lists",
             Self::Ping { .. } => "ping",
             Self::Pong { .. } => "pong",
@@ -475,6 +529,10 @@ impl Frame {
             | Self::Vitals(_)
             | Self::CompactRecordsWanted
             | Self::AbridgedWanted
+            | Self::ArchiveOffered
+            | Self::ChunkWanted { .. }
+            | Self::History(_)
+            | Self::Shortage(_)
             | Self::Lists(_)
             | Self::Exchange(_)
             | Self::StatementsKnown(_)
@@ -502,11 +560,17 @@ impl Frame {
             Self::StatementsKnown(sequences) => sequences.len() <= OPERATORS_MAX,
             Self::StatementDigests(digests) => digests.len() <= 2 * OPERATORS_MAX,
             Self::Statement(statement) => statement.within_limits(),
+            Self::ChunkWanted { range, .. } => {
+                range.name.len() <= NAME_LEN_MAX && range.len <= CHUNK_BYTES_MAX
+            }
+            Self::History(text) => text.len() <= HISTORY_LEN_MAX,
+            Self::Shortage(shortage) => shortage.is_none_or(|it| it.online < it.needed),
             Self::Exchange(_)
             | Self::HelloRefused { .. }
             | Self::Welcome
             | Self::CompactRecordsWanted
             | Self::AbridgedWanted
+            | Self::ArchiveOffered
             | Self::Lists(_)
             | Self::Ping { .. }
             | Self::Pong { .. }
@@ -583,6 +647,33 @@ mod tests {
         assert_eq!(frame.encode(), [FRAME_VERSION, 22, 1, 0]);
         assert_eq!(Frame::decode(&frame.encode()), Err(FrameError::Kind(22)));
         assert_eq!(Frame::decode_on(LinkVersion::V2, &frame.encode()), Ok(Some(frame)));
+    }
+
+    #[test]
+    fn the_frames_of_downloads_and_shortages_keep_their_bytes_and_limits() {
+        let wanted = |name: &str, len| Frame::ChunkWanted {
+            request: 1,
+            range: Range { name: name.to_owned(), offset: 2, len },
+        };
+        for (frame, bytes) in [
+            (Frame::ArchiveOffered, &[25][..]),
+            (wanted("a", 3), &[26, 1, 1, b'a', 2, 3]),
+            (Frame::History("h".to_owned()), &[27, 1, b'h']),
+            (Frame::Shortage(Shortage::of(6, 7)), &[28, 1, 6, 7]),
+            (Frame::Shortage(Shortage::of(7, 7)), &[28, 0]),
+        ] {
+            assert_eq!(frame.encode(), [&[FRAME_VERSION], bytes].concat());
+            assert_eq!(Frame::decode(&frame.encode()), Err(FrameError::Kind(bytes[0])));
+            assert_eq!(Frame::decode_on(LinkVersion::V2, &frame.encode()), Ok(Some(frame)));
+        }
+        for frame in [
+            wanted(&"a".repeat(NAME_LEN_MAX + 1), 1),
+            wanted("a", CHUNK_BYTES_MAX + 1),
+            Frame::History("h".repeat(HISTORY_LEN_MAX + 1)),
+            Frame::Shortage(Some(Shortage { online: 7, needed: 7 })),
+        ] {
+            assert_eq!(Frame::decode_on(LinkVersion::V2, &frame.encode()), Err(FrameError::Limit));
+        }
     }
 
     fn voters(count: usize) -> BTreeSet<RaftId> {

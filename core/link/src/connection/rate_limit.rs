@@ -29,6 +29,8 @@ pub enum RequestKind {
     Stranger,
     /// A request for conflicting operator statements.
     StatementDigests,
+    /// An operator's history.
+    History,
 }
 
 /// The size and refill rate of a bucket.

@@ -133,6 +133,11 @@ pub trait Connection: Clone + Send + Sync + 'static {
     /// is gone. All protocol messages are resent or refetched, so both only cause delay.
     fn send(&self, channel: Channel, message: Bytes) -> Result<(), LinkError>;
 
+    /// Whether about `bytes` or more of what was sent on [`Channel::Protocol`] have not reached the peer yet.
+    fn is_backlogged(&self, _bytes: usize) -> bool {
+        false
+    }
+
     /// The next message on any channel. Cancel-safe. Only one task at a time may wait here.
     ///
     /// # Errors
@@ -150,7 +155,7 @@ pub enum Channel {
     Control,
     /// Raft votes and heartbeats.
     Consensus,
-    /// Raft log entries and snapshots, which must not delay heartbeats.
+    /// Raft log entries, snapshots and the files of archives, which must not delay heartbeats or rounds.
     Bulk,
     /// Messages of the protocol roles.
     Protocol,

@@ -1,10 +1,14 @@
 //! The driver of a client, which takes part in every round with a message or with cover traffic.
 
+mod envelopes;
 mod inquiry;
+mod omissions;
+mod reading;
 mod relays;
 mod suspension;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use futures_channel::oneshot;
 use zipnet_core::checks::{Check, Checks as _};
@@ -15,15 +19,20 @@ use zipnet_core::signatures::descriptor::Operators;
 use zipnet_core::step::Step;
 use zipnet_core::types::id::{Digest, Epoch, PeerId, Role};
 use zipnet_core::types::time::Time;
+use zipnet_core::wire;
 use zipnet_core::wire::message::RosterServer;
 
+use self::envelopes::Envelopes;
 use self::inquiry::{Inquiry, PAUSE};
+use self::omissions::Omissions;
+use self::reading::Reading;
 use self::relays::{Reach, Routing, SILENCE, by_preference};
 use self::suspension::Clocks;
 use crate::config::tuning::{ROUND_DEADLINE, count};
 use crate::config::{ClientPart, Config, Part};
 use crate::connection::admit::ConnectionId;
 use crate::connection::admit::evidence::process;
+use crate::connection::transport::Connection as _;
 use crate::control::{Control, Controls, Exit, Expiry, Fate, Output, Replies, Settled};
 use crate::drivers::outbound::{Warnings, check_state_of_search, dial_targets, finds_aggregator};
 use crate::drivers::runner::Runner;
@@ -31,10 +40,12 @@ use crate::endpoint::driver::{Counterparts, DialTargets, Driver, Handshake, Peer
 use crate::endpoint::{Endpoint, RESEND, Startup};
 use crate::event::Event;
 use crate::host::Host;
-use crate::status::{ClientView, Declined, Floors, NodeView, RoutingView, no_participant_floor};
+use crate::status::{
+    Attendance, ClientView, Declined, Floors, NodeView, Progress, RoutingView, no_participant_floor,
+};
 
 /// Runs a client until it is stopped. `output` receives its machine's reports, except the outcomes of messages, which
-/// go to their receipts.
+/// go to their receipts. With a [consumer](Controls::read_with), it also runs a reader on its links.
 ///
 /// # Errors
 /// If the client cannot start.
@@ -76,7 +87,16 @@ pub async fn run<H: Host>(
         clocks: Clocks::read(host),
         dropped_by_suspension: None,
         inquiry: Inquiry::new(endpoint.started, &endpoint.own.peer),
+        envelopes: Envelopes::default(),
+        omissions: Omissions::default(),
+        reading: controls
+            .consumer
+            .clone()
+            .map(|consumer| Reading::new(host, part, endpoint.own.params, consumer)),
     };
+    if part.outlasts_refusals {
+        endpoint.outlast_refusals();
+    }
     if !part.relays.is_empty() {
         endpoint.uplinks = by_preference(&part.relays, &endpoint.own.peer);
         driver.routing = Some(Routing::new(endpoint.started, endpoint.uplinks.len()));
@@ -118,6 +138,9 @@ struct ClientDriver<H: Host> {
     /// `None` without `ZIPNET_RELAYS`.
     routing: Option<Routing>,
     inquiry: Inquiry,
+    envelopes: Envelopes,
+    omissions: Omissions,
+    reading: Option<Reading<H>>,
     /// The clocks before the last input.
     clocks: Clocks,
     /// The message that is being expired because of a suspension.
@@ -177,7 +200,51 @@ impl<H: Host> ClientDriver<H> {
         let is_found = endpoint.links.peers(Role::Aggregator).next().is_some()
             && self.runner.machine.wanted_aggregator().is_none()
             && !self.inquiry.is_open();
-        if is_found { endpoint.links.of_role(Role::Server) } else { Vec::new() }
+        let spare = endpoint
+            .links
+            .linked_entries()
+            .filter(|link| is_found && link.entry.role() == Some(Role::Server));
+        let kept = self.readers_server(endpoint);
+        spare.filter(|link| Some(link.entry.peer) != kept).map(|link| link.id).collect()
+    }
+
+    /// The linked server that the reader asks, while it wants one.
+    fn readers_server(&self, endpoint: &Endpoint<H>) -> Option<PeerId> {
+        let roster = self.runner.machine.last_roster();
+        let servers = self
+            .reading
+            .iter()
+            .filter(|it| it.wants_server())
+            .flat_map(|_| endpoint.links.peers(Role::Server));
+        servers.min_by_key(|server| !roster.contains(server))
+    }
+
+    /// Whether the reader wants a server, and none is linked.
+    fn reader_lacks_server(&self, endpoint: &Endpoint<H>) -> bool {
+        self.reading.as_ref().is_some_and(Reading::wants_server) && self.readers_server(endpoint).is_none()
+    }
+
+    /// How long a round may take.
+    fn patience(&self) -> Duration {
+        self.runner.rounds.patience(Progress::STALL_AFTER)
+    }
+
+    /// Notes what a report of the machine says about the client's part in rounds.
+    fn follow(&mut self, now: Time, report: &Report) {
+        match report {
+            Report::Sealed { round, .. } => {
+                self.inquiry.sealed_at = now;
+                self.omissions.sealed(*round);
+                self.envelopes.begin(*round);
+            }
+            Report::RecordSeen { record, confirmed, .. } => {
+                self.envelopes.end(record.round);
+                if *confirmed {
+                    self.omissions.confirmed(now, record.round, self.patience());
+                }
+            }
+            _ => {}
+        }
     }
 
     fn floors(&self) -> Option<Floors> {
@@ -187,7 +254,8 @@ impl<H: Host> ClientDriver<H> {
 
 impl<H: Host> Driver<H> for ClientDriver<H> {
     fn deadline(&self) -> Time {
-        self.runner.deadline()
+        let reading = self.reading.as_ref().map_or(Time::NEVER, Reading::deadline);
+        self.runner.deadline().min(self.envelopes.deadline()).min(reading)
     }
 
     fn next_expiry(&self) -> Option<Time> {
@@ -205,17 +273,43 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
     }
 
     fn step(&mut self, host: &H, input: Input) {
-        self.feed(host, input.into());
+        if self.reading.is_none() {
+            return self.feed(host, input.into());
+        }
+        let (copy, is_readers) = match &input {
+            // Only the reader asks servers for records.
+            Input::Received { from, bytes } => {
+                (input.clone(), wire::is_about_record(bytes) && !self.runner.machine.is_aggregator(from))
+            }
+            Input::Linked { .. } | Input::Unlinked { .. } => (input.clone(), false),
+            _ => (Input::Tick, false),
+        };
+        if !is_readers {
+            self.feed(host, input.into());
+        }
+        let finalized = self.runner.machine.last_finalized();
+        self.reading.iter_mut().for_each(|reading| reading.step(host, copy.clone(), finalized));
     }
 
     fn next_effect(&mut self, endpoint: &Endpoint<H>) -> Option<Effect> {
+        let now = endpoint.host.now();
         loop {
-            match self.runner.next_effect(&endpoint.host)? {
+            let is_backlogged = |peer: &PeerId, bytes| {
+                endpoint.links.link(peer).is_some_and(|link| link.connection.is_backlogged(bytes))
+            };
+            if let Some((to, bytes)) = self.envelopes.release(now, is_backlogged) {
+                return Some(Effect::Send { to, bytes });
+            }
+            let Some(effect) = self.runner.next_effect(&endpoint.host) else {
+                return self.reading.as_mut()?.next_request();
+            };
+            match effect {
+                Effect::Send { to, bytes } if wire::is_envelope(&bytes) => {
+                    self.envelopes.hold(now, to, bytes)
+                }
                 Effect::Report(outcome @ Report::Published { .. }) => self.outcomes.push(outcome),
                 Effect::Report(report) => {
-                    if matches!(report, Report::Sealed { .. }) {
-                        self.inquiry.sealed_at = endpoint.host.now();
-                    }
+                    self.follow(now, &report);
                     (self.output)(&report);
                     return Some(Effect::Report(report));
                 }
@@ -255,6 +349,7 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
     fn statements_changed(&mut self, host: &H, operators: &Operators) {
         let pins = operators.pins(&self.local_pins);
         host.follow(Step::Pinned(&pins));
+        self.reading.iter_mut().for_each(|reading| reading.statements_changed(host, operators, pins.clone()));
         self.runner.machine.set_pins(pins);
     }
 
@@ -267,6 +362,7 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
     fn is_quiet_until(&self, endpoint: &Endpoint<H>, later: Time) -> bool {
         let client = &self.runner.machine;
         self.routing.is_none()
+            && self.reading.as_ref().is_none_or(Reading::is_quiet)
             && client.is_enrolled()
             && client.wanted_aggregator().is_none()
             && endpoint.links.peers(Role::Aggregator).next().is_some()
@@ -307,10 +403,10 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
             assert!(!self.is_stalled(endpoint, now), "housekeeping is paused while rounds are stalled");
         }
         match &self.routing {
-            None if self.inquiry.is_open() => {
+            None if self.inquiry.is_open() || self.reader_lacks_server(endpoint) => {
                 assert!(
                     self.dial_targets(endpoint).servers,
-                    "the client has an open inquiry, but dials no server"
+                    "the client has an open inquiry or an overdue record, but dials no server"
                 );
             }
             None => check_state_of_search(endpoint, self, lacks_named),
@@ -360,6 +456,8 @@ impl<H: Host> Handshake<H> for ClientDriver<H> {
     fn unused_links(&mut self, endpoint: &Endpoint<H>, now: Time) -> Vec<ConnectionId> {
         let has_inquired = endpoint.host.checks().enforce(Check::ServersAsked)
             && self.inquiry.update(now, self.runner.rounds.patience(PAUSE));
+        self.reading.iter_mut().for_each(|reading| reading.review(now));
+        let readers_server = self.readers_server(endpoint);
         let (Some(routing), client) = (&mut self.routing, &self.runner.machine) else {
             // A server that has linked after the aggregator stays until a header proves that one right.
             let is_done = has_inquired || self.runner.machine.is_enrolled();
@@ -386,7 +484,10 @@ impl<H: Host> Handshake<H> for ClientDriver<H> {
         }
         let links = endpoint.links.linked_entries();
         links
-            .filter(|link| !routing.keeps(now, rank(endpoint, &link.entry.peer)))
+            .filter(|link| {
+                !routing.keeps(now, rank(endpoint, &link.entry.peer))
+                    && Some(link.entry.peer) != readers_server
+            })
             .map(|link| link.id)
             .collect()
     }
@@ -399,8 +500,10 @@ fn rank<H: Host>(endpoint: &Endpoint<H>, peer: &PeerId) -> Option<usize> {
 
 impl<H: Host> Peers<H> for ClientDriver<H> {
     fn dial_targets(&self, endpoint: &Endpoint<H>) -> DialTargets {
-        let is_found =
-            !self.inquiry.is_open() && finds_aggregator(endpoint, self.runner.machine.wanted_aggregator());
+        let for_reader = self.reader_lacks_server(endpoint);
+        let is_found = !for_reader
+            && !self.inquiry.is_open()
+            && finds_aggregator(endpoint, self.runner.machine.wanted_aggregator());
         match &self.routing {
             None => dial_targets(endpoint, self, !is_found),
             Some(routing) if routing.falls_back(endpoint.host.now()) => {
@@ -412,8 +515,13 @@ impl<H: Host> Peers<H> for ClientDriver<H> {
                     !is_found || endpoint.links.peers(Role::Aggregator).all(is_relay),
                 )
             }
-            Some(_) => DialTargets { servers: false, expired: false, aggregators: false },
+            Some(_) => DialTargets { servers: for_reader, expired: false, aggregators: false },
         }
+    }
+
+    fn upstream(&self, endpoint: &Endpoint<H>) -> Option<PeerId> {
+        let relay = self.routing.as_ref().and_then(|routing| endpoint.uplinks.get(routing.in_use()?));
+        relay.map(|relay| relay.peer).or(self.runner.machine.named_aggregator())
     }
 
     fn uplinks_to_dial(&self, now: Time) -> usize {
@@ -491,6 +599,16 @@ impl<H: Host> Status<H> for ClientDriver<H> {
             is_unpinned: self.is_unpinned,
             floors: self.floors(),
             rounds_in_a_row: client.rounds_in_a_row(now),
+            attendance: Attendance {
+                was_included: client.was_included(),
+                left_out: client.left_out(),
+                gets_no_headers: self.omissions.go_on(now, self.patience()),
+                refusals: endpoint.refusal_reasons(),
+                shortage: self
+                    .upstream(endpoint)
+                    .or(aggregator)
+                    .and_then(|peer| endpoint.links.link(&peer)?.shortage),
+            },
             send_delay: self.send_delay,
             roster: client.last_roster().to_vec(),
             declined: client.untrusted().map(|untrusted| Declined {

@@ -42,7 +42,7 @@ pub async fn run<H: Host>(
     };
     host.follow(Step::Reader(&settings));
     let mut reader = Reader::new(settings, host.checks().clone());
-    let consumer = controls.1.clone();
+    let consumer = controls.consumer.clone();
     let positions = consumer.iter().flat_map(|consumer| consumer.take_positions()).chain(part.after);
     let mut from = part.from;
     for (log, round, digest) in positions {

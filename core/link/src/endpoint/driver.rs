@@ -188,6 +188,11 @@ pub trait Peers<H: Host> {
         false
     }
 
+    /// The aggregator or relay that this node gets its rounds from, if it has a choice.
+    fn upstream(&self, _: &Endpoint<H>) -> Option<PeerId> {
+        None
+    }
+
     /// Called after a failed dial, with the number of consecutive failures.
     fn dial_failed(&mut self, _: PeerId, _failures: u32) {}
 

@@ -14,6 +14,7 @@ use super::inbox::LoopEvent;
 use super::links::Entry;
 use super::readers::{is_readers_frame, is_readers_message};
 use crate::connection::admit::ConnectionId;
+use crate::connection::download::Chunk;
 use crate::connection::frame::{Frame, Refusal, Stage};
 use crate::connection::gossip;
 use crate::connection::rate_limit::{Rate, RequestKind};
@@ -30,6 +31,8 @@ pub(super) const PEERS_WANTED: Rate = Rate { most: 4, every: Duration::from_secs
 const STATEMENTS_KNOWN: Rate = PEERS_WANTED;
 /// The limit for operator statements, each of which costs a signature verification.
 const STATEMENTS: Rate = Rate { most: 64, every: Duration::from_millis(100) };
+/// The limit for operators' histories, which are large.
+const HISTORIES: Rate = Rate { most: 4, every: Duration::from_secs(1) };
 
 /// Queues everything that arrives on a connection. The bounded queue gives backpressure.
 pub(super) async fn read<N: Connection>(
@@ -97,6 +100,9 @@ impl<H: Host> Endpoint<H> {
             // Not counted as a rejection: an aggregator that is not approved yet may be honest.
             Channel::Datagram if !driver.vouches(self, &peer, role) => {}
             Channel::Datagram => self.gossip(gossip::Input::Received { from: peer, bytes: message }),
+            Channel::Bulk if role == Role::Aggregator && Chunk::is_marked(&message) => {
+                self.chunk_received(driver, id, peer, &message);
+            }
             Channel::Consensus | Channel::Bulk => {
                 let received = match (role, store) {
                     (Role::Server, Some(store)) => {
@@ -133,6 +139,7 @@ impl<H: Host> Endpoint<H> {
             Frame::StatementsKnown(_) => Some((RequestKind::StatementsKnown, STATEMENTS_KNOWN)),
             Frame::StatementDigests(_) => Some((RequestKind::StatementDigests, STATEMENTS_KNOWN)),
             Frame::Statement(_) => Some((RequestKind::Statement, STATEMENTS)),
+            Frame::History(_) => Some((RequestKind::History, HISTORIES)),
             _ => None,
         };
         if limit.is_some_and(|(kind, rate)| !self.rate_limiter.take(self.host.now(), peer, kind, rate)) {
@@ -169,6 +176,16 @@ impl<H: Host> Endpoint<H> {
                     entry.lists = lists;
                 }
             }
+            Frame::ArchiveOffered => {
+                if let Some(entry) = self.links.get_mut(id) {
+                    entry.offers_archive = true;
+                }
+            }
+            Frame::Shortage(shortage) => {
+                if let Some(entry) = self.links.get_mut(id) {
+                    entry.shortage = shortage;
+                }
+            }
             Frame::PeersWanted { have } => {
                 Frame::peers(&self.book.newer_than(&have)).for_each(|frame| self.links.send(id, &frame));
             }
@@ -182,9 +199,10 @@ impl<H: Host> Endpoint<H> {
             Frame::Statement(statement) => self.statement_received(peer, *statement),
             // The rest are frames that this role does not serve, or not for this peer.
             Frame::Reach { .. } if self.links.get(id).and_then(Entry::role) == Some(Role::Server) => {}
-            Frame::Reach { .. } | Frame::QuotesWanted { .. } => {
-                self.rejected(frame.name(), "wrong-role", peer)
-            }
+            Frame::Reach { .. }
+            | Frame::QuotesWanted { .. }
+            | Frame::ChunkWanted { .. }
+            | Frame::History(_) => self.rejected(frame.name(), "wrong-role", peer),
             Frame::Members { .. } | Frame::Checkpoint { .. } | Frame::Vitals(_) => {}
         }
     }

@@ -241,10 +241,13 @@ impl<H: Host> Endpoint<H> {
         }
         let role = self.links.get(id).and_then(|entry| entry.role());
         // A client may know its aggregator only from a server.
-        let is_own_aggregator = (self.own.role, role, reason)
-            == (Role::Client, Some(Role::Aggregator), Refusal::Attestation)
+        let is_own_aggregator = (self.own.role, role) == (Role::Client, Some(Role::Aggregator))
+            && matches!(reason, Refusal::Attestation | Refusal::DuplicateIdentity | Refusal::Full)
             && self.is_introduced(&peer, Role::Aggregator);
-        if is_named || self.members.contains(&peer) || is_own_aggregator {
+        let is_own_relay = self.own.role == Role::Client
+            && reason == Refusal::DuplicateIdentity
+            && self.uplinks.iter().any(|relay| relay.peer == peer);
+        if is_named || self.members.contains(&peer) || is_own_aggregator || is_own_relay {
             self.refusals.insert(peer, (reason, role, self.host.now()));
         }
         self.closed(driver, id, None);

@@ -16,7 +16,7 @@ use zipnet_core::types::time::Time;
 use super::records::Forms;
 use crate::connection::admit::evidence::{Judged, Question};
 use crate::connection::admit::{Admitted, ConnectionId, Heard};
-use crate::connection::frame::{Farewell, Frame, Hello, Lists, Stage};
+use crate::connection::frame::{Farewell, Frame, Hello, Lists, Shortage, Stage};
 use crate::connection::limits::ConnectionLimits;
 use crate::connection::transport::{Channel, Connection, LinkVersion};
 
@@ -41,6 +41,10 @@ pub struct Entry<N> {
     pub(super) forms: Forms,
     /// The allow-lists that the peer claims to have.
     pub(super) lists: Lists,
+    /// Whether the peer has sent [`Frame::ArchiveOffered`].
+    pub(super) offers_archive: bool,
+    /// The peer's last [`Frame::Shortage`].
+    pub shortage: Option<Shortage>,
     progress: Progress,
     /// Whether the peer's welcome has arrived.
     welcomed: bool,
@@ -271,6 +275,8 @@ impl<N: Connection> Links<N> {
                 other_params: None,
                 forms: Forms::default(),
                 lists: Lists::default(),
+                offers_archive: false,
+                shortage: None,
                 progress: Progress::Fresh,
                 welcomed: false,
             },
@@ -411,7 +417,7 @@ impl<N: Connection> Links<N> {
     }
 
     /// Sends a frame that only `zipnet/2` has, unless the link is `zipnet/1`: the peer would close it.
-    pub(super) fn send_on_v2(&self, peer: &PeerId, frame: &Frame) {
+    pub fn send_on_v2(&self, peer: &PeerId, frame: &Frame) {
         if self.link(peer).is_some_and(|entry| entry.connection.version() >= LinkVersion::V2) {
             self.send_frame(peer, frame);
         }

@@ -14,6 +14,7 @@ use zipnet_core::crypto::random::Random;
 use zipnet_core::keyring::Keyring;
 use zipnet_core::types::id::{Digest, PeerId};
 
+use super::downloads::Downloads;
 use super::evidence::Attesting;
 use super::inbox::{Inbox, LoopEvent, Mailbox};
 use super::last_seen::Remembered;
@@ -202,6 +203,7 @@ impl<H: Host> Startup<H> {
             members: BTreeSet::new(),
             remembered: Remembered::new(known),
             statements,
+            downloads: Downloads::default(),
             stalls: Stalls { logged: Vec::new(), explained_at: now, unagreed_at: now },
             started: now,
             housekeeping_at: now,

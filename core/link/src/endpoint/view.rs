@@ -53,6 +53,11 @@ impl<H: Host> Endpoint<H> {
         }
     }
 
+    /// The reasons for which peers that this node needs have refused it within the last minute.
+    pub(crate) fn refusal_reasons(&self) -> BTreeSet<Refusal> {
+        self.refusals.values().map(|(reason, ..)| *reason).collect()
+    }
+
     /// The linked peers other than clients.
     pub fn linked_listeners(&self) -> BTreeSet<PeerId> {
         self.links.listeners().map(|(peer, _)| *peer).collect()

@@ -214,11 +214,16 @@ pub enum Cause {
     },
     /// These servers lack log entries that they have acknowledged to this leader.
     RestoredServer(Vec<PeerId>),
+    /// Rounds finish without this client.
+    LeftOut {
+        /// Whether it has sealed envelopes for them. Otherwise it was shown no header.
+        has_sealed: bool,
+    },
 }
 
 impl Cause {
     /// All names, in the order of the documentation.
-    pub const NAMES: [&'static str; 51] = [
+    pub const NAMES: [&'static str; 52] = [
         "not-in-committee",
         "no-quorum",
         "election",
@@ -270,6 +275,7 @@ impl Cause {
         "too-few-counted",
         "lists-differ",
         "restored-server",
+        "left-out",
     ];
 
     /// The stable name used in metrics, scripts and scenarios.
@@ -327,6 +333,7 @@ impl Cause {
             Self::TooFewCounted(_) => "too-few-counted",
             Self::ListsDiffer { .. } => "lists-differ",
             Self::RestoredServer(_) => "restored-server",
+            Self::LeftOut { .. } => "left-out",
         }
     }
 
@@ -399,6 +406,7 @@ impl Cause {
             | Self::NotEnrolled
             | Self::NoBroadcast
             | Self::CoverOnly { .. }
+            | Self::LeftOut { .. }
             | Self::NobodyLinked => Vec::new(),
         }
     }
@@ -467,6 +475,7 @@ mod tests {
             Cause::TooFewCounted(Shortfall { round, counted: 3, floor: 4 }),
             Cause::ListsDiffer { excluding: vec![peer(2)], floor: 5, other_floors: vec![(peer(2), 4)] },
             Cause::RestoredServer(vec![peer(2)]),
+            Cause::LeftOut { has_sealed: true },
         ]
     }
 

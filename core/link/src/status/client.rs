@@ -8,6 +8,7 @@ use zipnet_core::types::refused::Refused;
 
 use super::common::CommonView;
 use super::round::RecordView;
+use crate::connection::frame::{Refusal, Shortage};
 
 /// What a client knows about its part in rounds.
 #[derive(Clone, Debug)]
@@ -30,6 +31,8 @@ pub struct ClientView {
     pub floors: Option<Floors>,
     /// In how many consecutive first rounds the client has taken part. It is 0 after any absence.
     pub rounds_in_a_row: u64,
+    /// Whether records have the client among their participants, and why not.
+    pub attendance: Attendance,
     /// The client's `ZIPNET_SEND_DELAY`.
     pub send_delay: u32,
     /// The roster of the last round.
@@ -40,6 +43,21 @@ pub struct ClientView {
     pub uncountersigned: Option<(Round, Vec<PeerId>)>,
     /// The newest finalized rounds, oldest first.
     pub records: Vec<RecordView>,
+}
+
+/// What the confirmed records say about a client's part in rounds, and what its peers say.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Attendance {
+    /// Whether any record has had this process among its participants.
+    pub was_included: bool,
+    /// How many records in a row lack the client, although it sealed an envelope for their rounds.
+    pub left_out: u32,
+    /// Whether records keep arriving for rounds in which the client sealed nothing.
+    pub gets_no_headers: bool,
+    /// The reasons for which peers that it needs have recently refused it.
+    pub refusals: BTreeSet<Refusal>,
+    /// The claim of its aggregator or relay that rounds wait for clients.
+    pub shortage: Option<Shortage>,
 }
 
 /// A client's use of its relays.

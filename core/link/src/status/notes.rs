@@ -15,6 +15,7 @@ use super::reader::ReaderView;
 use super::server::{AggregatorChoice, Exclusions, ServerView};
 use crate::committee::members::ServerState;
 use crate::config::Warning;
+use crate::connection::frame::Shortage;
 
 /// How many absent clients a note names.
 const ABSENT_NAMED_MAX: usize = 16;
@@ -267,6 +268,11 @@ fn of_aggregator(view: &AggregatorView, notes: &mut Notes) {
 }
 
 fn of_client(view: &ClientView, notes: &mut Notes) {
+    if let Some(Shortage { online, needed }) = view.attendance.shortage {
+        let text =
+            format!("the aggregator says that rounds wait for members: {online} online, {needed} needed");
+        notes.add("members-missing", &[], text);
+    }
     if let Some(relay) = view.routing.as_ref().and_then(|routing| routing.in_use) {
         notes.add("relay", &[relay], format!("this client uses relay {}", relay.short()));
     } else if view.routing.is_some() {

@@ -10,7 +10,7 @@ use zipnet_core::types::id::{GroupId, LogId, PeerId, Role, Round};
 use zipnet_core::types::refused::Refused;
 use zipnet_core::wire::message::{Record, Turnout};
 
-use super::client::Declined;
+use super::client::{Attendance, Declined};
 use super::damage::RecentDamage;
 use super::round::{Finalized, OpenRound, Progress, RecordView, announced_repeat};
 use super::server::Admission;
@@ -99,6 +99,8 @@ pub struct View {
     pub client_floors: Option<(u32, u32)>,
     /// In how many consecutive first rounds a client has taken part. It is 0 after any absence.
     pub rounds_in_a_row: u64,
+    /// Whether records have a client among their participants, and why not.
+    pub attendance: Attendance,
     /// A client's `ZIPNET_SEND_DELAY`.
     pub send_delay: u32,
     /// The listed or registered clients that an aggregator's last attempt at a round lacked.
@@ -256,6 +258,7 @@ impl View {
             missed_clients: 0,
             client_floors: None,
             rounds_in_a_row: 0,
+            attendance: Attendance::default(),
             send_delay: 0,
             absent: Vec::new(),
             own_floor: 1,

@@ -191,6 +191,9 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for ServerDriver<W, C> {
 
     fn linked(&mut self, node: &Node<W, C>, connection: ConnectionId, peer: PeerId, role: Role) {
         self.other_log.take_if(|(other, ..)| *other == peer);
+        if role == Role::Aggregator {
+            self.shortage.greet(node, &peer);
+        }
         let (Role::Server, Some(entry)) = (role, node.links.get(connection)) else { return };
         let Some(store) = node.links.hello(&peer).and_then(|hello| hello.store) else { return };
         let id = RaftId { peer, store };

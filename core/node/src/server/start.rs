@@ -28,6 +28,7 @@ use crate::event::{Event, Observer};
 use crate::gossip::Gossip;
 use crate::host::{Node, NodeHost};
 use crate::server::members::majority;
+use crate::services::shortage::Announced;
 use crate::services::survey::Survey;
 
 /// How long an orderly stop may take.
@@ -148,6 +149,7 @@ pub(super) async fn start<W: Observer, C: Checks>(
         other_log: None,
         last_aggregator: None,
         survey: Survey::default(),
+        shortage: Announced::default(),
         heartbeats: Heartbeats::default(),
     };
     let node = startup.listening(Gossip::new).finish(part.aggregators().collect()).await?;

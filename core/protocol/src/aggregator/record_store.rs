@@ -37,6 +37,11 @@ impl RecordStore {
         self.records.values().map(|kept| (&*kept.signed.record, kept.signed.digest, kept.confirmed))
     }
 
+    /// Oldest first.
+    pub(crate) fn signed(&self) -> impl DoubleEndedIterator<Item = &SignedRecord> {
+        self.records.values().map(|kept| &kept.signed)
+    }
+
     pub(crate) fn digest_of(&self, round: Round) -> Option<Digest> {
         self.records.get(&round).map(|kept| kept.signed.digest)
     }

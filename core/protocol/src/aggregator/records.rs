@@ -11,6 +11,11 @@ use crate::types::refused::Refused;
 use crate::wire::message::{Disclaimer, Record, RecordSignature};
 
 impl<C: Checks> Aggregator<C> {
+    /// Like [`Self::records`], with their signatures.
+    pub fn signed_records(&self) -> impl DoubleEndedIterator<Item = &SignedRecord> {
+        self.records.signed()
+    }
+
     /// Validates, stores and forwards a record that a majority of its roster has signed.
     pub(super) fn record(
         &mut self,

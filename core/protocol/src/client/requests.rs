@@ -198,7 +198,10 @@ impl<C: Checks> Client<C> {
     /// Derives an envelope's outcome from its confirmed record. The slot is compared for cover traffic too: the
     /// aggregator chooses when this runs, and could otherwise identify writers by the delay until their next envelope.
     pub(super) fn decide(&mut self, awaited: &Awaited, record: &Record, out: &mut Outbox) {
-        self.streak.take_if(|_| !record.participants.get(awaited.index));
+        let is_included = record.participants.get(awaited.index);
+        self.streak.take_if(|_| !is_included);
+        self.was_included |= is_included;
+        self.left_out = if is_included { 0 } else { self.left_out.saturating_add(1) };
         if let Some(part) = awaited.part {
             return self.tally_record(part, awaited.index, record, out);
         }
@@ -206,7 +209,7 @@ impl<C: Checks> Client<C> {
         let layout = SlotLayout::new(&self.config.params, &record.header);
         let is_there = black_box(layout.holds(awaited.slot, payload.as_bytes(), &record.broadcast));
         let Some(number) = awaited.written else { return };
-        if !record.participants.get(awaited.index) {
+        if !is_included {
             return self.queue.retry(number, record.round, Attempt::Counted, out);
         }
         let has_landed = is_there || !self.checks.enforce(Check::SlotRead);

@@ -58,6 +58,16 @@ impl History {
         checks.verify(&self.operator, &self.digest().0, &self.signature)
     }
 
+    /// Whether it says more than another history of its operator: it reaches a later statement, or has more last rounds.
+    #[must_use]
+    pub fn supersedes(&self, other: &Self) -> bool {
+        let extent = |history: &Self| {
+            let ends = history.terms.values().map(|term| term.until.len()).fold(0, usize::saturating_add);
+            (history.terms.keys().next_back().copied(), ends)
+        };
+        extent(self) > extent(other)
+    }
+
     /// The term that a round belongs to.
     #[must_use]
     pub fn term_of(&self, log: LogId, round: Round) -> Option<&Term> {

@@ -18,10 +18,8 @@ use serde::Deserialize;
 use crate::layout::params::RoundParams;
 use crate::types::bitmap::{Bitmap, index};
 use crate::types::id::{Digest, LogId, PeerId, Round};
-use crate::wire::{DecodeError, MESSAGE_BYTES_MAX, WIRE_VERSION};
+use crate::wire::{DecodeError, MESSAGE_BYTES_MAX, RECORD, WIRE_VERSION};
 
-/// The kind of a record.
-const RECORD: u8 = 11;
 /// The kind of a compact record. No message has the high bit.
 const COMPACT_RECORD: u8 = 0x80 | RECORD;
 /// The longest encoding of a vector's length.

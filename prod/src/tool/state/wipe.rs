@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::{ArgMatches, Command};
+use zipnet_transport::archive::HISTORY;
 use zipnet_world::disk::{Content, Folder};
 
 use crate::error::{CliError, Context as _, Outcome, bail};
@@ -65,7 +66,10 @@ fn open_and_list(given: &Path) -> Result<(PathBuf, Folder), CliError> {
         bail!("failed to wipe {}: it is not a node's state folder", given.display());
     }
     let folder = Folder::open(&path).failed_to()?;
-    terminal::to_stderr(&format!("{}: {}", path.display(), list(&content.known)));
+    // A history has hundreds of files.
+    let is_named = |path: &&PathBuf| path.parent().is_none_or(|parent| !parent.starts_with(HISTORY));
+    let named = Vec::from_iter(content.known.iter().filter(is_named).cloned());
+    terminal::to_stderr(&format!("{}: {}", path.display(), list(&named)));
     if !content.foreign.is_empty() {
         terminal::to_stderr(&format!(
             "these were not created by a node and are kept: {}",

@@ -1,7 +1,7 @@
 //! The folder of an archive on a real file system.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::{self, Write as _};
+use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -60,6 +60,19 @@ impl Store for Folder {
 
     fn read(&self, name: &str) -> io::Result<Option<Vec<u8>>> {
         optional(fs::read(self.path.join(name)))
+    }
+
+    fn read_at(&self, name: &str, offset: u64, len: u32) -> io::Result<Option<(Vec<u8>, bool)>> {
+        let Some(mut file) = optional(File::open(self.path.join(name)))? else { return Ok(None) };
+        let (size, mut bytes) = (file.metadata()?.len(), Vec::new());
+        file.seek(SeekFrom::Start(offset.min(size)))?;
+        file.take(len.into()).read_to_end(&mut bytes)?;
+        let is_last = bytes.len() < len as usize || offset.saturating_add(len.into()) >= size;
+        Ok(Some((bytes, is_last)))
+    }
+
+    fn size(&self, name: &str) -> io::Result<u64> {
+        Ok(optional(fs::metadata(self.path.join(name)))?.map_or(0, |file| file.len()))
     }
 
     fn age(&self, name: &str) -> Option<Duration> {

@@ -134,6 +134,10 @@ impl Connection for QuicConnection {
         )
     }
 
+    fn is_backlogged(&self, bytes: usize) -> bool {
+        self.0.quic.close_reason().is_none() && self.0.outbound.is_backlogged(&self.0.quic, bytes)
+    }
+
     async fn receive(&self) -> Result<(Channel, Bytes), LinkError> {
         let Inner { quic, limits, state, inbound, .. } = &*self.0;
         match inbound.lock().await.next(quic, state, limits.allowance()).await {

@@ -12,6 +12,7 @@ use quinn::SendStream;
 use tokio::task::JoinHandle;
 use zipnet_link::connection::transport::{Channel, LinkError};
 
+use super::SEND_WINDOW;
 use super::framing::{channel_byte, header};
 
 /// The streams to the peer. Clones share them.
@@ -128,6 +129,20 @@ impl Outbound {
         }
         finish(stream).await;
         Some(())
+    }
+
+    /// Whether the peer has yet to acknowledge this many bytes.
+    ///
+    /// quinn does not report that number, but it blocks a write while the number is at the send window or above. So this
+    /// narrows the window for a moment, and writes nothing.
+    pub(super) fn is_backlogged(&self, quic: &quinn::Connection, bytes: usize) -> bool {
+        let State { writers, queued, .. } = &mut *self.lock();
+        let writer = writers.iter_mut().find(|writer| writer.channel == Channel::Protocol);
+        let Some(stream) = writer.and_then(|writer| writer.idle.as_mut()) else { return *queued >= bytes };
+        quic.set_send_window(bytes as u64);
+        let is_blocked = stream.write(&[]).now_or_never().is_none();
+        quic.set_send_window(SEND_WINDOW);
+        is_blocked
     }
 
     /// Whether any message was accepted.

@@ -8,8 +8,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 use zipnet_core::machine::{Effect, Input};
 use zipnet_core::step::Step;
-use zipnet_core::types::id::{Digest, PeerId};
+use zipnet_core::types::id::{Digest, PeerId, Role};
 use zipnet_core::types::time::Time;
+use zipnet_core::wire::is_envelope;
 
 use super::WITHIN;
 use super::nodes::{Nodes, Process};
@@ -43,7 +44,7 @@ struct Sent {
     at: Time,
     digest: Digest,
     len: usize,
-    /// Whether a queue that a fault had filled refused a message at that moment.
+    /// Whether a queue that a fault had filled refused a message at that moment, or it is an envelope behind another.
     may_overflow: bool,
 }
 
@@ -69,7 +70,16 @@ impl Delivery {
                 .take_while(|sent| sent.at == now)
                 .for_each(|sent| sent.may_overflow = true);
         }
-        let Seen::Step(Step::Took { input, effects, .. }) = seen else { return Ok(()) };
+        let Seen::Step(Step::Took { input, effects, .. }) = seen else {
+            // A client's reader alone gets the records that a server sends.
+            if let Seen::Step(Step::Shared(Step::Took { input, .. })) = seen
+                && let Some(Input::Received { from, bytes }) = common_input(input)
+                && nodes.of(from).is_none_or(|sender| sender.role == Role::Server)
+            {
+                self.receive((*from, own), bytes, nodes)?;
+            }
+            return Ok(());
+        };
         match common_input(input) {
             Some(Input::Linked { peer, .. }) => {
                 let end = End { node: subject.node, linked_at: now, pending: VecDeque::new() };
@@ -86,7 +96,10 @@ impl Delivery {
             let Some(end) = self.ends.get_mut(&(own, *to)) else { continue };
             last.take_if(|(hashed, _)| !core::ptr::eq(*hashed, &**bytes));
             let (_, digest) = *last.get_or_insert_with(|| (bytes, hash(bytes)));
-            end.pending.push_back(Sent { at: now, digest, len: bytes.len(), may_overflow: false });
+            // A client holds an envelope back, and may drop it, while an earlier one has not arrived.
+            let may_overflow = is_envelope(bytes)
+                && end.pending.iter().map(|sent| sent.len).sum::<usize>() >= bytes.len().min(4 << 10);
+            end.pending.push_back(Sent { at: now, digest, len: bytes.len(), may_overflow });
         }
         Ok(())
     }

@@ -23,6 +23,9 @@ pub(super) struct Reader {
     config: Config,
     pins: Pins,
     duties: Duties,
+    /// Whether it shares a client's links, and the last round that the client knows to have a record.
+    is_shared: bool,
+    expected: Option<(LogId, Round)>,
     signatures: Shown,
     /// The records that it has reason to trust, and their rosters.
     credible: BTreeSet<Digest>,
@@ -35,13 +38,31 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    pub(super) fn new(config: &Config) -> Self {
+    pub(super) fn new(config: &Config, is_shared: bool) -> Self {
         let (pins, duties, signatures, credible, rosters, shown, confirmed, gaps) = Default::default();
-        Self { config: config.clone(), pins, duties, signatures, credible, rosters, shown, confirmed, gaps }
+        let (config, expected) = (config.clone(), None);
+        Self {
+            config,
+            pins,
+            duties,
+            is_shared,
+            expected,
+            signatures,
+            credible,
+            rosters,
+            shown,
+            confirmed,
+            gaps,
+        }
+    }
+
+    pub(super) const fn expect(&mut self, log: LogId, round: Round) {
+        self.expected = Some((log, round));
     }
 
     pub(super) fn pin(&mut self, pins: &Pins) {
         (self.config.pins, self.pins) = (pins.servers.clone(), pins.clone());
+        self.duties.is_answered &= !self.is_shared;
     }
 
     pub(super) fn resume(&mut self, log: LogId, round: Round, digest: Digest) {

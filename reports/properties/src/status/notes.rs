@@ -36,7 +36,7 @@ pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
     let Reading { now, status, own, .. } = *reading;
     let mut shown = matters(&status.notes);
     let mut expected = Expected::default();
-    expected.undecided.extend(["warning", "list-missing"]);
+    expected.undecided.extend(["warning", "list-missing", "members-missing"]);
     match &own.part {
         Part::Server(part) => of_server(reading, part, &mut expected),
         _ if now.since(own.relinked_at) < RELINKED => return Ok(()),

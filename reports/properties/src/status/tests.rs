@@ -1,13 +1,13 @@
-use zipnet_core::types::id::{Epoch, StoreId};
+use zipnet_core::types::id::{Digest, Epoch, StoreId};
 use zipnet_core::types::refused::Refused;
 use zipnet_facts::Stall;
 use zipnet_facts::variable::{COMMITTEE_SECRET, INSTANCE, RELAY_OF, SECRET};
 use zipnet_link::committee::members::ServerState;
 use zipnet_link::config::{Build, Config};
-use zipnet_link::status::Relaying;
+use zipnet_link::status::{Attendance, Relaying};
 
 use super::*;
-use crate::sample::{Judge, opened, peer, sealed, subject};
+use crate::sample::{Judge, opened, peer, record, sealed, subject};
 
 const SECOND: Duration = Duration::from_secs(1);
 const RELAY: &str = "aggregator-relay";
@@ -103,6 +103,23 @@ fn a_note_follows_the_settings() {
 }
 
 #[test]
+fn a_member_takes_part_only_if_the_servers_have_removed_its_pads() {
+    for (participant, is_true) in [("client-1", true), ("client-2", false)] {
+        let (mut judge, view) = started("client-1", &["aggregator"]);
+        judge.fact("client-1", sealed(1)).unwrap();
+        judge.partial("server-1", 1, &[participant]).unwrap();
+        judge.fact("client-1", record(1, Digest::default()).seen()).unwrap();
+        let attendance = Attendance { was_included: true, ..Attendance::default() };
+        let view = View { aggregator: Some(peer("aggregator")), enrolled: true, attendance, ..view };
+        let (all, now) = (&judge.property, Time::default());
+        let (node, status) = (subject("client-1").node, &Status::of(&view));
+        let result =
+            standing::check(&Reading { now, node, view: &view, status, own: &all.processes[&node], all });
+        assert_eq!(result.is_ok(), is_true, "{result:?}");
+    }
+}
+
+#[test]
 fn a_stall_is_logged_neither_early_nor_late() {
     let (mut judge, _) = started("server-1", &[]);
     assert_violates(judge.fact("server-1", stalled("no-rounds")), "logs a stall, but it started 2 s ago");
@@ -178,8 +195,8 @@ fn a_stalled_relay_reports_the_cause_that_the_newest_round_shows() {
         status.causes.truncate(1);
         status.causes[0].name = cause.into();
         let (all, now) = (&judge.property, Time::default());
-        let reading =
-            Reading { now, view: &view, status: &status, own: &all.processes[&subject(RELAY).node], all };
+        let node = subject(RELAY).node;
+        let reading = Reading { now, node, view: &view, status: &status, own: &all.processes[&node], all };
         assert_eq!(diagnosis::check(&reading).is_ok(), holds, "{cause} while {refusing} refuses");
     }
 }

@@ -173,7 +173,7 @@ verbs! {
         /// until.caught-up = { node = "client-4", gaps = 0 }
         /// ```
         CaughtUp = "caught-up" {
-            /// The readers or archives.
+            /// The readers or archives. Where the aggregators set `ZIPNET_HISTORY_DAYS`, clients with odd numbers read too.
             node: Nodes,
             /// The exact number of gaps that each must have reported in the run.
             gaps: Option<Int<0, 1000>>,

@@ -261,12 +261,17 @@ words! {
         ListsDiffer = "lists-differ",
         /// The leader finds that a server lacks log entries which it has acknowledged.
         RestoredServer = "restored-server",
+        /// Rounds finish without a client: its envelopes are late or dropped, or it is shown no headers.
+        LeftOut = "left-out",
         /// Noise has spoiled at least five of the last eight rounds that a server has seen finalized. The status lists
         /// this as a note, not as a stall cause.
         RoundsSpoiled = "rounds-spoiled",
         /// An aggregator finds that clients on its allow-list are not registered, or that registered clients sent no
         /// envelope for the last round. The status lists this as a note, not as a stall cause.
         ClientsAbsent = "clients-absent",
+        /// A client is told by its aggregator that too few clients are online. The status lists this as a note, not as a
+        /// stall cause.
+        MembersMissing = "members-missing",
     }
 }
 

@@ -103,6 +103,8 @@ words! {
         ReaderOverflows = "reader_overflows",
         /// It counts a simulated reader's warnings that its saved position does not match the log.
         ReaderWrongPositions = "reader_wrong_positions",
+        /// It counts the files that a simulated member has fetched from the aggregator's history.
+        ReaderHistoryFiles = "reader_history_files",
         /// It counts the disk or power failures while a reader saved a record or position.
         ReaderFailedWrites = "reader_failed_writes",
         /// It counts the starts at which an archive's file ended in an incomplete record.

@@ -47,7 +47,7 @@ pub struct Member {
     /// Its role.
     pub role: Role,
     /// Counted from one, within its role and deployment.
-    pub(crate) number: u32,
+    pub number: u32,
     /// The identity of its current or next process.
     pub peer: PeerId,
     /// The identities that it had before.

@@ -254,6 +254,10 @@ impl Meant {
             ],
             Part::Aggregator(part) => vec![
                 time(var::FOLD_DEADLINE, part.fold_deadline),
+                number(
+                    var::HISTORY_DAYS,
+                    part.history.and_then(|kept| u32::try_from(kept.as_secs() / 86_400).ok()),
+                ),
                 set(var::SERVERS, &part.pins),
                 set(var::RELAYS, &part.relays),
                 peers(var::RELAY_OF, &part.relay_of),

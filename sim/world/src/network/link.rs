@@ -180,6 +180,10 @@ impl Connection for SimConnection {
         }
     }
 
+    fn is_backlogged(&self, bytes: usize) -> bool {
+        self.0.network.lock().backlog(self.0.id, self.0.side) >= bytes
+    }
+
     fn receive(&self) -> impl Future<Output = Result<(Channel, Bytes), LinkError>> + Send {
         let Handle { network, id, side, peer, tap, .. } = &*self.0;
         poll_fn(move |context| {

@@ -11,6 +11,7 @@ use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::Message;
 use zipnet_core::wire::{self, abridged, compact};
 use zipnet_link::connection::allowance::{Allowance, Throttle};
+use zipnet_link::connection::download::Chunk;
 use zipnet_link::connection::transport::Violation;
 use zipnet_node::kinds::{GOSSIP, Kinds, name};
 use zipnet_node::world::{Address, Channel, LinkError};
@@ -515,6 +516,14 @@ impl State {
 
     pub(super) fn trust(&mut self, id: u64, side: Side) {
         self.connections.entry(id).and_modify(|connection| connection.end_mut(side).trusts = true);
+    }
+
+    /// The bytes of protocol messages that an end has sent, and that have not arrived.
+    pub(super) fn backlog(&self, id: u64, side: Side) -> usize {
+        let stream = self.connections.get(&id).zip(stream(Channel::Protocol));
+        stream.map_or(0, |(connection, index)| {
+            connection.end(side).streams[index].under_way.iter().map(Bytes::len).sum()
+        })
     }
 
     pub(super) fn send(
@@ -1073,15 +1082,17 @@ impl State {
         );
     }
 
-    /// The bytes of a message that are recorded and take up bandwidth. The size of a compact record shows the number of its
-    /// messages, which is public, so the outside view leaves it out.
+    /// The bytes of a message that are recorded and take up bandwidth. The size of a compact record or an archive's
+    /// file shows the number of messages, which is public, so the outside view leaves it out.
     fn visible<'a>(&self, channel: Channel, message: &'a [u8]) -> &'a [u8] {
-        let is_exempt = self.config.compact_records
-            && self.recorder.view() == View::Outside
-            && channel == Channel::Protocol
-            && (compact::is_record(message)
+        let is_record = || {
+            compact::is_record(message)
                 || compact::is_compact(message)
-                || abridged::name(message) == Some("record"));
+                || abridged::name(message) == Some("record")
+        };
+        let is_exempt = self.recorder.view() == View::Outside
+            && (self.config.compact_records && channel == Channel::Protocol && is_record()
+                || channel == Channel::Bulk && Chunk::is_marked(message));
         if is_exempt { &[] } else { message }
     }
 }

@@ -6,6 +6,9 @@ use super::Cause;
 use super::shared::timed_out;
 use crate::status::client::{ClientView, Declined};
 
+/// A single late envelope is normal on any network.
+const LEFT_OUT_MIN: u32 = 2;
+
 pub(super) fn causes(view: &ClientView) -> Vec<Cause> {
     let (common, routing) = (&view.common, view.routing.as_ref());
     let uses_relay = routing.is_some_and(|routing| routing.in_use.is_some());
@@ -37,6 +40,9 @@ pub(super) fn causes(view: &ClientView) -> Vec<Cause> {
     );
     if causes.is_empty() && common.progress.is_stalled() {
         causes.push(Cause::NoBroadcast);
+        causes.extend(view.attendance.gets_no_headers.then_some(Cause::LeftOut { has_sealed: false }));
+    } else if causes.is_empty() && view.attendance.left_out >= LEFT_OUT_MIN {
+        causes.push(Cause::LeftOut { has_sealed: true });
     }
     if let Some(floors) = view.floors.filter(|floors| floors.is_cover_only()) {
         causes.push(Cause::CoverOnly { floor: floors.own, round_floor: floors.round });

@@ -254,6 +254,14 @@ impl fmt::Display for Cause {
                 "no broadcast was received within the expected time: see the status of a server or of the \
                  aggregator",
             ),
+            Self::LeftOut { has_sealed: true } => f.write_str(
+                "rounds finish without this client's envelopes: its uplink is too slow for the aggregator's \
+                 fold deadline, or the aggregator leaves it out",
+            ),
+            Self::LeftOut { has_sealed: false } => f.write_str(
+                "rounds finish without this client, because it is shown none of their headers: see the \
+                 aggregator's status",
+            ),
             Self::Diverged(round) => write!(
                 f,
                 "this server's state has diverged from the leader's since round {round}: a server is \

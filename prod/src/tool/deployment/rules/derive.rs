@@ -9,8 +9,8 @@ use std::rc::Rc;
 
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::{
-    ADVERTISE, ALLOWED_CLIENTS, BOOTSTRAP, DESCRIPTOR, INSTANCE, MIN_PARTICIPANTS, RELAYS, ROUND_DEADLINE,
-    ROUND_PERIOD, SEND_DELAY, SERVERS,
+    ADVERTISE, ALLOWED_CLIENTS, BOOTSTRAP, DESCRIPTOR, HISTORY_DAYS, INSTANCE, MIN_PARTICIPANTS, Policy,
+    RELAYS, ROUND_DEADLINE, ROUND_PERIOD, SEND_DELAY, SERVERS,
 };
 use zipnet_link::config::{parse_duration, tuning};
 use zipnet_node::config::{PARAMETER_VARIABLES, PeerAddress, parse_peer_addresses};
@@ -132,6 +132,12 @@ impl<'a> Derivation<'a> {
             if own.is_none() || weakens(kind, variable, value, own, self.after.listed()) {
                 node.settings.set(variable, value.unwrap_or_default());
             }
+        }
+        if kind == Kind::Aggregator
+            && node.settings.get(HISTORY_DAYS).is_none()
+            && node.settings.disabled(HISTORY_DAYS).is_none()
+        {
+            node.settings.set(HISTORY_DAYS, Policy::of(HISTORY_DAYS).recommended.fixed().unwrap_or_default());
         }
         fit_deadline(node);
         node.files.clone_from(&wanted.files);

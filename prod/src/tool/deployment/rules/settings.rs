@@ -144,7 +144,8 @@ mod tests {
             let (policy, shared) =
                 (variable.policy(), SHARED.iter().find(|shared| shared.variable == variable.name));
             assert_eq!(shared.is_some(), policy.origin == Origin::Description, "{}", variable.name);
-            assert!(shared.is_some() || policy.recommended.fixed().is_none(), "init omits {}", variable.name);
+            let is_written = shared.is_some() || variable.name == zipnet_facts::variable::HISTORY_DAYS;
+            assert!(is_written || policy.recommended.fixed().is_none(), "init omits {}", variable.name);
             assert!(shared.is_none_or(|shared| (shared.parse)(shared.recommended()).is_ok()));
         }
     }

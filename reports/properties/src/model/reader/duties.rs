@@ -29,7 +29,7 @@ pub(super) struct Duties {
     /// The log, round and roster of the last record that extended a log.
     newest: Option<(LogId, Round, Vec<PeerId>)>,
     has_position: bool,
-    is_answered: bool,
+    pub(super) is_answered: bool,
     ask_at: Time,
     /// The requests since the last new record.
     in_vain: u32,
@@ -258,7 +258,7 @@ impl Reader {
         let handled = match turn.common {
             Some(&Input::Linked { peer, role }) if role != Role::Client => {
                 self.duties.peers.insert(peer, role);
-                if self.duties.peers.len() == 1 {
+                if self.duties.peers.len() == 1 || self.is_shared {
                     self.duties.ask_at = turn.now.after(self.config.resend);
                 }
                 need(sent.next() == Some((peer, Some(wanted))), "fails to ask for records on a new link")?;
@@ -282,7 +282,12 @@ impl Reader {
             return Err(format!("reports {reported:?} instead of {due:?}").into());
         }
         turn.by(wake, "end the wait of a record")?;
-        self.judge_requests(&Vec::from_iter(sent), turn)
+        let sent = Vec::from_iter(sent);
+        if self.is_shared {
+            self.judge_shared_requests(&sent, turn)
+        } else {
+            self.judge_requests(&sent, turn)
+        }
     }
 
     fn receive(&mut self, received: Option<&(PeerId, Message)>) -> Result<(), Refused> {
@@ -435,6 +440,30 @@ impl Reader {
         let next = log.and_then(|log| log.last).map(|(last, _)| Round(last.0.saturating_add(1)));
         let first = log.map_or(self.config.from, |log| log.first).unwrap_or_default();
         undelivered.map(|(round, _)| *round).or(next).unwrap_or(Round(first.0.max(2) - 1))
+    }
+
+    /// A reader that shares a client's links asks only while it lacks a record or signatures, at most once per interval, and
+    /// at first as often as that.
+    fn judge_shared_requests(&mut self, sent: &[(PeerId, Option<Round>)], turn: &Turn<'_>) -> Verdict {
+        let is_ahead = self.expected.is_some_and(|(log, round)| {
+            let newest = self.duties.logs.get(&log).and_then(|log| log.accepted.keys().next_back());
+            round > newest.copied().unwrap_or_default()
+        });
+        let mut open = self.current_log().into_iter().flat_map(|log| log.open.values());
+        let lacks_signatures = open.clone().next().is_some();
+        let must_ask = is_ahead || !self.duties.is_answered || open.any(|open| !open.is_delivered);
+        let (wanted, resend, duties) = (self.wanted(), self.config.resend, &mut self.duties);
+        if let Some((_, from)) = sent.first() {
+            need(must_ask || lacks_signatures, "asks for records although none is overdue")?;
+            need(duties.ask_at <= turn.now, "asks for records twice in one interval")?;
+            need(from.is_some_and(|from| from <= wanted), "skips a record that it lacks")?;
+            (duties.ask_at, duties.in_vain) = (turn.now.after(resend), duties.in_vain + 1);
+        }
+        if !must_ask || duties.peers.is_empty() {
+            return Ok(());
+        }
+        let pause = if duties.in_vain <= 8 { resend } else { resend * 256 };
+        turn.by(turn.now.after(pause), "ask for an overdue record")
     }
 
     fn judge_requests(&mut self, sent: &[(PeerId, Option<Round>)], turn: &Turn<'_>) -> Verdict {

@@ -1,0 +1,109 @@
+//! Requests chunks of an aggregator's archive, one at a time, so that a download never fills a link's queue.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_channel::oneshot;
+use zipnet_core::types::id::{PeerId, Role};
+use zipnet_core::types::time::Time;
+
+use super::{Endpoint, Linked};
+use crate::connection::admit::ConnectionId;
+use crate::connection::download::{Chunk, Range};
+use crate::connection::frame::Frame;
+use crate::control::Downloaded;
+use crate::endpoint::driver::Peers;
+use crate::host::Host;
+
+/// How long a linked peer may take to answer.
+const SILENCE: Duration = Duration::from_secs(30);
+/// How long after a connection has opened its peer may still offer an archive.
+const OFFER_WAIT: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Default)]
+pub(super) struct Downloads {
+    /// Oldest first.
+    waiting: VecDeque<(Range, oneshot::Sender<Downloaded>)>,
+    /// Where and when the first one was requested.
+    asked: Option<(ConnectionId, Time)>,
+    /// The number of the last request.
+    number: u32,
+}
+
+impl Downloads {
+    pub(super) fn is_idle(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    fn finish(&mut self, now: Time, chunk: Chunk) {
+        let took = self.asked.take().map_or(Duration::ZERO, |(_, at)| now.since(at));
+        if let Some((_, reply)) = self.waiting.pop_front() {
+            drop(reply.send(Downloaded { chunk, took }));
+        }
+    }
+}
+
+impl<H: Host> Endpoint<H> {
+    /// Requests a chunk from the aggregator or relay in use. It waits for as long as none is linked.
+    pub fn download(&mut self, driver: &dyn Peers<H>, range: Range, reply: oneshot::Sender<Downloaded>) {
+        self.downloads.waiting.push_back((range, reply));
+        self.advance_downloads(driver);
+    }
+
+    /// Sends an operator's history to the linked aggregators that keep an archive.
+    pub(super) fn send_history(&self, text: String) {
+        let frame = Frame::History(text);
+        for link in self.links.linked_entries().filter(|link| link.entry.offers_archive) {
+            self.links.send(link.id, &frame);
+        }
+    }
+
+    pub(super) fn chunk_received(
+        &mut self,
+        driver: &dyn Peers<H>,
+        id: ConnectionId,
+        peer: PeerId,
+        message: &Bytes,
+    ) {
+        let is_asked = self.downloads.asked.is_some_and(|(asked, _)| asked == id);
+        match Chunk::decode(message) {
+            Some((number, chunk)) if is_asked && number == self.downloads.number => {
+                self.downloads.finish(self.host.now(), chunk);
+                self.advance_downloads(driver);
+            }
+            // An honest peer may answer after this node has given up.
+            Some(_) => {}
+            None => self.rejected("chunk", "malformed", peer),
+        }
+    }
+
+    /// Sends the next request, repeats one whose link is gone, and ends one that is overdue.
+    pub(super) fn advance_downloads(&mut self, driver: &dyn Peers<H>) {
+        let now = self.host.now();
+        self.downloads.asked.take_if(|(id, _)| self.links.get(*id).is_none());
+        if self.downloads.asked.is_some_and(|(_, at)| now.since(at) >= SILENCE) {
+            self.downloads.finish(now, Chunk::Unavailable);
+        }
+        while let (None, Some((range, _))) = (self.downloads.asked, self.downloads.waiting.front()) {
+            let (in_use, is_aggregator) =
+                (driver.upstream(self), |link: &Linked<'_, _>| link.entry.role() == Some(Role::Aggregator));
+            let source = self
+                .links
+                .linked_entries()
+                .filter(is_aggregator)
+                .min_by_key(|link| (!link.entry.offers_archive, Some(link.entry.peer) != in_use));
+            match source.map(|link| (link.id, link.entry.offers_archive, link.entry.opened)) {
+                Some((id, true, _)) => {
+                    let request = self.downloads.number.wrapping_add(1);
+                    self.links.send(id, &Frame::ChunkWanted { request, range: range.clone() });
+                    (self.downloads.number, self.downloads.asked) = (request, Some((id, now)));
+                }
+                Some((_, false, opened)) if now.since(opened) >= OFFER_WAIT => {
+                    self.downloads.finish(now, Chunk::NotFound);
+                }
+                Some(_) | None => return,
+            }
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! Decides which of an aggregator's records go into its archive, and which ones it has to fetch for that.
+//!
+//! The machine keeps only the newest records, and asks only for the one that a header names. After a restart, or as a
+//! standby, it can therefore lack others that the servers still have.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::time::Duration;
+
+use zipnet_core::committee::RECORDS_KEPT;
+use zipnet_core::signatures::history::History;
+use zipnet_core::signatures::signed::SignedRecord;
+use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
+use zipnet_core::types::time::Time;
+use zipnet_link::control::Archive;
+
+/// How often a gap or a provisional record is requested from the servers.
+const ATTEMPTS: u32 = 4;
+const REQUEST_PAUSE: Duration = Duration::from_secs(1);
+/// How long a failing disk is left alone.
+const FAILURE_PAUSE: Duration = Duration::from_secs(10);
+
+#[derive(Debug, Default)]
+pub(super) struct Archiving {
+    /// The newest confirmed record that earlier processes have stored.
+    resumed: Option<(LogId, Round)>,
+    /// Those of the machine's records that are stored or being stored, and whether as confirmed.
+    stored: BTreeMap<Digest, bool>,
+    /// How often the servers were asked about each of the machine's records, or about the gap before it.
+    attempts: BTreeMap<Digest, u32>,
+    ask_at: Time,
+    /// The newest unsaved history of each operator.
+    histories: BTreeMap<PeerId, History>,
+    /// When the next write may begin. `Time::NEVER` while one is under way.
+    write_at: Time,
+    has_failed: bool,
+}
+
+/// What one write adds to the archive.
+#[derive(Debug)]
+pub(super) struct Batch(Vec<SignedRecord>, Vec<History>);
+
+impl Batch {
+    /// Blocks.
+    pub(super) fn write(&self, archive: &dyn Archive) -> io::Result<()> {
+        archive.add(&self.0)?;
+        self.1.iter().try_for_each(|history| archive.add_history(history))
+    }
+}
+
+impl Archiving {
+    pub(super) fn new(resumed: Option<(LogId, Round)>) -> Self {
+        Self { resumed, ..Self::default() }
+    }
+
+    /// Queues a verified history. Any peer can replay an older one, which must not displace it.
+    pub(super) fn offer(&mut self, history: History) {
+        if self.histories.get(&history.operator).is_none_or(|known| history.supersedes(known)) {
+            self.histories.insert(history.operator, history);
+        }
+    }
+
+    /// Starts a write, if one is due. `records` are the machine's, oldest first.
+    pub(super) fn next_batch(&mut self, now: Time, records: &[&SignedRecord]) -> Option<Batch> {
+        if now < self.write_at {
+            return None;
+        }
+        // The newest record usually gets its last signatures at once, and replacing a stored one rewrites its file.
+        let newest = records.last().filter(|newest| !newest.confirmed());
+        let settled = &records[..records.len() - usize::from(newest.is_some())];
+        let stored = BTreeMap::from_iter(settled.iter().map(|signed| (signed.digest, signed.confirmed())));
+        let is_new = |signed: &&&SignedRecord| self.stored.get(&signed.digest) != stored.get(&signed.digest);
+        let new = Vec::from_iter(settled.iter().filter(is_new).map(|signed| (*signed).clone()));
+        if new.is_empty() && self.histories.is_empty() {
+            return None;
+        }
+        (self.stored, self.write_at) = (stored, Time::NEVER);
+        Some(Batch(new, std::mem::take(&mut self.histories).into_values().collect()))
+    }
+
+    /// Ends a write. Returns whether it is the first one in a row to fail.
+    pub(super) fn finish(&mut self, now: Time, has_failed: bool) -> bool {
+        self.write_at = if has_failed { now.after(FAILURE_PAUSE) } else { now };
+        if has_failed {
+            self.stored.clear();
+        }
+        !std::mem::replace(&mut self.has_failed, has_failed) && has_failed
+    }
+
+    /// Everything that may not be stored yet.
+    pub(super) fn last_batch(self, records: &[&SignedRecord]) -> Batch {
+        let is_stored = |signed: &SignedRecord| {
+            self.write_at != Time::NEVER && self.stored.get(&signed.digest) == Some(&signed.confirmed())
+        };
+        let new = records.iter().copied().filter(|signed| !is_stored(signed)).cloned().collect();
+        Batch(new, self.histories.into_values().collect())
+    }
+
+    /// The round from which to request records now, and the number of earlier attempts.
+    pub(super) fn next_request(&mut self, now: Time, records: &[&SignedRecord]) -> Option<(Round, u32)> {
+        if now < self.ask_at {
+            return None;
+        }
+        self.attempts.retain(|digest, _| records.iter().any(|signed| signed.digest == *digest));
+        let (digest, from) = (records.len().saturating_sub(RECORDS_KEPT)..records.len())
+            .filter_map(|at| Some((records[at].digest, self.lacks(records, at)?)))
+            .find(|(digest, _)| self.attempts.get(digest) < Some(&ATTEMPTS))?;
+        let attempts = self.attempts.entry(digest).or_default();
+        (*attempts, self.ask_at) = (*attempts + 1, now.after(REQUEST_PAUSE));
+        Some((from, *attempts - 1))
+    }
+
+    /// The first round of a gap before the record at this position, or its own if it lacks signatures.
+    fn lacks(&self, records: &[&SignedRecord], at: usize) -> Option<Round> {
+        let record = &records[at].record;
+        let gap = match at.checked_sub(1).map(|before| records[before]) {
+            Some(before) => (before.digest != record.previous).then(|| before.record.round.next()),
+            None if record.previous == Digest::default() => None,
+            None => {
+                let last = self.resumed.filter(|(log, _)| *log == record.log).map(|(_, round)| round);
+                Some(last.unwrap_or_default().next()).filter(|next| *next < record.round)
+            }
+        };
+        gap.or((at + 1 < records.len() && !records[at].confirmed()).then_some(record.round))
+    }
+}

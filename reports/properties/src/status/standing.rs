@@ -1,0 +1,132 @@
+//! Checks, for the `status` property, what a member's page would say against what has happened in the whole instance.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use zipnet_core::checks::{Mixed, Mixture};
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::step::Step;
+use zipnet_core::types::id::{LogId, PeerId, Role, Round, UniqueId};
+use zipnet_core::types::time::Time;
+use zipnet_facts::Fact;
+use zipnet_link::config::Part;
+use zipnet_link::status::Standing;
+
+use super::Reading;
+use crate::{Seen, Subject};
+
+/// How long after a change the aggregator may still count a client that has left: its link and its registration expire.
+const SETTLED: Duration = Duration::from_secs(75);
+/// For how many rounds the participants are remembered.
+const ROUNDS_KEPT: usize = 128;
+
+/// What no single node knows.
+#[derive(Debug, Default)]
+pub(super) struct Truth {
+    /// The clients whose pads the servers have removed from each round.
+    participants: BTreeMap<(Round, LogId), BTreeSet<PeerId>>,
+    /// By client: its envelopes without a confirmed record, and whether each of the others was in its round.
+    clients: BTreeMap<usize, (BTreeSet<(Round, LogId)>, Vec<bool>)>,
+    /// The instances and round parameters of all processes so far.
+    settings: BTreeSet<(UniqueId, UniqueId, RoundParams)>,
+    /// The nodes on which each identity has run.
+    homes: BTreeMap<PeerId, BTreeSet<usize>>,
+    /// The participant floor of each running server, if it knows a leader.
+    floors: BTreeMap<usize, Option<u32>>,
+    /// When a node last started or ended, or had a fault or another list.
+    changed_at: Time,
+    is_tampered: bool,
+}
+
+impl Truth {
+    pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) {
+        match seen {
+            Seen::Configured(config) => {
+                self.settings.insert((config.universe, config.instance.id(), config.build.params));
+                self.homes.entry(subject.peer).or_default().insert(subject.node);
+                self.clients.remove(&subject.node);
+                self.changed_at = now;
+            }
+            Seen::Killed | Seen::Exited { .. } => {
+                self.floors.remove(&subject.node);
+                self.changed_at = now;
+            }
+            Seen::Hindered { .. } | Seen::Approves(_) | Seen::Step(Step::Allows(_)) => self.changed_at = now,
+            Seen::Tampers { .. } => self.is_tampered = true,
+            Seen::Status(view) if subject.role == Role::Server => {
+                let is_working =
+                    view.leader.is_some() && view.aggregator.is_some_and(|it| view.linked.contains(&it));
+                self.floors.insert(subject.node, is_working.then_some(view.own_floor));
+            }
+            Seen::Mixed(Mixed { header, pads, what: Mixture::Partial { .. }, .. }) => {
+                let clients = || pads.iter().map(|(client, _)| *client).collect();
+                self.participants.entry((header.round, header.log)).or_insert_with(clients);
+                if self.participants.len() > ROUNDS_KEPT {
+                    self.participants
+                        .retain(|(round, log), _| *log == header.log && round.0 + 64 > header.round.0);
+                }
+            }
+            Seen::Fact(Fact::Sealed { log, round, .. }) => {
+                self.clients.entry(subject.node).or_default().0.insert((*round, *log));
+            }
+            Seen::Fact(Fact::RecordSeen { log, round, confirmed: true, .. }) => {
+                if let Some((sealed, outcomes)) = self.clients.get_mut(&subject.node)
+                    && sealed.remove(&(*round, *log))
+                {
+                    outcomes.extend(
+                        self.participants.get(&(*round, *log)).map(|all| all.contains(&subject.peer)),
+                    );
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
+    let Reading { now, view, own, all, node, .. } = *reading;
+    let (Part::Client(_), truth) = (&own.part, &all.truth) else { return Ok(()) };
+    if all.faults.byzantine_server {
+        return Ok(());
+    }
+    let outcomes = truth.clients.get(&node).map_or(&[][..], |(_, outcomes)| outcomes);
+    let is_in_recent = outcomes.iter().rev().take(2).any(|is_included| *is_included);
+    let may_be_deceived = all.faults.byzantine || truth.is_tampered;
+    let is_settled = !may_be_deceived
+        && !all.faults.any()
+        && now.since(truth.changed_at) >= SETTLED
+        && truth.settings.len() == 1;
+    let online = all.processes.values().filter(|it| matches!(it.part, Part::Client(_))).count();
+    let floor = truth.floors.values().try_fold(0, |highest, floor| Some(highest.max((*floor)?)));
+    let standing = Standing::of(view);
+    let flaw = match standing {
+        Standing::TakingPart if !is_in_recent => "the last records of its envelopes lack it",
+        Standing::LeftOut
+            if outcomes.last() == Some(&true) && own.progress.is_stalled(now) == Some(false) =>
+        {
+            "the last record of its envelopes has it"
+        }
+        Standing::Excluded if !outcomes.contains(&true) => "it has never been in a round",
+        Standing::OutdatedDescriptor if truth.settings.len() == 1 && !may_be_deceived => {
+            "all nodes have its parameters"
+        }
+        Standing::ConnectedElsewhere if truth.homes[&own.peer].len() == 1 && !may_be_deceived => {
+            "no other machine has its identity"
+        }
+        Standing::WaitingForMembers(claim) if is_settled && claim.online as usize > online => {
+            "fewer clients run"
+        }
+        Standing::WaitingForMembers(_)
+            if is_settled && own.progress.is_stalled(now) == Some(false) && is_in_recent =>
+        {
+            "it is in rounds"
+        }
+        Standing::Stalled | Standing::Registering
+            if is_settled && floor.is_some_and(|floor| online < floor as usize) =>
+        {
+            "rounds wait for members"
+        }
+        _ => return Ok(()),
+    };
+    Err(format!("has the standing {standing:?}, but {flaw}"))
+}
