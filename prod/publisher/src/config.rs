@@ -20,7 +20,7 @@ use zipnet_link::config::{
 };
 use zipnet_link::connection::transport::Address;
 use zipnet_link::status::CONNECT_TIMEOUT;
-use zipnet_reader::{ARCHIVE_WAIT, Position, Positions, Settings};
+use zipnet_reader::{ARCHIVE_WAIT, Downloader, Position, Positions, Settings};
 use zipnet_transport::archive::Source;
 use zipnet_transport::attestation::Trust;
 use zipnet_transport::http::redacted;
@@ -38,6 +38,8 @@ pub struct Config {
     node: NodeConfig,
     pub(crate) connect_timeout: Duration,
     pub(crate) drops_at_suspension: bool,
+    /// See [`Config::for_page`].
+    pub(crate) is_for_page: bool,
     pub(crate) from: Option<Round>,
     after: Option<Position>,
     earlier: Vec<Position>,
@@ -71,6 +73,9 @@ impl core::fmt::Debug for Location {
 pub struct Mistakes(pub Vec<ConfigError>);
 
 impl Config {
+    /// The [archive](Config::archive) that an aggregator with `ZIPNET_HISTORY_DAYS` serves over its links.
+    pub const HISTORY: &str = "zipnet:history";
+
     /// A configuration for the instance with this name, such as `acme.mixer.mainnet`. The defaults are a fresh
     /// identity, no bootstrap peers, no pinned servers, a port chosen by the system, and no state folder.
     ///
@@ -124,6 +129,7 @@ impl Config {
             node,
             connect_timeout: CONNECT_TIMEOUT,
             drops_at_suspension: false,
+            is_for_page: false,
             from: None,
             after: None,
             earlier: Vec::new(),
@@ -368,9 +374,30 @@ impl Config {
 
     /// An archive from which a reader fetches the records that the nodes no longer keep: an `http://` or `https://` URL, or a
     /// folder. Call it for each. They are tried in order, before those of the descriptor, and need not be trusted.
+    /// [`Config::HISTORY`] stands for the history that the aggregator keeps.
     #[must_use]
     pub fn archive(mut self, url_or_folder: impl Into<String>) -> Self {
         self.archives.push(Location(url_or_folder.into()));
+        self
+    }
+
+    /// Makes [`crate::Publisher::connect_with_reader`] return at once and outlast refusals, and makes its reader give
+    /// previews, for `zipnet join`. It is not part of the stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_page(mut self) -> Self {
+        if let Part::Client(part) = &mut self.node.part {
+            part.outlasts_refusals = true;
+        }
+        Self { is_for_page: true, ..self }
+    }
+
+    /// Puts the aggregator's history before the other archives, unless it is among them.
+    pub(crate) fn with_history(mut self) -> Self {
+        let history = Location(Self::HISTORY.to_owned());
+        if !self.archives.contains(&history) {
+            self.archives.insert(0, history);
+        }
         self
     }
 
@@ -399,13 +426,17 @@ impl Config {
         self
     }
 
-    /// The settings of a reader's catch-up, and its archives in the order in which they are tried.
-    pub(crate) fn catch_up(&self) -> (Settings, Vec<Source>) {
+    /// The settings of a reader's catch-up, and its archives in the order in which they are tried. `None` stands for
+    /// the aggregator's history.
+    pub(crate) fn catch_up(&self) -> (Settings, Vec<Option<Source>>) {
         let own = Vec::from_iter(self.archives.iter().map(|location| &location.0));
         let described = self.node.descriptor.iter().flat_map(|descriptor| &descriptor.archives);
         let locations = own.iter().copied().chain(described.filter(|url| !own.contains(url)));
-        let queue = self.queue.iter().map(|folder| Source::new(&folder.to_string_lossy()));
-        let sources = Vec::from_iter(locations.map(|location| Source::new(location)).chain(queue));
+        let queue = self.queue.iter().map(|folder| Some(Source::new(&folder.to_string_lossy())));
+        let sources =
+            Vec::from_iter(locations.map(|it| (it != Self::HISTORY).then(|| Source::new(it))).chain(queue));
+        let name =
+            |source: &Option<Source>| source.as_ref().map_or(Downloader::NAME.to_owned(), Source::to_string);
         let is_earlier = |it: &&Position| self.after.is_some_and(|after| after.parts().0 != it.parts().0);
         let settings = Settings {
             instance: self.node.instance.name().to_owned(),
@@ -414,7 +445,7 @@ impl Config {
             positions: self.archived.clone().unwrap_or_else(|| {
                 self.earlier.iter().filter(is_earlier).copied().chain(self.after).collect()
             }),
-            archives: sources.iter().map(Source::to_string).collect(),
+            archives: sources.iter().map(name).collect(),
             archive_wait: self.archive_wait,
         };
         (settings, sources)

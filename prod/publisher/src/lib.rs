@@ -30,7 +30,8 @@
 //!
 //! - [`Config`]: which instance to join, how to reach it, and which servers to trust.
 //! - [`Publisher`]: sends messages; each has a [`Receipt`].
-//! - [`Reader`]: a stream of [`Broadcast`]s, which can resume at a [`Position`].
+//! - [`Reader`]: a stream of [`Broadcast`]s, which can resume at a [`Position`]. A program that also publishes gets
+//!   it from [`Publisher::connect_with_reader`].
 //! - [`InclusionProof`]: proves to a third party that a message was broadcast.
 //! - [`Warning`] and [`Status`]: what to show an operator.
 //! - [`ConnectError`]: why a publisher or a reader could not start.

@@ -13,12 +13,13 @@ use zipnet_core::machine::{Outcome, Report, RequestId};
 use zipnet_core::types::id::{Role, Round};
 use zipnet_facts::ExitCode;
 use zipnet_link::connection::frame::Refusal;
-use zipnet_link::control::{self, Expiry};
+use zipnet_link::control::{self, Consumer, Expiry};
 use zipnet_link::status;
 use zipnet_transport::client::Embedded;
 use zipnet_transport::presence::{just_joined, linger};
 
 use crate::config::Config;
+use crate::reader::{Reader, Unstarted};
 use crate::running::{ConnectError, Ended, Running};
 use crate::warning::{Status, Warn, Warning};
 
@@ -51,6 +52,25 @@ impl Publisher {
     /// # Errors
     /// See [`ConnectError`]. Nothing is left running after an error.
     pub async fn connect(config: Config) -> Result<Self, ConnectError> {
+        Self::start(config, None).await
+    }
+
+    /// Like [`Self::connect`], with a reader that shares the publisher's node and its links. That reader adds almost no
+    /// traffic, and fills gaps from the [aggregator's history](Config::HISTORY) before any other archive. Its stream ends
+    /// with the publisher, whose [status](Self::status) is that of both.
+    ///
+    /// # Errors
+    /// As [`Self::connect`].
+    pub async fn connect_with_reader(config: Config) -> Result<(Self, Reader), ConnectError> {
+        let config = config.with_history();
+        let reader = Unstarted::new(&config);
+        let publisher = Self::start(config, Some(reader.feed.clone())).await?;
+        let reader = reader.follow(publisher.running.handle.clone())?;
+        Ok((publisher, reader))
+    }
+
+    async fn start(config: Config, consumer: Option<Arc<dyn Consumer>>) -> Result<Self, ConnectError> {
+        let awaited: &[Role] = if config.is_for_page { &[] } else { &[Role::Aggregator] };
         let (timeout, drops_at_suspension) = (config.connect_timeout, config.drops_at_suspension);
         let (counting, counted_in) = watch::channel(false);
         let rounds = Arc::new(AtomicU64::new(0));
@@ -70,10 +90,14 @@ impl Publisher {
         let config = config.publisher();
         let instance = config.instance.name().to_owned();
         let running = Running::start(
-            |homes| Embedded::with_trust(config, homes, trust),
+            |homes| {
+                Ok(consumer
+                    .into_iter()
+                    .fold(Embedded::with_trust(config, homes, trust)?, Embedded::read_with))
+            },
             warn.clone(),
             timeout,
-            &[Role::Aggregator],
+            awaited,
             Box::new(output),
         )
         .await?;

@@ -4,6 +4,7 @@ use core::pin::Pin;
 use core::task::{Context, Poll, ready};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use futures_core::Stream;
 use tokio::sync::mpsc;
@@ -22,11 +23,13 @@ use zipnet_facts::variable::{DESCRIPTOR, SERVERS};
 use zipnet_link::config::{Config as NodeConfig, ConfigError};
 use zipnet_link::control::Handle;
 use zipnet_link::drivers::reader::Consumer as _;
-use zipnet_reader::{CatchUp, Delivered, Feed, Gap, Item, Position};
+use zipnet_reader::{CatchUp, Delivered, Feed, Gap, Item, Position, Settings};
+use zipnet_transport::archive::Source;
 use zipnet_transport::attestation::Trust;
 use zipnet_transport::client::Embedded;
 use zipnet_transport::startup::StartupError;
 
+use self::thread::RealIo;
 use crate::Decoding;
 use crate::config::{Config, Mistakes};
 use crate::running::{ConnectError, Ended, Running};
@@ -50,11 +53,53 @@ mod thread;
 /// Dropping it starts a graceful stop, without waiting for it.
 #[derive(Debug)]
 pub struct Reader {
-    /// `None` offline.
+    /// `None` offline, and if it shares a publisher's node.
     running: Option<Running>,
     feed: Arc<Feed>,
     items: mpsc::Receiver<Item>,
+    /// The bytes of the files that came from the aggregator.
+    downloaded: Arc<AtomicU64>,
     warn: Warn,
+}
+
+/// A reader whose node has not started yet.
+pub(crate) struct Unstarted {
+    settings: Settings,
+    sources: Vec<Option<Source>>,
+    pub(crate) feed: Arc<Feed>,
+    is_archive: bool,
+    gives_previews: bool,
+    warn: Warn,
+}
+
+impl Unstarted {
+    pub(crate) fn new(config: &Config) -> Self {
+        let (settings, sources) = config.catch_up();
+        let feed = Arc::new(Feed::new(&settings).starting_at(config.from));
+        let (is_archive, gives_previews) = (config.queue.is_some(), config.is_for_page);
+        Self { settings, sources, feed, is_archive, gives_previews, warn: config.warn.clone() }
+    }
+
+    /// Starts the catch-up behind this node.
+    pub(crate) fn follow(self, node: Handle) -> Result<Reader, ConnectError> {
+        let (is_archive, gives_previews) = (self.is_archive, self.gives_previews);
+        self.spawn(Some(node), move |catch_up| {
+            let catch_up = if is_archive { catch_up.for_archive() } else { catch_up };
+            if gives_previews { catch_up.with_previews() } else { catch_up }.run()
+        })
+    }
+
+    fn spawn<F: Future<Output = ()>>(
+        self,
+        node: Option<Handle>,
+        run: impl FnOnce(CatchUp<RealIo, Strict>) -> F + Send + 'static,
+    ) -> Result<Reader, ConnectError> {
+        let Self { settings, sources, feed, warn, .. } = self;
+        let (shared, downloaded) = (Arc::clone(&feed), Arc::default());
+        let run = move |io| run(CatchUp::new(&settings, shared, io, Strict));
+        let items = thread::spawn(sources, node, Arc::clone(&downloaded), warn.clone(), run)?;
+        Ok(Reader { running: None, feed, items, downloaded, warn })
+    }
 }
 
 type Open = fn(NodeConfig, &BTreeMap<String, String>, Trust) -> Result<Embedded, StartupError>;
@@ -77,17 +122,12 @@ impl Reader {
 
     async fn start(config: Config, open: Open) -> Result<Self, ConnectError> {
         let (timeout, warn, trust) = (config.connect_timeout, config.warn.clone(), config.trust.clone());
-        let ((settings, sources), is_archive) = (config.catch_up(), config.queue.is_some());
-        let feed = Arc::new(Feed::new(&settings));
-        let open = |homes: &_| Ok(open(config.reader(), homes, trust)?.read_with(feed.clone()));
-        let roles = [Role::Server, Role::Aggregator];
-        let running = Running::start(open, warn.clone(), timeout, &roles, Box::new(|_| {})).await?;
-        let shared = Arc::clone(&feed);
-        let items = thread::spawn(sources, warn.clone(), move |io| {
-            let catch_up = CatchUp::new(&settings, shared, io, Strict);
-            if is_archive { catch_up.for_archive() } else { catch_up }.run()
-        })?;
-        Ok(Self { running: Some(running), feed, items, warn })
+        let reader = Unstarted::new(&config);
+        let open = |homes: &_| Ok(open(config.reader(), homes, trust)?.read_with(reader.feed.clone()));
+        let running =
+            Running::start(open, warn, timeout, &[Role::Server, Role::Aggregator], Box::new(|_| {})).await?;
+        let reader = reader.follow(running.handle.clone())?;
+        Ok(Self { running: Some(running), ..reader })
     }
 
     /// Reads only the [archives](Config::archive), so the instance need not run any more. The stream begins at the saved
@@ -96,11 +136,10 @@ impl Reader {
     /// # Errors
     /// If the configuration has neither a descriptor nor pins, which the records are verified with.
     pub fn offline(config: Config) -> Result<Self, ConnectError> {
-        let ((settings, sources), warn, from) = (config.catch_up(), config.warn.clone(), config.from);
-        let feed = Arc::new(Feed::new(&settings));
+        let (reader, from) = (Unstarted::new(&config), config.from);
         if let Some(descriptor) = config.reader().descriptor {
-            feed.statements(&descriptor.operators, &[]);
-        } else if settings.pins.is_empty() {
+            reader.feed.statements(&descriptor.operators, &[]);
+        } else if reader.settings.pins.is_empty() {
             let expected = format!("the servers that have signed the archived records, or {DESCRIPTOR}");
             return Err(Mistakes(vec![ConfigError::Invalid {
                 variable: SERVERS,
@@ -109,9 +148,7 @@ impl Reader {
             }])
             .into());
         }
-        let shared = Arc::clone(&feed);
-        let run = move |io| CatchUp::new(&settings, shared, io, Strict).run_offline(from);
-        Ok(Self { running: None, feed, items: thread::spawn(sources, warn.clone(), run)?, warn })
+        reader.spawn(None, move |catch_up| catch_up.run_offline(from))
     }
 
     /// Whether the reader knows of a backlog that the program has not received. A program that stops then has not read
@@ -150,7 +187,36 @@ impl Reader {
         Some(self.next_delivered().await?.map(Broadcast::of))
     }
 
-    /// Whether broadcasts arrive, and why not. `None` if the reader has ended, or is offline.
+    /// Like [`Self::next_with_decoding`], for `zipnet join`. During a catch-up, it also gives the newest broadcasts at once,
+    /// marked with `true`, and again in their turn. It is not part of the stable API.
+    #[doc(hidden)]
+    pub async fn next_or_preview(&mut self) -> Option<Result<(Broadcast, Option<Decoding>, bool), Doubt>> {
+        let feed = Arc::clone(&self.feed);
+        let (item, is_preview) = tokio::select! {
+            biased;
+            preview = feed.next_to_queue() => (Ok(preview), true),
+            item = self.next_delivered() => (item?, false),
+        };
+        Some(item.map(Broadcast::of).map(|(broadcast, decoding)| (broadcast, decoding, is_preview)))
+    }
+
+    /// Whether its node has ended, although a catch-up may still be under way. It is not part of the stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_ended(&self) -> bool {
+        self.feed.is_closed()
+    }
+
+    /// Whether a catch-up is under way, and how many bytes have come from the aggregator's history since the start. It is
+    /// not part of the stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn progress(&self) -> (bool, u64) {
+        (self.feed.is_behind(), self.downloaded.load(Ordering::Relaxed))
+    }
+
+    /// Whether broadcasts arrive, and why not. `None` if the reader has ended, is offline, or
+    /// [shares a publisher's node](crate::Publisher::connect_with_reader).
     pub async fn status(&self) -> Option<Status> {
         self.running.as_ref()?.status().await
     }

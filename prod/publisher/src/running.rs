@@ -11,7 +11,7 @@ use zipnet_facts::ExitCode;
 use zipnet_link::connection::frame::Refusal;
 use zipnet_link::control::{Exit, Handle, Output};
 use zipnet_link::event::Event;
-use zipnet_link::status;
+use zipnet_link::status::{self, Standing};
 use zipnet_transport::client::Embedded;
 use zipnet_transport::network::Unanswered;
 use zipnet_transport::presence::just_joined;
@@ -96,7 +96,7 @@ enum News {
 }
 
 impl Running {
-    /// Starts a node and waits for its first link with a peer of one of these roles.
+    /// Starts a node and waits for its first link with a peer of one of these roles, if there are any.
     pub(crate) async fn start(
         open: impl FnOnce(&BTreeMap<String, String>) -> Result<Embedded, StartupError>,
         warn: Warn,
@@ -133,6 +133,9 @@ impl Running {
         };
         let (handle, task) = node.spawn(Arc::new(observe), output);
         let mut running = Self { handle, refusals, task: Some(task) };
+        if roles.is_empty() {
+            return Ok(running);
+        }
         let mut refused = None;
         let linked = async {
             loop {
@@ -174,7 +177,7 @@ impl Running {
         let view = self.handle.view().await?;
         let mut status = status::Status::of(&view);
         status.notes.extend(just_joined(&status).filter(|_| !view.reads));
-        Some(Status(status))
+        Some(Status(status, Standing::of(&view)))
     }
 
     /// Stops the node gracefully and waits for it to end.

@@ -5,7 +5,7 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use zipnet_core::types::id::Round;
-use zipnet_link::status::{self, Diagnostic};
+use zipnet_link::status::{self, Diagnostic, Standing};
 
 /// Something that puts anonymity or delivery at risk. No warning depends on whether a publisher writes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,9 +77,16 @@ impl fmt::Debug for Warn {
 
 /// The status of a publisher or a reader. It is displayed as `zipnet status` prints it.
 #[derive(Clone, Debug)]
-pub struct Status(pub(crate) status::Status);
+pub struct Status(pub(crate) status::Status, pub(crate) Standing);
 
 impl Status {
+    /// A publisher's status in one word, for `zipnet join`. It is not part of the stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn standing(&self) -> Standing {
+        self.1
+    }
+
     /// Whether rounds finish and, for a publisher, can take its messages.
     #[must_use]
     pub const fn is_ready(&self) -> bool {

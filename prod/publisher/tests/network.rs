@@ -68,7 +68,7 @@ impl Network {
                 ("ZIPNET_MIN_PARTICIPANTS", "2"),
                 ("ZIPNET_ROUND_PERIOD", "300ms"),
             ],
-            Role::Aggregator => &[("ZIPNET_FOLD_DEADLINE", "300ms")],
+            Role::Aggregator => &[("ZIPNET_FOLD_DEADLINE", "300ms"), ("ZIPNET_HISTORY_DAYS", "1")],
             Role::Client => &[],
         };
         variables.extend(more.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())));
@@ -79,8 +79,11 @@ impl Network {
         let Ground { config, folder, link, me, .. } =
             Ground::take(config, &BTreeMap::new(), Trust::intel()).unwrap();
         let peer = format!("{me}@{}", link.address());
+        let (handle, mut controls) = node::control();
+        if let Some(archive) = zipnet_transport::archive::of_node(&config, folder.path()) {
+            controls.archive_in(Arc::new(archive));
+        }
         let world = RealWorld::new(link.clone(), folder, Arc::new(|_| ()));
-        let (handle, controls) = node::control();
         let task = tokio::spawn(async move {
             let exit = run(world, config, controls).await;
             link.shut_down(FAREWELL).await;

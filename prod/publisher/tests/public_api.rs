@@ -282,6 +282,10 @@ const _: fn(Config, Publisher, &str) = |config, mut publisher, text| {
     resolves_to::<Result<Receipt, SendError>>(shared.send([0_u8; 4]));
     spawnable::<Result<(), Ended>>(publisher.close());
 };
+const _: fn(Config) = |config| {
+    let _: &'static str = Config::HISTORY;
+    spawnable::<Result<(Publisher, Reader), ConnectError>>(Publisher::connect_with_reader(config));
+};
 const _: fn(Config, Reader) = |config, mut reader| {
     spawnable::<Result<Reader, ConnectError>>(Reader::connect(config));
     resolves_to::<Option<Result<Broadcast, Doubt>>>(reader.next());
