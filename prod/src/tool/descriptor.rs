@@ -11,7 +11,7 @@ pub(super) mod comparison;
 pub(super) mod create;
 mod history;
 mod keygen;
-mod publish;
+pub(super) mod publish;
 pub(super) mod show;
 pub(super) mod sign;
 pub(super) mod verify;

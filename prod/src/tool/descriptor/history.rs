@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::fs::{self, File, Permissions};
 use std::io;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use clap::{ArgAction, ArgMatches, Command};
 use zipnet::Position;
+use zipnet_core::crypto::key::Identity;
 use zipnet_core::signatures::descriptor::{Declaration, Statement};
 use zipnet_core::signatures::history::{History, Term};
 use zipnet_core::types::id::{LogId, PeerId, Round};
@@ -26,7 +27,7 @@ pub(super) fn command() -> Command {
         .about("Sign a file that tells archive readers until which round to trust former servers; works offline")
         .override_usage("zipnet descriptor history --key <FILE> --previous <FILE>\n         --until <POSITION> --to <FOLDER>")
         .after_help(
-            "Run it whenever a statement names a new server. It adds to FOLDER/history/OPERATOR.json, which every \
+            "Run it whenever a statement names a new server, unless zipnet deployment publish has your key. It adds to FOLDER/history/OPERATOR.json, which every \
              archive should serve. Without that file, readers get the rounds before that server as provisional. \
              An earlier log also needs its end in the operators' statements; see sign --ended-log.",
         )
@@ -41,11 +42,10 @@ pub(super) fn command() -> Command {
 pub(super) fn run(matches: &ArgMatches) -> Outcome {
     let [key_path, previous, folder] = ["key", "previous", "to"].map(|name| required_path(matches, name));
     let key = read_key(key_path)?;
-    let Some(Statement { declares, operator, .. }) = read(previous, Document::parse)?.statement(&key.peer())
-    else {
+    let Some(replaced) = read(previous, Document::parse)?.statement(&key.peer()) else {
         bail!("{} has no statement of this key, {}", previous.display(), key.peer().short());
     };
-    let Declaration { instance, sequence, servers, .. } = declares;
+    let sequence = replaced.declares.sequence;
     if read(&last_statement_path(key_path), parse_statement)
         .is_ok_and(|last| last.declares.sequence == sequence)
     {
@@ -55,6 +55,33 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
         );
     }
     let until = until(matches)?;
+    let (path, history) = extend(folder, &key, &replaced, |term, path| {
+        for (log, last) in until {
+            if let Err(known) = term.end(log, last) {
+                bail!(
+                    "statement {sequence} already ends at {known} of log {}, not at {last}. To correct that, move {} away and \
+                     sign all terms again; copies of that file stay valid",
+                    log.short(),
+                    path.display()
+                );
+            }
+        }
+        Ok(())
+    })?;
+    terminal::to_stderr(&summary(&history));
+    terminal::raw_to_stdout(&format!("{}\n", path.display()));
+    Ok(0)
+}
+
+/// Signs the history in a folder again, after `end` has set the last rounds of a replaced statement. Returns it with its path.
+pub(super) fn extend(
+    folder: &Path,
+    key: &Identity,
+    replaced: &Statement,
+    end: impl FnOnce(&mut Term, &Path) -> Result<(), CliError>,
+) -> Result<(PathBuf, History), CliError> {
+    let (operator, Declaration { instance, sequence, servers, .. }) =
+        (replaced.operator, replaced.declares.clone());
     let _lock = lock(folder)?;
     let path = folder.join(history_name(operator));
     let mut terms = signed_terms(&path, operator, &instance)?;
@@ -63,26 +90,15 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
     if term.servers != servers {
         bail!("{} has other servers for statement {sequence}", path.display());
     }
-    for (log, last) in until {
-        if let Err(known) = term.end(log, last) {
-            bail!(
-                "statement {sequence} already ends at {known} of log {}, not at {last}. To correct that, move {} away and \
-                 sign all terms again; copies of that file stay valid",
-                log.short(),
-                path.display()
-            );
-        }
-    }
-    let history = History::sign(instance, terms, &key);
+    end(term, &path)?;
+    let history = History::sign(instance, terms, key);
     let text = history_text(&history);
     if text.len() as u64 > HISTORY_BYTES_MAX {
         bail!("the history would exceed the {HISTORY_BYTES_MAX} bytes that readers fetch");
     }
     let written = files::replace(&path, text.as_bytes()).map(|()| make_public(&path, 0o644));
     written.path_context("failed to write", &path)?;
-    terminal::to_stderr(&summary(&history));
-    terminal::raw_to_stdout(&format!("{}\n", path.display()));
-    Ok(0)
+    Ok((path, history))
 }
 
 /// Creates the subfolder for histories, and waits until no other command is changing it.

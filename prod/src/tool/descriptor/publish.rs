@@ -1,14 +1,17 @@
 //! `zipnet descriptor publish`: sends a statement to a running instance, through a reader with a temporary identity.
 
 mod guard;
+mod history;
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{ArgMatches, Command};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
+use zipnet_core::crypto::key::Identity;
 use zipnet_core::machine::Report;
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::Role;
@@ -20,6 +23,7 @@ use zipnet_node::node::{Distribution, Handle};
 use zipnet_transport::client::Embedded;
 
 use self::guard::Guard;
+use self::history::Replaced;
 use super::adoption::{adopt, adopt_all};
 use super::{changes, file_argument, file_option, read, required_path, show};
 use crate::error::{CliError, Context as _, Outcome, bail};
@@ -35,7 +39,8 @@ pub(super) fn command() -> Command {
         .about("Send an operator's statement to the running instance, and wait until an aggregator serves it; \
              needs no key or local node")
         .after_help(
-            "A statement that names a new server is sent once that server takes part in rounds.\n\n\
+            "A statement that names a new server is sent once that server takes part in rounds. If the operator's \
+             history is in the folder `history` beside the descriptor, it is sent first.\n\n\
              Exit codes: 0 an aggregator serves the statement, 1 it is invalid, is superseded, would stop all rounds, ends \
              the live log or did not reach an aggregator, 2 invalid arguments, 78 invalid value.",
         )
@@ -47,15 +52,40 @@ pub(super) fn command() -> Command {
         .arg(flags::duration_option("within").default_value("30s").help("Timeout, such as 500ms, 60s or 2m"))
 }
 
+/// What to publish, and how. The fields are the command's arguments.
+pub(crate) struct Publication<'a> {
+    pub(crate) statement: &'a Path,
+    pub(crate) descriptor: &'a Path,
+    pub(crate) bootstrap: Option<&'a String>,
+    pub(crate) refreshes: bool,
+    pub(crate) is_forced: bool,
+    pub(crate) within: Duration,
+    /// The operator's key, to sign its history with.
+    pub(crate) key: Option<&'a Identity>,
+}
+
 pub(super) async fn run(matches: &ArgMatches) -> Outcome {
-    let statement = read(required_path(matches, "statement"), parse_statement)?;
-    let path = required_path(matches, "descriptor");
+    let publication = Publication {
+        statement: required_path(matches, "statement"),
+        descriptor: required_path(matches, "descriptor"),
+        bootstrap: matches.get_one("bootstrap"),
+        refreshes: matches.get_flag("refresh"),
+        is_forced: matches.get_flag("force"),
+        within: *matches.get_one("within").expect("it has a default"),
+        key: None,
+    };
+    publish(&publication).await.map(|()| 0)
+}
+
+pub(crate) async fn publish(publication: &Publication<'_>) -> Result<(), CliError> {
+    let statement = read(publication.statement, parse_statement)?;
+    let path = publication.descriptor;
     let descriptor = read(path, Descriptor::parse)?;
     let mut updated = descriptor.clone();
     if let Some(newer) = adopt(&mut updated.operators, &statement)? {
         return Err(superseded(&statement, newer));
     }
-    let mut config = reader_config(descriptor.clone(), matches)?;
+    let mut config = reader_config(descriptor.clone(), publication)?;
     let known = config.bootstrap.clone();
     config
         .bootstrap
@@ -77,14 +107,13 @@ pub(super) async fn run(matches: &ArgMatches) -> Outcome {
         }
     };
     let (handle, task) = node.spawn(Arc::new(observe), Box::new(output));
-    let within: Duration = *matches.get_one("within").expect("it has a default");
-    let mut guard = Guard::new(&descriptor, &statement, records, matches.get_flag("force"));
-    let (limit, mut only_servers) = (within.saturating_add(guard.delay()), false);
+    let mut guard = Guard::new(&descriptor, &statement, records, publication.is_forced);
+    let (limit, mut only_servers) = (publication.within.saturating_add(guard.delay()), false);
     let publish = async {
         if let Err(refusal) = guard.check_ended_logs(&handle).await? {
             return Some(Err(refusal));
         }
-        deliver(&handle, &statement, &mut guard, &mut only_servers).await
+        deliver(&handle, publication, &statement, &mut guard, &mut only_servers).await
     };
     let outcome = tokio::time::timeout(limit, publish).await;
     let known = handle.statements().await;
@@ -127,7 +156,7 @@ pub(super) async fn run(matches: &ArgMatches) -> Outcome {
     if let Some(reason) = changes::stall(&updated) {
         terminal::to_stderr(&format!("warning: {reason}"));
     }
-    if matches.get_flag("refresh") {
+    if publication.refreshes {
         // Another command may have changed the file meanwhile.
         let _lock = lock_folder_of(path)?;
         let mut current = read(path, Descriptor::parse)?;
@@ -135,18 +164,17 @@ pub(super) async fn run(matches: &ArgMatches) -> Outcome {
         files::replace(path, current.text().as_bytes()).path_context("failed to write", path)?;
         terminal::to_stderr(&format!("refreshed {}\n{}", path.display(), show::announcement(&current)));
     }
-    Ok(0)
+    Ok(())
 }
 
-fn reader_config(descriptor: Descriptor, matches: &ArgMatches) -> Result<Config, CliError> {
+fn reader_config(descriptor: Descriptor, publication: &Publication<'_>) -> Result<Config, CliError> {
     // The statement is public and signed, so it needs no attested recipient.
     let text = Descriptor { attestation: None, ..descriptor }.text();
     let mut variables = BTreeMap::from([
-        (DESCRIPTOR.to_owned(), required_path(matches, "descriptor").display().to_string()),
+        (DESCRIPTOR.to_owned(), publication.descriptor.display().to_string()),
         (content_key(DESCRIPTOR), text),
     ]);
-    variables
-        .extend(matches.get_one::<String>("bootstrap").map(|peers| (BOOTSTRAP.to_owned(), peers.clone())));
+    variables.extend(publication.bootstrap.map(|peers| (BOOTSTRAP.to_owned(), peers.clone())));
     let (config, _) = Config::reader_from_env(&variables, Build::CURRENT)
         .map_err(|mistakes| Vec::from_iter(mistakes.iter().map(ToString::to_string)).join("; "))?;
     Ok(config)
@@ -156,12 +184,13 @@ fn reader_config(descriptor: Descriptor, matches: &ArgMatches) -> Result<Config,
 /// stopped.
 async fn deliver(
     handle: &Handle,
+    publication: &Publication<'_>,
     statement: &Statement,
     guard: &mut Guard<'_>,
     only_servers: &mut bool,
 ) -> Option<Result<&'static str, CliError>> {
     let sequence = statement.declares.sequence;
-    let (mut first_report, mut was_missing) = (None, false);
+    let (mut first_report, mut was_missing, mut has_sent_history) = (None, false, false);
     loop {
         let known = handle.statements().await?;
         let held = known.operators.get(&statement.operator)?.declares.sequence;
@@ -179,6 +208,12 @@ async fn deliver(
                 {
                     return Some(Err(refusal));
                 }
+                if !std::mem::replace(&mut has_sent_history, true) {
+                    let held = known.operators.get(&statement.operator)?;
+                    if let Err(reason) = send_history(handle, publication, [held, statement], guard).await {
+                        return Some(Err(reason));
+                    }
+                }
                 was_missing |= handle.offer_statement(statement.clone()).await? == Ok(true);
             }
         }
@@ -190,6 +225,25 @@ async fn deliver(
         *only_servers |= has_it(Role::Server);
         tokio::time::sleep(POLL).await;
     }
+}
+
+/// `held` is the statement that the nodes serve. Its term can end only while they do.
+async fn send_history(
+    handle: &Handle,
+    publication: &Publication<'_>,
+    [held, next]: [&Statement; 2],
+    guard: &Guard<'_>,
+) -> Result<(), CliError> {
+    let names_new_server = !held.resigns() && !next.declares.servers.is_subset(&held.declares.servers);
+    let until = if names_new_server && publication.key.is_some() {
+        guard.last_rounds().await
+    } else {
+        BTreeMap::new()
+    };
+    let replaced = names_new_server.then_some(Replaced { statement: held, until });
+    let folder =
+        publication.descriptor.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    history::send(handle, folder, (next.operator, publication.key), replaced).await
 }
 
 /// The role of each linked peer that serves this operator's statements, and the sequence number that it has.

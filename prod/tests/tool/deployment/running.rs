@@ -42,8 +42,9 @@ fn a_server_is_rotated_without_a_restart_and_no_statement_stops_the_rounds() {
             "tail --descriptor ./descriptor.json --from {round} --count 3 --listen 127.0.0.1:0"
         ));
         assert!(!read.assert_code(0).assert_stdout(message).stderr.contains("pin"), "{}", read.stderr);
+        round
     };
-    lands("before the rotation");
+    let first = lands("before the rotation");
     for node in &nodes {
         // A slow machine may take long enough to start the servers for the others to report that.
         assert!(
@@ -80,7 +81,9 @@ fn a_server_is_rotated_without_a_restart_and_no_statement_stops_the_rounds() {
         text.replace("ZIPNET_ALLOWED", "#").replace("ZIPNET_MAX_ABSENT", "#")
     });
     let _successor = start(&folder.path, "server-4", &[]);
-    folder.ok(&format!("{statement} --within 2m")).assert_stderr("refreshed");
+    let published = folder.ok("deployment publish ./");
+    published.assert_stderr("refreshed").assert_stderr("signed your history");
+    published.assert_stdout("zipnet leave --wait --state-dir server-3/state");
     nodes[..2].iter().for_each(|client| wait_accepted(client, "2"));
     folder
         .ok("descriptor verify ./descriptor.json")
@@ -104,7 +107,6 @@ fn a_server_is_rotated_without_a_restart_and_no_statement_stops_the_rounds() {
         );
     }
 
-    folder.ok("deployment publish ./").assert_stdout("zipnet leave --wait --state-dir server-3/state");
     until_fits(
         "a safe removal",
         || folder.run("plan remove --state-dir ./server-3/state"),
@@ -116,6 +118,10 @@ fn a_server_is_rotated_without_a_restart_and_no_statement_stops_the_rounds() {
     assert!(!folder.path.join("server-3/secret").exists());
     nodes[3].assert_exits(0);
     lands("after the rotation");
+    // The nodes' own records of that time lack the new server, so only the operator's history can confirm them.
+    let history = "tail --descriptor ./descriptor.json --archive zipnet:history --listen 127.0.0.1:0";
+    let read = folder.ok(&format!("{history} --from {first} --count 1 --stop-at-gap"));
+    read.assert_stdout("confirmed").assert_stdout("before the rotation");
 
     folder.ok("deployment set ./ --key-lifetime 10m");
     folder.run("deployment check ./").assert_code(1).assert_stdout("Update server-1");

@@ -1,9 +1,6 @@
 //! `zipnet deployment publish`: publishes this operator's statements, and removes the servers that they replace.
 
-use std::collections::BTreeMap;
-use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use clap::{ArgMatches, Command};
 
@@ -11,17 +8,18 @@ use super::arguments::{key_flag, root, subcommand};
 use super::running;
 use crate::error::{CliError, bail};
 use crate::flags;
-use crate::tool::deployment::files::folder::Deployment;
+use crate::tool::deployment::files::folder::{Deployment, Key};
 use crate::tool::deployment::files::install::site::Site;
 use crate::tool::deployment::files::writes::Files;
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::plan::risk::Consent;
 use crate::tool::deployment::rules::plan::{Effect, Step, order};
 use crate::tool::descriptor;
+use crate::tool::descriptor::publish::{Publication, publish};
 
 pub(crate) fn command() -> Command {
     subcommand("publish", "Publish your planned statement, and remove a server that it replaces")
-        .after_help("It waits until a new server takes part in rounds. Only after a move does it need your key, to sign the new address.")
+        .after_help("It waits until a new server takes part in rounds. With your key, it then signs your history, which members who are away need to confirm the rounds before that server. After a move, it needs the key to sign the new address.")
         .arg(key_flag())
         .arg(flags::duration_option("within").default_value("2m").help("Timeout, such as 60s or 5m"))
 }
@@ -37,7 +35,7 @@ pub(crate) async fn run(mut deployment: Deployment, matches: &ArgMatches) -> Res
     {
         bail!("{} still runs at its old address: restart it first", deployment.name(node.peer));
     }
-    sign_moves(&mut deployment, matches)?;
+    let keys = sign_moves(&mut deployment, matches)?;
     Consent { fingerprint: None, is_forced: matches.get_flag("force") }
         .decide(deployment.risks.clone(), &deployment.next)?;
     let own = deployment
@@ -46,10 +44,10 @@ pub(crate) async fn run(mut deployment: Deployment, matches: &ArgMatches) -> Res
         .map(|statement| statement.operator)
         .filter(|key| deployment.acts_for(*key));
     let paths = Vec::from_iter(
-        own.filter_map(|key| deployment.statement_file(key)).map(|path| root(matches).join(path)),
+        own.filter_map(|key| Some((key, root(matches).join(deployment.statement_file(key)?)))),
     );
     if matches.get_flag("dry-run") {
-        for path in paths {
+        for (_, path) in paths {
             deployment
                 .report
                 .changed(descriptor::FILE, format!("gets {}, once that is published", path.display()));
@@ -59,8 +57,19 @@ pub(crate) async fn run(mut deployment: Deployment, matches: &ArgMatches) -> Res
     // A signature is stored before it leaves this machine, and the folder is not locked during the wait.
     deployment.save()?;
     drop(deployment);
-    for path in paths {
-        send(&path, matches).await?;
+    let descriptor =
+        PathBuf::from_iter(Path::new(".").join(root(matches)).join(descriptor::FILE).components());
+    for (operator, statement) in &paths {
+        let publication = Publication {
+            statement,
+            descriptor: &descriptor,
+            bootstrap: None,
+            refreshes: true,
+            is_forced: matches.get_flag("force"),
+            within: *matches.get_one("within").expect("it has a default"),
+            key: keys.iter().map(|key| &key.identity).find(|key| key.peer() == *operator),
+        };
+        publish(&publication).await?;
     }
 
     let mut deployment = Deployment::open(Files::lock(root(matches))?)?;
@@ -88,33 +97,25 @@ pub(crate) fn resume(deployment: &Deployment, steps: &mut Vec<Step>) {
     }
 }
 
-fn sign_moves(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {
+/// Signs the statements that have an outdated address. Returns the keys at hand of the operators that may publish.
+fn sign_moves(deployment: &mut Deployment, matches: &ArgMatches) -> Result<Vec<Key>, CliError> {
     let mut due = order::remaining(&deployment.next);
     due.retain(
         |step| matches!(step, Step::Sign(key) if matches.contains_id("key") || deployment.acts_for(*key)),
     );
-    if due.is_empty() {
-        return Ok(());
+    let unpublished = Vec::from_iter(deployment.next.unpublished().map(|statement| statement.operator));
+    if due.is_empty() && unpublished.is_empty() {
+        return Ok(Vec::new());
     }
-    let keys =
-        deployment.keys(matches.get_one("key"), |statement| due.contains(&Step::Sign(statement.operator)))?;
-    if keys.is_empty() && !matches.contains_id("key") {
+    let has_moved = |operator| due.contains(&Step::Sign(operator));
+    let keys = deployment
+        .keys(matches.get_one("key"), |it| has_moved(it.operator) || unpublished.contains(&it.operator))?;
+    let moved = Vec::from_iter(keys.iter().filter(|key| has_moved(key.identity.peer())));
+    if !due.is_empty() && moved.is_empty() && !matches.contains_id("key") {
         bail!("your statement has an outdated address: pass your offline key as --key");
     }
-    keys.iter().try_for_each(|key| {
-        deployment.sign(key, &format!("move-{}", key.identity.peer().short()), |_| ()).map(drop)
-    })
-}
-
-async fn send(statement: &Path, matches: &ArgMatches) -> Result<(), CliError> {
-    let within = format!(
-        "--within={}ms",
-        matches.get_one::<Duration>("within").expect("it has a default").as_millis()
-    );
-    let flags = ["descriptor", "publish", "--refresh", &within, "--descriptor"].map(OsString::from);
-    let paths = [&root(matches).join(descriptor::FILE), statement]
-        .map(|path| Path::new(".").join(path).components().collect::<PathBuf>().into());
-    let force = matches.get_flag("force").then(|| "--force".into());
-    let matches = descriptor::command().try_get_matches_from(flags.into_iter().chain(paths).chain(force))?;
-    descriptor::run(&matches, &BTreeMap::new()).await.map(drop)
+    for key in moved {
+        deployment.sign(key, &format!("move-{}", key.identity.peer().short()), |_| ())?;
+    }
+    Ok(keys)
 }

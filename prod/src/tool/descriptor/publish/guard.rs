@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use zipnet_core::crypto::key::{Identity, NodeSecret};
 use zipnet_core::signatures::descriptor::{Operators, Statement};
-use zipnet_core::types::id::{LogId, PeerId};
+use zipnet_core::types::id::{LogId, PeerId, Round};
 use zipnet_core::wire::message::Record;
 use zipnet_link::connection::transport::{Address, Connection as _, Link as _};
 use zipnet_node::descriptor::Descriptor;
@@ -114,6 +114,14 @@ impl<'a> Guard<'a> {
                 self.awaited.clear();
             }
         }
+    }
+
+    /// The newest confirmed round of each log. Call it after [`Self::check_rounds`].
+    pub(super) async fn last_rounds(&self) -> BTreeMap<LogId, Round> {
+        if self.is_forced {
+            tokio::time::sleep(RECORDS).await;
+        }
+        self.records.borrow().iter().map(|(log, record)| (*log, record.round)).collect()
     }
 
     /// Why the statement was not sent, if the time ran out in [`Self::check_rounds`].

@@ -114,8 +114,17 @@ impl Own<'_> {
             Step::SignHistory => common(!deployment.signed.is_empty()),
             Step::Sign(key) => common(deployment.acts_for(*key)),
             Step::Publish(key) => Vec::from_iter(deployment.acts_for(*key).then(|| {
-                let text = "Publish your statement, and follow the steps that this prints:";
-                (text.to_owned(), format!("zipnet deployment publish .{}", deployment.install_flag()))
+                let published = deployment.next.descriptor.operators.servers_of(key);
+                let (why, flag) = if deployment.next.planned.servers_of(key).is_subset(&published) {
+                    ("", "")
+                } else {
+                    (
+                        " KEY is your key file, which signs your history for members who are away.",
+                        " --key KEY",
+                    )
+                };
+                let text = format!("Publish your statement.{why} Then follow the steps that this prints:");
+                (text, format!("zipnet deployment publish .{flag}{}", deployment.install_flag()))
             })),
             Step::DeclareDead(server) => on_servers(
                 format!(
