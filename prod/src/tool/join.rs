@@ -1,13 +1,14 @@
 //! `zipnet join`: keeps a member's client connected, and serves a page on which the member reads and writes.
 //!
 //! The library decides everything about rounds. `session` runs its publisher and reader, `board` holds what the page
-//! shows, and `page` serves it. `location` finds the member's `folder`, `consent` guards the descriptor in it,
+//! shows, `page` serves it, and `memory` keeps its messages. `location` finds the member's `folder`, `consent` guards the descriptor in it,
 //! `settings` configures the client, and `service` installs the command for systemd.
 
 mod board;
 mod consent;
 mod folder;
 pub(super) mod location;
+mod memory;
 pub(super) mod page;
 mod service;
 pub(super) mod session;
@@ -20,11 +21,14 @@ use std::time::Duration;
 use clap::{Arg, ArgMatches, Command};
 use zipnet_core::types::instance::Instance;
 use zipnet_node::descriptor::Descriptor;
+use zipnet_transport::system::wall_clock;
 
 pub(super) use self::board::Membership;
 use self::folder::MemberFolder;
 use self::location::Locations;
+use self::memory::Memory;
 use self::page::Page;
+use self::session::Kept;
 use self::settings::Settings;
 use super::control::publish::warn_of_remote_use;
 use super::deployment::rules::request::{Request, member_request};
@@ -81,6 +85,12 @@ pub(super) fn command() -> Command {
             flags::duration_option("within")
                 .default_value("1h")
                 .help("How long a message may wait for its outcome"),
+        )
+        .arg(
+            flags::option("keep", "TIME")
+                .value_parser(humantime::parse_duration)
+                .default_value("7d")
+                .help("How long the group's messages stay on this computer; 0s deletes them, and keeps none"),
         )
         .args(settings::arguments())
 }
@@ -154,11 +164,13 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     }
 
     core_dumps::turn_off().context("failed to turn off core dumps")?;
+    let keep = *matches.get_one("keep").expect("it has a default");
+    let (memory, conversation) = Memory::open(folder.files(), keep, wall_clock())?;
     let page = Page::bind(matches.get_one("port").copied().unwrap_or(0)).await?;
     folder.write_page(&page.address())?;
     show_page(&page.address());
 
-    session::run(page, config, membership, within, asked).await.map(|()| 0)
+    session::run(page, config, membership, Kept(memory, conversation), within, asked).await.map(|()| 0)
 }
 
 /// Whether this is a member's folder, or that of the member's client in it.
@@ -208,7 +220,7 @@ async fn show_running(path: &Path, descriptor: &Descriptor) -> Outcome {
 /// The arguments of this command besides its settings, with the folder's own copy of the descriptor.
 fn service_arguments(matches: &ArgMatches, folder: &MemberFolder) -> Vec<PathBuf> {
     let mut words = vec!["join".into(), folder.descriptor(), "--state-dir".into(), folder.path().to_owned()];
-    for flag in ["port", "within"] {
+    for flag in ["port", "within", "keep"] {
         for value in matches.get_raw(flag).into_iter().flatten() {
             words.extend([format!("--{flag}").into(), value.into()]);
         }

@@ -2,6 +2,7 @@
 
 import http.client
 import http.server
+import json
 import os
 import re
 import shutil
@@ -47,6 +48,12 @@ def init(folder, *more):
     servers = ",".join(f"{HOST}:{port}" for port in (4101, 4102, 4103))
     places = ["--servers", servers, "--aggregators", f"{HOST}:4104"]
     zipnet("init", folder, "--instance", "readers.club", "--clients", "2", "--max-absent", "2", *places, *more)
+
+
+def kept_messages(home):
+    _, *lines = (OUT / home / ".local/state/zipnet/readers.club/member/conversation").read_text().splitlines()
+    entries = [entry for line in lines for entry in json.loads(line).get("entries", [])]
+    return [entry | {"id": 0, "arrived": 0} for entry in entries if entry["kind"] == "message"]
 
 
 class Program:
@@ -125,6 +132,7 @@ class Join(unittest.TestCase):
             page.screenshot(path=OUT / f"{name}-{width}-{scheme}.png", full_page=True)
             self.assertLessEqual(page.evaluate("document.documentElement.scrollWidth"), width)
         self.assertNotRegex(page.inner_text("body"), r"(?i)\bsafe")
+        self.assertLessEqual(page.locator(".notice:visible").count(), 1)
 
     def write(self, page, text):
         page.get_by_role("textbox", name="Write a message").fill(text)
@@ -157,20 +165,22 @@ class Join(unittest.TestCase):
         self.assertEqual(alice.printed(r"^fingerprint: (\S+)"), fingerprint)
         expect(hers.locator("#fingerprint")).to_have_text(fingerprint)
         expect(hers.get_by_role("status")).to_have_text("Waiting to be admitted")
-        expect(hers.locator("#knowledge")).to_contain_text("at least 2 participants. The last confirmed round had 2,")
-        expect(hers.locator("#just-joined")).to_be_visible()
+        expect(hers.locator("#knowledge")).to_contain_text("The last round had 2 participants")
+        expect(hers.locator("#floor")).to_contain_text("at least 2 participants")
+        expect(hers.locator("#notice")).to_contain_text("Send the operators your request")
         self.look(hers, "waiting")
         self.check_waiting_messages()
 
         # One sends the file, and the other copies the request from the page.
         shutil.copy(alice.printed(r"^  (\S+\.request)$"), OUT / "alice.request")
+        his.locator("#admission summary").click()
         (OUT / "bob.request").write_text(his.locator("#request").inner_text())
         for name in ("alice", "bob"):
             zipnet("deployment", "add", "group", "client", "--request", f"{name}.request")
         for page in (hers, his):
             expect(page.get_by_role("status")).to_have_text("Taking part in rounds")
             expect(page.locator("#admission")).to_be_hidden()
-            expect(page.locator("#just-joined")).to_be_hidden()
+            expect(page.locator("#notice")).to_be_hidden()
 
         self.publish(hers, "Shall we meet on Thursday?")
         expect(his.locator("#entries .text").first).to_have_text("Shall we meet on Thursday?")
@@ -180,23 +190,39 @@ class Join(unittest.TestCase):
             expect(page.locator("a, img")).to_have_count(0)
         expect(hers.locator("#entries time").first).to_contain_text(time.strftime("%Y"))
         self.look(hers, "messages")
+        hers.set_viewport_size({"width": 390, "height": 664})
+        hers.get_by_role("button", name="Clear finished ones").click()
+        expect(hers.locator("#entries .text").first).to_be_in_viewport()
 
         self.check_typing(hers)
         self.check_other_origins(alice.address())
         self.assertIn(alice.address(), zipnet("join", DESCRIPTOR, home="alice"))
 
-        # Bob's computer sleeps for longer than the nodes keep records.
+        # Bob's computer sleeps for longer than the nodes keep records in memory.
         def finalized():
             status = zipnet("status", "--state-dir", "group/aggregator-1/state", "--format", "json")
             return int(re.search(r'"finalized_count":(\d+)', status)[1])
 
         bob.process.send_signal(signal.SIGSTOP)
+        his.evaluate("document.hasFocus = () => false")
+        self.publish(hers, "Bob is asleep")
         before = finalized()
         until("rounds without Bob", lambda: finalized() > before + 100 or time.sleep(1))
         bob.process.send_signal(signal.SIGCONT)
-        expect(his.locator("#entries .gap").first).to_contain_text(re.compile(r"Rounds? \d+.* missing here"))
+        expect(his.locator("#entries .text").first).to_have_text("Bob is asleep")
+        expect(his).to_have_title(re.compile(r"^\([1-5]\) zipnet"))
         expect(his.get_by_role("status")).to_have_text("Taking part in rounds")
-        self.look(his, "gap")
+        expect(his.locator("#entries .gap")).to_have_count(0)
+
+        # His program crashes, and the next one has the same conversation.
+        texts = his.locator("#entries .text").all_inner_texts()
+        bob.process.kill()
+        bob.process.wait()
+        bob = self.member("bob")
+        his = self.open(bob.address())
+        expect(his.get_by_role("status")).to_have_text("Taking part in rounds")
+        expect(his.locator("#entries .text")).to_have_text(texts)
+        expect(his.locator("#kept")).to_have_text("Kept on this computer for 7 days")
 
         nodes["server-3"].stop()
         expect(hers.get_by_role("status")).to_contain_text("Rounds have stalled")
@@ -223,7 +249,13 @@ class Join(unittest.TestCase):
         self.assertEqual(alice.stop(), 0)
         expect(hers.get_by_role("status")).to_have_text("No connection to the program")
         for file in [alice.log, *filter(Path.is_file, (OUT / "alice").rglob("*"))]:
-            self.assertNotRegex(file.read_bytes(), b"(?i)thursday|during the stall|landed|published", file)
+            public = b"" if file.name == "conversation" else b"|thursday|during the stall"
+            self.assertNotRegex(file.read_bytes(), b"(?i)landed|published" + public, file)
+
+        # The author's and the other member's files have the same entries, apart from their times.
+        kept = [kept_messages(name) for name in ("alice", "bob")]
+        self.assertEqual(kept[0][: len(kept[1])], kept[1])
+        self.assertIn("Bob is asleep", [entry["text"] for entry in kept[1]])
 
     def check_typing(self, page):
         """Typing sends nothing, and a message that is too long stays in the box."""
@@ -375,7 +407,7 @@ class Join(unittest.TestCase):
         for _ in range(2):
             page.locator("#send").click()
             expect(page.locator("#refusal")).to_contain_text("Nothing was sent")
-        expect(page.locator("#alerts")).to_contain_text("Another program answers")
+        expect(page.locator("#notice")).to_contain_text("Another program answers")
         self.assertEqual(methods, ["GET"])
 
     def test_a_member_keeps_its_identity_and_refuses_another_descriptor(self):

@@ -42,6 +42,11 @@ impl MemberFolder {
         self.0.path()
     }
 
+    /// For a task that writes a file of its own. The folder stays locked until that is dropped too.
+    pub(super) fn files(&self) -> StateFolder {
+        self.0.clone()
+    }
+
     /// The copy of the descriptor that the member has joined with.
     pub(super) fn descriptor(&self) -> PathBuf {
         self.path().join(descriptor::FILE)

@@ -19,7 +19,7 @@ use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot};
 use zipnet_transport::system::{random, wall_clock};
 
-use super::board::{Phase, Refusal, SharedBoard};
+use super::board::{Refusal, SharedBoard};
 use crate::error::{CliError, Context as _};
 use crate::observation;
 
@@ -159,7 +159,7 @@ async fn send(
     let bytes_max = served.board.lock().message_bytes_max() + HIDDEN_BYTES_MAX;
     let bytes = to_bytes(body, bytes_max).await.map_err(|_| Refusal::TooLong)?;
     let draft = String::from_utf8(bytes.into()).map_err(|_| Refusal::Empty)?;
-    if served.board.lock().phase() == Phase::Connecting {
+    if !served.board.lock().has_connected() {
         return Err(Refusal::Connecting);
     }
     let consent = headers.get(CONSENT).and_then(|value| value.to_str().ok()?.parse().ok());
@@ -170,7 +170,7 @@ async fn send(
 }
 
 async fn withdraw(State(served): State<Served>, Path(id): Path<u64>) -> Result<StatusCode, Refusal> {
-    if served.board.lock().phase() == Phase::Connecting {
+    if !served.board.lock().has_connected() {
         return Err(Refusal::Connecting);
     }
     served.actions.send(Action::Withdraw { id }).await.map_err(|_| Refusal::Stopping)?;

@@ -8,18 +8,24 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;
-use zipnet::{Config, ConnectError, Publisher, Reader, Receipt, SendError, Settled, Warning};
+use zipnet::{Config, Publisher, Reader, Receipt, SendError, Settled, Warning};
 use zipnet_transport::system::wall_clock;
 
-use super::board::{Board, Interruption, Membership, Phase, Refusal, SharedBoard};
+use super::board::{Board, Conversation, Interruption, Membership, Refusal, SharedBoard};
+use super::memory::Memory;
 use super::page::{Action, Page};
 use crate::error::CliError;
 use crate::terminal;
 
-/// How often the client's status is copied to the board. Polls of the page never reach the client.
+/// How often the client's status is copied to the board, and new messages are saved. Polls of the page never reach the client.
 const STATUS_PERIOD: Duration = Duration::from_millis(500);
 
-/// Takes part in rounds and serves the page until `stop` completes. A message may wait for `within`.
+/// By default, there is no conversation yet, and nothing is kept.
+#[derive(Default)]
+pub(in crate::tool) struct Kept(pub(super) Option<Memory>, pub(super) Conversation);
+
+/// Takes part in rounds and serves the page until `stop` completes. A message may wait for `within`. `kept` has
+/// the conversation so far, and the file that keeps it.
 ///
 /// # Errors
 /// If the publisher or the reader cannot start, or ends by itself.
@@ -27,33 +33,44 @@ pub(in crate::tool) async fn run(
     page: Page,
     config: Config,
     membership: Membership,
+    kept: Kept,
     within: Duration,
     stop: impl Future<Output = ()>,
 ) -> Result<(), CliError> {
-    let board = SharedBoard::new(Board::new(membership));
+    let Kept(mut memory, conversation) = kept;
+    let config = conversation
+        .positions()
+        .iter()
+        .fold(config, |config, at| config.earlier_position(at).resume_after(at));
+    let keep = memory.as_ref().map(|memory| memory.keep);
+    let board = SharedBoard::new(Board::new(wall_clock(), membership, conversation, keep));
     let warned = board.clone();
-    let config = config.drop_at_suspension(true).on_warning(move |warning| report(&warned, warning));
+    let config =
+        config.for_page().drop_at_suspension(true).on_warning(move |warning| report(&warned, warning));
+    let (publisher, reader) = Publisher::connect_with_reader(config).await?;
     let (actions, requested) = mpsc::channel(1);
+    // Reading ends with the publisher.
+    let member = async {
+        let (ended, ()) = tokio::join!(
+            take_part(publisher, &board, requested, within, stop),
+            read(reader, &board, &mut memory)
+        );
+        ended
+    };
     tokio::select! {
-        ended = take_part(&config, &board, requested, within, stop) => ended,
-        ended = read(&config, &board) => ended,
+        ended = member => ended,
         () = page.serve(board.clone(), actions) => unreachable!("the page stopped being served"),
     }
 }
 
 async fn take_part(
-    config: &Config,
+    publisher: Publisher,
     board: &SharedBoard,
     mut actions: mpsc::Receiver<Action>,
     within: Duration,
     stop: impl Future<Output = ()>,
 ) -> Result<(), CliError> {
-    let mut stop = pin!(stop);
-    terminal::to_stderr(Phase::Connecting.title());
-    let publisher = tokio::select! {
-        publisher = retried(config, Publisher::connect) => publisher?,
-        () = &mut stop => return Ok(()),
-    };
+    let (mut stop, mut printed) = (pin!(stop), "");
     let mut deliveries = FuturesUnordered::new();
     // Those of the waiting messages that have not been withdrawn.
     let mut withdrawers = BTreeMap::new();
@@ -63,13 +80,12 @@ async fn take_part(
         tokio::select! {
             _ = look.tick() => {
                 let Some(status) = publisher.status().await else { break };
-                let causes = status.causes();
                 let is_new = status.notes().iter().any(|note| note.name() == "just-joined");
-                let phase = Phase::of(status.is_ready(), &Vec::from_iter(causes.iter().map(Warning::name)));
-                let causes = Vec::from_iter(causes.iter().map(ToString::to_string));
-                let changed = board.lock().set_status(phase, &causes, is_new);
-                if let Some(phase) = changed {
-                    terminal::to_stderr(phase.title());
+                let causes = Vec::from_iter(status.causes().iter().map(ToString::to_string));
+                board.lock().set_status(status.standing(), &causes, is_new);
+                let title = board.lock().phase(wall_clock()).title();
+                if std::mem::replace(&mut printed, title) != title {
+                    terminal::to_stderr(title);
                 }
             }
             Some(action) = actions.recv() => match action {
@@ -121,37 +137,57 @@ async fn send(
     Ok((board.lock().outbox.queue(reviewed), receipt, notice))
 }
 
-async fn read(config: &Config, board: &SharedBoard) -> Result<(), CliError> {
-    let mut reader = retried(config, Reader::connect).await?;
-    while let Some(item) = reader.next_with_decoding().await {
-        match item {
-            Ok((broadcast, decoding)) => board.lock().receive(wall_clock(), &broadcast, decoding),
-            Err(doubt) => board.lock().doubt(wall_clock(), &doubt),
+/// Lists what the reader delivers, until its node has ended.
+async fn read(mut reader: Reader, board: &SharedBoard, memory: &mut Option<Memory>) {
+    let mut look = tokio::time::interval(STATUS_PERIOD);
+    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        tokio::select! {
+            biased;
+            _ = look.tick() => {
+                board.lock().set_progress(wall_clock(), reader.progress());
+                save(board, memory, false).await;
+            }
+            item = reader.next_or_preview() => match item {
+                // A catch-up that has lost its node reports gaps that the next process can fill.
+                _ if reader.has_ended() => {}
+                Some(Ok((broadcast, _, true))) => board.lock().conversation.preview(wall_clock(), &broadcast),
+                Some(Ok((broadcast, decoding, false))) => board.lock().conversation.receive(wall_clock(), &broadcast, decoding),
+                Some(Err(doubt)) => board.lock().doubt(wall_clock(), &doubt),
+                None => break,
+            },
+        }
+        if reader.has_ended() {
+            break;
         }
     }
-    reader.close().await?;
-    Err("the reader stopped unexpectedly".into())
+    save(board, memory, true).await;
 }
 
-/// Connects for as long as it takes, because the instance or this machine may be offline.
-async fn retried<T>(
-    config: &Config,
-    connect: impl AsyncFn(Config) -> Result<T, ConnectError>,
-) -> Result<T, ConnectError> {
-    loop {
-        match connect(config.clone()).await {
-            // The library has warned of the reason.
-            Err(ConnectError::ConnectTimeout { .. } | ConnectError::Refused { .. }) => {}
-            connected => return connected,
-        }
+/// A member whose disk is full still takes part, because leaving could identify it and stall the others.
+async fn save(board: &SharedBoard, memory: &mut Option<Memory>, is_last: bool) {
+    let Some(memory) = memory else { return };
+    let Some(write) = memory.next_write(wall_clock(), &mut board.lock().conversation, is_last) else {
+        return;
+    };
+    if let Err(reason) =
+        tokio::task::spawn_blocking(|| write.run()).await.unwrap_or_else(|reason| Err(reason.into()))
+    {
+        memory.failed();
+        warn(board, &format!("failed to save the conversation: {reason}"));
     }
 }
 
 fn report(board: &SharedBoard, warning: &Warning) {
     let is_on_page =
         ["stalled", "resumed", "just-joined", "short-lived", "new-log"].contains(&warning.name());
-    let text = super::settings::with_flags(warning.to_string());
-    if !is_on_page && board.lock().warn(&text) {
+    if !is_on_page {
+        warn(board, &super::settings::with_flags(warning.to_string()));
+    }
+}
+
+fn warn(board: &SharedBoard, text: &str) {
+    if board.lock().warn(text) {
         terminal::to_stderr(&format!("warning: {text}"));
     }
 }

@@ -27,7 +27,7 @@ impl Settings {
             let inherited = environment.get(LISTEN).filter(|_| variable.name == LISTEN);
             let value = matches.get_one::<String>(variable.name).or(inherited)?;
             match value.rsplit_once(':') {
-                // The publisher and the reader each need a port.
+                // The variable may be meant for another node on this machine.
                 Some((host, _)) if variable.name == LISTEN => Some((variable, format!("{host}:0"))),
                 _ => (!value.is_empty()).then(|| (variable, value.clone())),
             }

@@ -17,6 +17,7 @@ use super::processes::{Network, Node, bin_dir, keep};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tool::join::Membership;
 use crate::tool::join::page::Page;
+use crate::tool::join::session::Kept;
 use crate::tool::records::tail::style::Style;
 use crate::tool::secret::{fresh_secret, identity};
 use crate::tool::shell::quoted;
@@ -141,7 +142,15 @@ async fn serve_page(config: Config, descriptor: &Path, folder: &Path) -> Result<
     let page = Page::bind(0).await?;
     join::show_page(&page.address());
     let config = config.secret(secret).state_dir(folder);
-    join::session::run(page, config, membership, Duration::from_secs(600), std::future::pending()).await
+    join::session::run(
+        page,
+        config,
+        membership,
+        Kept::default(),
+        Duration::from_secs(600),
+        std::future::pending(),
+    )
+    .await
 }
 
 /// Starts every node, and returns the path of the descriptor.

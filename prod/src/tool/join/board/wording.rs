@@ -1,100 +1,107 @@
 //! The sentences of a member's page. They state what the client knows, and never promise that writing is safe.
 
-use serde::Serialize;
+use std::time::Duration;
+
 use zipnet::{Outcome, Round};
+use zipnet_link::connection::frame::Shortage;
+use zipnet_link::status::Standing;
 
 use super::Interruption;
 
-/// The client's status, as a member needs to know it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
+/// What the page says about the program.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::tool::join) enum Phase {
-    /// No node has answered yet.
+    /// The program has just started, and no node has answered yet.
     Connecting,
-    Disconnected,
-    NotAdmitted,
-    /// The client has taken part, and is refused now.
-    Excluded,
-    Registering,
-    Stalled,
-    /// The offered rounds do not meet the client's conditions, which is how the absence of a pinned server shows.
-    Declining,
-    /// The client takes no part, or sends only cover traffic, for another reason.
-    Unable,
-    TakingPart,
+    /// The client takes part, and the reader is fetching earlier rounds.
+    CatchingUp,
+    Client(Standing),
 }
 
 impl Phase {
-    /// `causes` are the names of the client's stall causes.
-    pub(in crate::tool::join) fn of(is_ready: bool, causes: &[&str]) -> Self {
-        let has = |names: &[&str]| names.iter().any(|name| causes.contains(name));
-        if has(&["no-aggregator-known", "aggregator-unreachable", "no-usable-relay", "resuming"]) {
-            Self::Disconnected
-        } else if has(&["maybe-unlisted", "barred"]) {
-            Self::NotAdmitted
-        } else if has(&["declines"]) {
-            Self::Declining
-        } else if has(&["cover-only", "not-countersigned", "evidence-refused"]) {
-            Self::Unable
-        } else if has(&["no-broadcast"]) {
-            Self::Stalled
-        } else if has(&["not-enrolled", "connect-timeout"]) || causes.is_empty() && !is_ready {
-            Self::Registering
-        } else if is_ready {
-            Self::TakingPart
-        } else {
-            Self::Unable
-        }
+    pub(super) const fn name(self) -> &'static str {
+        self.names().0
     }
 
     pub(in crate::tool::join) const fn title(self) -> &'static str {
+        self.names().1
+    }
+
+    const fn names(self) -> (&'static str, &'static str) {
         match self {
-            Self::Connecting => "Connecting",
-            Self::Disconnected => "Not connected",
-            Self::NotAdmitted => "Waiting to be admitted",
-            Self::Excluded => "No longer admitted",
-            Self::Registering => "Waiting to take part",
-            Self::Stalled => "Rounds have stalled",
-            Self::Declining => "Rounds have stalled for you",
-            Self::Unable => "Unable to send",
-            Self::TakingPart => "Taking part in rounds",
+            Self::Connecting => ("connecting", "Connecting"),
+            Self::CatchingUp => ("catching-up", "Taking part, and catching up"),
+            Self::Client(standing) => match standing {
+                Standing::Disconnected => ("disconnected", "Not connected"),
+                Standing::OutdatedDescriptor => ("outdated-descriptor", "Outdated descriptor"),
+                Standing::ConnectedElsewhere => ("connected-elsewhere", "Connected elsewhere"),
+                Standing::Refused(_) => ("refused", "Refused"),
+                Standing::NotAdmitted => ("not-admitted", "Waiting to be admitted"),
+                Standing::Excluded => ("excluded", "No longer admitted"),
+                Standing::Registering => ("registering", "Waiting to take part"),
+                Standing::WaitingForMembers(_) => ("waiting-for-members", "Waiting for members"),
+                Standing::Stalled => ("stalled", "Rounds have stalled"),
+                Standing::Declining => ("declining", "Rounds have stalled for you"),
+                Standing::LeftOut => ("left-out", "Left out of rounds"),
+                Standing::Unable => ("unable", "Unable to send"),
+                Standing::TakingPart => ("taking-part", "Taking part in rounds"),
+            },
         }
     }
 
-    pub(super) const fn advice(self) -> &'static str {
-        match self {
-            Self::Connecting | Self::Disconnected => {
-                "The instance does not answer. The program keeps trying. If this lasts, check that your network \
-                 allows UDP, and ask the operators. Also withdraw your waiting messages: one that appears just as you \
-                 return points to you."
+    /// Why the member takes no part, and what to do about it. It is empty if there is nothing to say.
+    pub(super) fn advice(self) -> String {
+        let Self::Client(standing) = self else { return String::new() };
+        let cause = match standing {
+            Standing::TakingPart => return String::new(),
+            Standing::Disconnected => {
+                "The instance does not answer, and the program keeps trying. If this lasts, check that your network \
+                 allows UDP, and ask the operators."
             }
-            Self::NotAdmitted => {
-                "You can read already. Once the operators admit you, the program takes part by itself."
+            Standing::OutdatedDescriptor => {
+                "The nodes claim that your descriptor does not match them. Ask the operators for the current one, and \
+                 take its fingerprint only from an operator whom you trust."
             }
-            Self::Excluded => {
-                "An operator has removed or refused you. You can still read. Ask the operators why, and withdraw \
-                 your waiting messages."
+            Standing::ConnectedElsewhere => {
+                "The aggregator says that your secret is in use on another computer. Stop zipnet there. If you have no \
+                 other copy, tell the operators that your secret may be stolen."
             }
-            Self::Registering => {
-                "No round has included you yet. This lasts while the operators have not admitted you, or while a \
-                 server or too many members are offline. If it lasts, withdraw your waiting messages."
+            Standing::Refused(reason) => &format!(
+                "A node refuses your program, and gives the reason \"{}\". Tell the operators. Take a new fingerprint \
+                 only from an operator whom you trust.",
+                reason.name()
+            ),
+            Standing::NotAdmitted => {
+                "You can read already. Send the operators your request, and you take part once they admit you."
             }
-            Self::Stalled => {
-                "A server may be unreachable, or too few members may be online. Stay connected, because rounds also \
-                 need you. If this lasts, withdraw your waiting messages: few others may have one when rounds resume."
+            Standing::Excluded => {
+                "An operator has removed or refused you. You can still read. Ask the operators why."
             }
-            Self::Declining => {
-                "Your program declines the rounds on offer, usually because one of the servers that protect you is \
-                 missing. Stay connected. If this lasts, withdraw your waiting messages, and tell the operators."
+            Standing::Registering => {
+                "No round has included you yet. The operators may not have admitted you, or a server may be offline."
             }
-            Self::Unable => {
-                "Give the technical details on this page to the operators. If this lasts, withdraw your waiting messages."
+            Standing::WaitingForMembers(Shortage { online, needed }) => &format!(
+                "{online} online, {needed} needed, according to the aggregator. Stay connected, and ask others to connect."
+            ),
+            Standing::Stalled => "A server may be unreachable. Stay connected, because rounds also need you.",
+            Standing::Declining => {
+                "Your program declines the rounds on offer, usually because a server that protects you is missing. \
+                 Stay connected, and tell the operators if this lasts."
             }
-            Self::TakingPart => "",
-        }
+            Standing::LeftOut => {
+                "Rounds finish without you. Your uplink may be too slow, so try a better network. If that does not help, \
+                 tell the operators that the aggregator leaves you out."
+            }
+            Standing::Unable => "Give the technical details on this page to the operators.",
+        };
+        format!(
+            "{cause} Until you take part, do not write, and withdraw your waiting messages: they would point to you."
+        )
     }
 }
 
+pub(super) const JUST_JOINED: &str = "You have just joined or returned, and a message that appears right after that \
+     points to you. Wait at least until this notice is gone.";
 pub(super) const WAITING: &str = "Waiting for a round. While you take part, it goes out after a random delay. \
      It expires if no round takes it. Withdraw it if rounds stall for long, because it would then hide among fewer members.";
 pub(super) const REPEATED: &str =
@@ -108,17 +115,40 @@ pub(super) const BEHIND: &str =
     "Some rounds are missing here, because they arrived faster than they were read.";
 
 /// `last` is the number of participants of the last confirmed round, and the seconds since it arrived.
-pub(super) fn knowledge(floor: u32, last: Option<(u32, u64)>) -> String {
-    let floor = match floor {
-        0 | 1 => "Your messages can go into a round in which you are alone.".to_owned(),
-        floor => format!("Your messages go only into rounds with at least {floor} participants."),
-    };
+pub(super) fn knowledge(last: Option<(u32, u64)>) -> String {
     match last {
-        None => format!("{floor} No confirmed round has arrived yet."),
+        None => "No confirmed round has arrived yet.".to_owned(),
         Some((participants, age_s)) => {
-            format!("{floor} The last confirmed round had {participants}, and arrived {} ago.", age(age_s))
+            format!(
+                "The last round had {}, and arrived {} ago.",
+                count(participants.into(), "participant"),
+                age(age_s)
+            )
         }
     }
+}
+
+pub(super) fn floor(floor: u32) -> String {
+    match floor {
+        0 | 1 => "Your messages can go into a round in which you are alone.".to_owned(),
+        floor => format!("Your messages go only into rounds with at least {floor} participants."),
+    }
+}
+
+pub(super) fn kept(keep: Option<Duration>) -> String {
+    match keep {
+        Some(keep) => format!("Kept on this computer for {}", age(keep.as_secs())),
+        None => "Not kept when the program stops".to_owned(),
+    }
+}
+
+/// `reached` is the last round that has arrived in its turn, and `newest` the last one of all.
+pub(super) fn progress(reached: Option<Round>, newest: Option<Round>, bytes: u64) -> String {
+    let place = match reached.zip(newest).filter(|(reached, newest)| reached < newest) {
+        Some((Round(reached), Round(newest))) => format!("{} to go, ", count(newest - reached, "round")),
+        None => String::new(),
+    };
+    format!("Fetching what you have missed: {place}{:.1} MB so far.", bytes as f64 / 1e6)
 }
 
 pub(super) fn outcome(
@@ -163,7 +193,7 @@ pub(super) fn removed(characters: usize) -> String {
 }
 
 pub(super) fn beginning(Round(round): Round) -> String {
-    format!("This list begins with round {round}. Messages are not kept when the program stops.")
+    format!("This list begins with round {round}.")
 }
 
 /// `next` is the round after the last missing one, or `from` if the extent is unknown.

@@ -6,14 +6,16 @@
  * @typedef {{ instance: string, fingerprint: string, sequences: string, request: string,
  *   message_bytes_max: number }} Membership
  * @typedef {{
- *   membership: Membership, phase: string, title: string, advice: string, knowledge: string, shows_request: boolean,
- *   has_just_joined: boolean, alerts: string[], causes: string[], warnings: string[], first: number, entries: Entry[],
- *   own: Own[],
+ *   membership: Membership, phase: string, title: string, advice: string, alerts: string[], knowledge: string,
+ *   floor: string, kept: string, progress: string, shows_request: boolean, causes: string[], warnings: string[],
+ *   first: number, entries: Entry[], ahead: Entry[], message_count: number, own: Own[],
  * }} State
  */
 
+const MESSAGE_KINDS = ["message", "binary"];
 const POLL_MS = 1000;
 const TIMEOUT_MS = 10000;
+const UNCONNECTED = ["connecting", "disconnected"];
 const STOPPED =
   "The zipnet program does not answer. If it has stopped, you are not taking part in rounds. Run zipnet join again, " +
   "and open the new address that it prints. Do not reload this page.";
@@ -35,6 +37,9 @@ const times = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyl
 
 let bytesMax = 0;
 let newest = 0;
+/** The program's count of messages, and its value when the member last looked at the page. */
+let messageCount = 0;
+let readCount = Number.POSITIVE_INFINITY;
 let isSending = false;
 /** @type {Own[]} */
 let own = [];
@@ -62,6 +67,8 @@ addEventListener("keydown", (event) => {
   const isHeld = event.repeat && ["Enter", " "].includes(event.key);
   if (isHeld && (event.target === box ? !box.value : event.target.matches("button"))) ignore(event);
 });
+addEventListener("focus", showTitle);
+addEventListener("visibilitychange", showTitle);
 // A new address for the same port differs only in its fragment, which would not load the page again.
 addEventListener("hashchange", () => location.reload());
 poll();
@@ -176,18 +183,20 @@ function show(state) {
   const { instance, fingerprint, sequences, request } = state.membership;
   own = state.own;
   bytesMax = state.membership.message_bytes_max;
-  for (const [id, text] of Object.entries({ instance, fingerprint, sequences, request, knowledge: state.knowledge })) {
-    setText(byId(id), text);
-  }
+  const { knowledge, floor, kept, progress } = state;
+  const notice = state.alerts[0] ?? state.advice;
+  const texts = { instance, fingerprint, sequences, request, knowledge, floor, kept, progress, notice };
+  for (const [id, text] of Object.entries(texts)) setText(byId(id), text);
   showPhase(state.phase, state.title);
-  showTexts("alerts", "p", "notice", [...state.alerts, state.advice].filter(Boolean));
   const warnings = state.warnings.map((text) => `Earlier warning: ${text}`);
-  showTexts("details", "li", "", [`Fingerprint: ${fingerprint}`, ...state.causes, ...warnings]);
+  showDetails([`Fingerprint: ${fingerprint}`, ...state.causes, ...warnings]);
   byId("main").hidden = byId("footer").hidden = false;
   byId("admission").hidden = !state.shows_request;
-  byId("just-joined").hidden = !state.has_just_joined;
   byId("trimmed").hidden = state.first === 0;
   update(byId("entries"), state.entries, entryItem, (id) => id >= state.first);
+  update(byId("ahead"), state.ahead, entryItem, (id) => state.ahead.some((entry) => entry.id === id));
+  messageCount = state.message_count;
+  showTitle();
   showOwn();
   newest = state.entries.at(-1)?.id ?? newest;
   showLength();
@@ -200,9 +209,20 @@ function show(state) {
 function showFailure(text) {
   showPhase("stopped", "No connection to the program");
   setText(byId("knowledge"), "");
-  showTexts("alerts", "p", "notice", [text]);
+  setText(byId("progress"), "");
+  setText(byId("notice"), text);
   own = own.map((message) => (message.outcome ? message : { ...message, outcome: "unknown", state: INTERRUPTED }));
   showOwn();
+}
+
+/**
+ * Puts the number of messages that have arrived while the member was elsewhere into the tab's title.
+ * @returns {void}
+ */
+function showTitle() {
+  const isWatched = !document.hidden && document.hasFocus();
+  readCount = isWatched ? messageCount : Math.min(readCount, messageCount);
+  document.title = `${messageCount > readCount ? `(${messageCount - readCount}) ` : ""}zipnet`;
 }
 
 /** @returns {void} */
@@ -213,7 +233,7 @@ function showOwn() {
 
 /** @type {(phase: string, title: string) => void} */
 function showPhase(phase, title) {
-  if (byId("phase").dataset.phase === "connecting" && phase !== "connecting") showRefusal("");
+  if (UNCONNECTED.includes(byId("phase").dataset.phase) && !UNCONNECTED.includes(phase)) showRefusal("");
   byId("phase").dataset.phase = phase;
   setText(byId("phase"), title);
 }
@@ -252,8 +272,8 @@ function entryItem({ arrived, kind, round, text }) {
   const date = new Date(arrived * 1000);
   const time = element("time", "", times.format(date));
   time.dateTime = date.toISOString();
-  if (round === undefined) {
-    return element("li", kind === "gap" ? "gap notice" : kind, element("p", "", text), element("p", "quiet", time));
+  if (!MESSAGE_KINDS.includes(kind)) {
+    return element("li", kind, element("p", "", text), element("p", "quiet", time));
   }
   const about = ` · round ${round}${kind === "binary" ? " · not text, so shown in hexadecimal" : ""}`;
   return element("li", "message", element("p", `text ${kind === "binary" ? kind : ""}`, text), element("p", "quiet", time, about));
@@ -273,11 +293,11 @@ function button(label, onclick) {
   return Object.assign(element("button", "plain", label), { type: "button", onclick });
 }
 
-/** @type {(id: string, tag: string, className: string, texts: string[]) => void} */
-function showTexts(id, tag, className, texts) {
-  const parent = byId(id);
+/** @type {(texts: string[]) => void} */
+function showDetails(texts) {
+  const parent = byId("details");
   if (parent.textContent === texts.join("")) return;
-  parent.replaceChildren(...texts.map((text) => element(tag, className, text)));
+  parent.replaceChildren(...texts.map((text) => element("li", "", text)));
 }
 
 /** @type {(node: HTMLElement, text: string) => void} */
