@@ -7,6 +7,7 @@ mod containers;
 mod durability;
 mod mistakes;
 mod relays;
+mod without_proc;
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -11,6 +11,7 @@ use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::PermissionsExt;
+use std::os::unix::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -90,7 +91,7 @@ const ACCESSED_AT: i64 = 4_102_444_800;
 /// If the socket cannot be created.
 pub fn open(folder: &Path) -> io::Result<UnixListener> {
     let directory = File::open(folder)?;
-    let path = reach(&directory);
+    let path = socket_path(folder, &directory)?;
     match std::fs::remove_file(&path) {
         // A killed process left this socket. The folder is locked, so no other process listens on it.
         Ok(()) => {}
@@ -114,13 +115,28 @@ pub fn close(folder: &Path) {
 
 /// Whether a process listens at the socket of the folder.
 pub async fn is_answered(folder: &Path) -> bool {
-    let Ok(directory) = File::open(folder) else { return false };
-    UnixStream::connect(reach(&directory)).await.is_ok()
+    connect(folder).await.is_ok()
 }
 
-/// The path of the socket through the folder's file descriptor, because a socket path is limited to about 100 bytes.
-fn reach(directory: &File) -> PathBuf {
-    PathBuf::from(format!("/proc/self/fd/{}/{SOCKET}", directory.as_raw_fd()))
+async fn connect(folder: &Path) -> io::Result<UnixStream> {
+    let directory = File::open(folder)?;
+    UnixStream::connect(socket_path(folder, &directory)?).await
+}
+
+/// A path to the socket, which is valid while `directory` is open. A socket path is limited to about 100 bytes, so it
+/// goes through the folder's file descriptor if the system has `/proc`.
+fn socket_path(folder: &Path, directory: &File) -> io::Result<PathBuf> {
+    let by_descriptor = PathBuf::from(format!("/proc/self/fd/{}", directory.as_raw_fd()));
+    let path = if by_descriptor.is_dir() { &by_descriptor } else { folder }.join(SOCKET);
+    if SocketAddr::from_pathname(&path).is_err() {
+        let reason = format!(
+            "{} is too long for a socket, whose limit is about 100 bytes on a system without /proc: use a state \
+             folder with a shorter path",
+            path.display()
+        );
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
+    }
+    Ok(path)
 }
 
 /// Serves the socket until the process ends.
@@ -413,8 +429,7 @@ async fn within<T>(patience: Duration, asking: impl Future<Output = io::Result<T
 }
 
 async fn send(folder: &Path, path: &str, payload: Option<Vec<u8>>) -> io::Result<hyper::Response<Incoming>> {
-    let directory = File::open(folder)?;
-    request(UnixStream::connect(reach(&directory)).await?, "zipnet", path, payload).await
+    request(connect(folder).await?, "zipnet", path, payload).await
 }
 
 async fn request(
@@ -453,6 +468,16 @@ mod tests {
         tokio::time::sleep(Duration::from_millis(50)).await;
         assert!(is_answered(folder.path()).await);
         assert_eq!(accessed(), Some(before));
+    }
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn a_long_path_has_a_socket_too() {
+        let scratch = tempfile::tempdir().expect("a folder can be made");
+        let folder = scratch.path().join("x".repeat(200));
+        std::fs::create_dir(&folder).expect("a folder can be made");
+        let _listener = open(&folder).expect("the folder is writable");
+        assert!(is_answered(&folder).await);
     }
 
     /// Answers one request with these bytes, and hangs up.
