@@ -5,6 +5,7 @@ use std::path::Path;
 use zipnet_reports::Exit;
 use zipnet_sim_world::util::count;
 
+use crate::live::process::own_path;
 use crate::sweep::cores;
 use crate::ui::streams::to_stdout;
 use crate::ui::{output, terminal};
@@ -33,7 +34,7 @@ pub(crate) fn examine(out: &Path) -> Exit {
     row("ok", "profile", profile);
 
     let mut exit = Exit::Held;
-    match std::env::current_exe() {
+    match own_path() {
         Ok(path) => row("ok", "own binary", &path.display().to_string()),
         Err(reason) => {
             row("FAIL", "own binary", &format!("not found, so no run can be started: {reason}"));

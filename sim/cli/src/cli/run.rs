@@ -162,7 +162,7 @@ pub(super) fn run(flags: RunFlags) -> Result<Exit, Exit> {
 /// The binaries in a folder, by default that of this binary.
 fn find_binaries(folder: Option<&Path>) -> Result<Binaries, String> {
     let own = || {
-        let own = std::env::current_exe().ok().and_then(|path| Some(path.parent()?.to_owned()));
+        let own = live::process::own_path().ok().and_then(|path| Some(path.parent()?.to_owned()));
         own.ok_or_else(|| {
             format!(
                 "cannot find the path of this binary; build with `{}` and use --bin-dir",

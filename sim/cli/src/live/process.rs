@@ -32,7 +32,15 @@ pub(crate) struct Guard {
 /// The path of this binary. Where possible, a path that stays valid if the file is replaced meanwhile.
 pub(crate) fn own_binary() -> io::Result<PathBuf> {
     let held = PathBuf::from("/proc/self/exe");
-    if held.exists() { Ok(held) } else { std::env::current_exe() }
+    if held.exists() { Ok(held) } else { own_path() }
+}
+
+/// Where this binary is. Linux without `/proc` does not say, so there it must have been started by its path.
+pub(crate) fn own_path() -> io::Result<PathBuf> {
+    std::env::current_exe().or_else(|reason| match std::env::args_os().next() {
+        Some(path) if path.as_encoded_bytes().contains(&b'/') => std::fs::canonicalize(path),
+        Some(_) | None => Err(io::Error::new(reason.kind(), format!("start it by its full path ({reason})"))),
+    })
 }
 
 /// Replaces this process with the command. Returns only if that fails.

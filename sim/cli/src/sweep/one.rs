@@ -314,7 +314,7 @@ pub(crate) fn command(name: &str, scenario: &Path, seed: u64, extra: Extra, defe
 
 /// The command that repeats a run on real processes.
 pub(crate) fn reproduce_live(scenario: &Path, seed: u64, extra: Extra, folder: &Path) -> String {
-    let own = std::env::current_exe().ok();
+    let own = live::process::own_path().ok();
     let is_default = own.as_deref().and_then(Path::parent).is_some_and(|own| own == folder);
     let folder = if is_default { String::new() } else { format!(" --bin-dir {}", quoted_path(folder)) };
     format!("{} --live{folder}", reproduce(scenario, seed, extra, None))
