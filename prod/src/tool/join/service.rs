@@ -11,12 +11,22 @@ use zipnet_transport::http;
 
 use crate::error::{CliError, Context as _, bail};
 
+const NO_SYSTEMD: &str = "it needs systemd, and this system has no systemctl";
+
 /// Writes, enables and starts a unit that runs this program with these arguments. Returns the unit's name.
 pub(super) async fn install(
     member: PeerId,
     arguments: &[PathBuf],
     environment: &BTreeMap<String, String>,
 ) -> Result<String, CliError> {
+    let not_installed = |error: CliError| {
+        let advice =
+            "without a systemd user session, leave out --install-service and keep the command running";
+        error.context("failed to install the service").advice(advice)
+    };
+    if !cfg!(target_os = "linux") {
+        return Err(not_installed(NO_SYSTEMD.into()));
+    }
     let (folder, name) = place(member, environment)?;
     let path = folder.join(format!("{name}.service"));
     let variables = http_variables()?;
@@ -25,9 +35,7 @@ pub(super) async fn install(
     if let Err(error) = systemctl(&["daemon-reload"]).await {
         // The first error is the one to report.
         drop(std::fs::remove_file(&path));
-        let advice =
-            "without a systemd user session, leave out --install-service and keep the command running";
-        return Err(error.context("failed to install the service").advice(advice));
+        return Err(not_installed(error));
     }
     // systemd does not search this folder if only the shell sets XDG_CONFIG_HOME.
     systemctl(&["enable", "--now", &path.to_string_lossy()]).await.path_context("failed to start", &path)?;
@@ -147,7 +155,10 @@ fn quoted(word: &Path) -> Result<String, CliError> {
 }
 
 async fn systemctl(order: &[&str]) -> Result<(), CliError> {
-    let done = Command::new("systemctl").arg("--user").args(order).output().await.context("systemctl")?;
+    let done = match Command::new("systemctl").arg("--user").args(order).output().await {
+        Err(reason) if reason.kind() == std::io::ErrorKind::NotFound => return Err(NO_SYSTEMD.into()),
+        done => done.context("systemctl")?,
+    };
     if !done.status.success() {
         bail!("systemctl {}: {}", order.join(" "), String::from_utf8_lossy(&done.stderr).trim());
     }

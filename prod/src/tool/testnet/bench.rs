@@ -66,6 +66,9 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     if name == reference::COMMAND {
         return reference::serve(matches).await;
     }
+    if name != "live" && !cfg!(target_os = "linux") {
+        bail!("zipnet bench {name} needs Linux, to measure the CPU time and memory of its nodes");
+    }
     let params = parameters::read(matches, environment)?;
     if params.payload_bytes() < MESSAGE {
         bail!("the benchmark sends {MESSAGE} bytes, but {}", lines::too_long(&params));

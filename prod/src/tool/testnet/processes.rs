@@ -265,7 +265,8 @@ fn binaries(matches: &ArgMatches) -> Result<PathBuf, CliError> {
     let folder = match matches.get_one::<String>("bin-dir") {
         Some(folder) => PathBuf::from(folder),
         None => {
-            let this = std::env::current_exe().context("failed to find this command")?;
+            let this =
+                std::env::current_exe().context("failed to find this command").advice("set --bin-dir")?;
             this.parent().map(Path::to_owned).unwrap_or_default()
         }
     };
