@@ -53,3 +53,15 @@ jobs:
       - run: sudo git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup toolchain install
       - run: sudo --preserve-env env "PATH=$PATH" .ci/run containers
+
+  # The integration tests and `.ci/run` need Linux.
+  macos:
+    runs-on: macos-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v7
+      - run: rustup toolchain install
+      - run: cargo build --locked --bins
+      - run: target/debug/zipnet-sim run scenarios/runbooks --recommended --seeds 2
+      - run: target/debug/zipnet local --rounds 3 --period 1s
+      - run: cargo test --locked --workspace --lib --config .ci/core-tests.toml
