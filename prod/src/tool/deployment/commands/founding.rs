@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use clap::{Arg, ArgMatches};
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::wire::SERVERS_MAX;
-use zipnet_facts::variable::{MAX_ABSENT, recommended_floor};
+use zipnet_facts::variable::{HISTORY_DAYS, MAX_ABSENT, Policy, recommended_floor};
 
 use super::arguments::given_settings;
 use crate::error::{CliError, bail};
@@ -166,8 +166,10 @@ pub(crate) fn promise(description: &Description) -> String {
         text += " Clients stop if any operator gives up its last server. See --min-operators.";
     }
     let needs = format!(
-        "{}. With fewer, rounds stop, so use machines that stay on, or agree on an hour.",
-        requirements(description)
+        "{}. With fewer, rounds stop, so use machines that stay on, or agree on an hour. A new \
+         aggregator keeps {} days of history, which anybody can fetch. See {HISTORY_DAYS}.",
+        requirements(description),
+        Policy::of(HISTORY_DAYS).recommended.fixed().unwrap_or_default()
     );
     [text, needs].map(|paragraph| fill(&paragraph, "", "")).join("\n\n")
 }
