@@ -515,7 +515,7 @@ impl Site for Machines {
 
     fn metric(&self, node: NodeId, name: &str) -> Option<u64> {
         if let Some(count) = self.get(node).counters.get(name) {
-            return self.cast.reads(node).then_some(count * 1_000);
+            return (self.cast.reads(node) || self.is_member(node)).then_some(count * 1_000);
         }
         let now = self.simulation.now();
         self.collector.metrics(node, |metrics| {
