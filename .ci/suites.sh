@@ -13,7 +13,7 @@ stage_sweeps() {
   sweep short-runbooks scenarios/runbooks --seeds 2 "${sample[@]}"
   sweep short-regressions scenarios/regressions --seeds 8 --event-budget 40000 "${sample[@]}"
   sweep short-misuse --builtin misuse --control --seeds 5 --event-budget 30000 "${sample[@]}"
-  sweep short-faults scenarios/faults --seeds 6 --event-budget 60000 "${sample[@]}"
+  sweep short-faults scenarios/faults --seeds 6 --event-budget 55000 "${sample[@]}"
   stage_generated
   stage_canaries
 }

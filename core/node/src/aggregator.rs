@@ -426,8 +426,10 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for AggregatorDriver<W, C> {
         let records = aggregator.records();
         let records = records
             .map(|(record, digest, confirmed)| RecordView::with_params(params, record, digest, confirmed));
+        let mut common = node.common_view(self.runner.progress_since(node.started, now), in_use);
+        common.warnings.extend(self.history.as_ref().and_then(History::warning));
         Some(NodeView::Aggregator(AggregatorView {
-            common: node.common_view(self.runner.progress_since(node.started, now), in_use),
+            common,
             only_untrusted_servers: !linked.is_empty() && !aggregator.knows_server(),
             linked,
             disapproved: aggregator.disapproved().collect(),

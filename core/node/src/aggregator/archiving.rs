@@ -33,7 +33,8 @@ pub(super) struct Archiving {
     histories: BTreeMap<PeerId, History>,
     /// When the next write may begin. `Time::NEVER` while one is under way.
     write_at: Time,
-    has_failed: bool,
+    /// Whether the last write has failed.
+    pub(super) has_failed: bool,
 }
 
 /// What one write adds to the archive.

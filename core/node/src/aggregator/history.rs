@@ -65,10 +65,17 @@ impl<W: Observer, C: Checks> History<W, C> {
     pub(super) fn written(&mut self, node: &Node<W, C>, result: io::Result<()>) {
         if let (true, Err(reason)) = (self.archiving.finish(node.host.now(), result.is_err()), result) {
             node.host.observe(Event::FileFailed(format!(
-                "failed to keep the history: {reason}; check the disk of the state folder, or members who are \
-                 away will miss messages"
+                "members who are away will miss messages, because the history in the state folder cannot be \
+                 written: {reason}"
             )));
         }
+    }
+
+    /// What the status says while writes fail.
+    pub(super) fn warning(&self) -> Option<String> {
+        self.archiving.has_failed.then(|| {
+            "it cannot write its history, so members who are away miss messages: see its log".to_owned()
+        })
     }
 
     /// Queues the file of an operator's history.

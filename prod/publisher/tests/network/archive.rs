@@ -160,11 +160,11 @@ async fn a_reader_that_was_away_for_5000_rounds_and_a_new_log_gets_every_message
     let first = next(&mut Reader::connect(config.from(Round(1))).await.unwrap()).await.unwrap();
     assert_eq!(first.previous, Digest::default(), "the log's first record comes from the archive");
     // A publisher's own reader needs no archive on the web for that, and ends with the publisher.
-    let config = pinned(network.config("member")).resume_after(first.position());
+    let config = pinned(network.config("member")).from(Round(1));
     let (member, mut shared) = Publisher::connect_with_reader(config).await.unwrap();
-    assert_eq!(read(&mut shared, &["archived"]).await[0].previous, first.digest);
+    assert_eq!(read(&mut shared, &["archived"]).await[0].digest, first.digest);
     member.close().await.unwrap();
-    while shared.next().await.is_some() {}
+    while tokio::time::timeout(PATIENCE, shared.next()).await.unwrap().is_some() {}
     publish("live").await;
     let (mut said, mut last) = (Vec::new(), (OLD, old[9].digest));
     while said.last().is_none_or(|text| text != "live") {

@@ -235,12 +235,11 @@ async fn send_history(
     guard: &Guard<'_>,
 ) -> Result<(), CliError> {
     let names_new_server = !held.resigns() && !next.declares.servers.is_subset(&held.declares.servers);
-    let until = if names_new_server && publication.key.is_some() {
-        guard.last_rounds().await
+    let replaced = if names_new_server {
+        Some(Replaced { statement: held, until: guard.last_rounds().await })
     } else {
-        BTreeMap::new()
+        None
     };
-    let replaced = names_new_server.then_some(Replaced { statement: held, until });
     let folder =
         publication.descriptor.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
     history::send(handle, folder, (next.operator, publication.key), replaced).await

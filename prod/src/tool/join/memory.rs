@@ -15,7 +15,6 @@ use zipnet_transport::folder::StateFolder;
 
 use super::board::{Conversation, Entry, Update};
 use crate::error::{CliError, Context as _, bail};
-use crate::terminal;
 
 const FILE: &str = "conversation";
 const HEADER: &str = "zipnet conversation";
@@ -68,15 +67,12 @@ impl Memory {
         };
         let Some((mut conversation, damaged)) = parse(&String::from_utf8_lossy(&bytes)) else {
             bail!(
-                "{} is not a conversation that this release can read: move it away, or use a newer release",
+                "{} is damaged, not UTF-8, or from a newer release: move it away, or pass --keep 0s to delete it",
                 path.display()
             );
         };
         if damaged > 0 {
-            terminal::to_stderr(&format!(
-                "warning: {} is damaged, so some earlier messages may be missing",
-                path.display()
-            ));
+            conversation.note_damage(now);
         }
         conversation.expire(now.saturating_sub(keep.as_secs()));
         let memory = Self { folder, keep, saved: Default::default(), appended_bytes: None };

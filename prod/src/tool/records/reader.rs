@@ -64,7 +64,7 @@ pub(super) fn arguments(mut command: Command, from: &'static str) -> Command {
             flags::option("archive", "URL")
                 .action(ArgAction::Append)
                 .value_parser(clap::builder::NonEmptyStringValueParser::new())
-                .help("URL or folder of an archive to fill gaps from, before those of the descriptor; repeatable"),
+                .help("URL or folder of an archive to fill gaps from, before those of the descriptor, or zipnet:history for the aggregator's; repeatable"),
         )
         .arg(flags::option("archive-wait", "TIME").value_parser(humantime::parse_duration).help(
             "Retry archives that are unavailable or lag for this long before reporting a gap [default: 10m]",

@@ -33,6 +33,11 @@ pub(crate) fn run(matches: &ArgMatches) -> Outcome {
         return wipe(given).map(|()| 0);
     }
     open_and_list(given)?;
+    if given.join(HISTORY).is_dir() {
+        terminal::to_stderr(
+            "this deletes the aggregator's history, so members who are away lose those messages",
+        );
+    }
     terminal::to_stderr(
         "this deletes the node's log, vote and address book. With the same ZIPNET_SECRET it rejoins \
          its committee as a new member, and its old vote counts until then. If a majority of the \

@@ -9,15 +9,16 @@ use zipnet_core::crypto::key::Identity;
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::signatures::history::History;
 use zipnet_core::types::id::{LogId, PeerId, Round};
-use zipnet_link::config::descriptor::{HISTORY_BYTES_MAX, parse_history};
+use zipnet_link::config::descriptor::{HISTORY_BYTES_MAX, parse_history, statement_text};
 use zipnet_node::node::Handle;
 use zipnet_reader::layout::{INDEX, history_name};
 use zipnet_reader::{Downloader, FetchError, Limits};
 
-use crate::error::CliError;
-use crate::terminal;
+use crate::error::{CliError, Context as _};
 use crate::tool::deployment::rules::words::fill;
 use crate::tool::descriptor::{history, read};
+use crate::tool::shell::word;
+use crate::{files, terminal};
 
 /// How long the aggregator may take to link and to store the file.
 const WAIT: Duration = Duration::from_secs(10);
@@ -50,27 +51,43 @@ pub(super) async fn send(
         terminal::to_stderr(&format!("signed your history:\n  {}", path.display()));
     }
     let history = path.exists().then(|| read(&path, parse_history)).transpose()?;
-    let lacks = |it: &Replaced<'_>| {
+    let unsigned = replaced.filter(|it| {
         history.as_ref().is_none_or(|history| !history.terms.contains_key(&it.statement.declares.sequence))
-    };
-    let is_missing = replaced.as_ref().is_some_and(lacks);
-    if history.is_none() && !is_missing {
+    });
+    if history.is_none() && unsigned.is_none() {
         return Ok(());
     }
-    let warning = match tokio::time::timeout(WAIT, store(node, history.as_ref())).await {
-        Ok(Stored::NoArchive) => return Ok(()),
-        _ if is_missing => {
-            "your history was not signed, so members who are away now will not see the messages from before the new \
-             server. Sign it with zipnet descriptor history; next time, pass --key to zipnet deployment publish"
-        }
-        Ok(Stored::Yes) => return Ok(()),
-        Ok(Stored::TooLarge) | Err(_) => {
+    match (tokio::time::timeout(WAIT, store(node, history.as_ref())).await, unsigned) {
+        (Ok(Stored::NoArchive), _) | (Ok(Stored::Yes), None) => {}
+        (_, Some(replaced)) => leave_for_later(folder, &replaced)?,
+        (Ok(Stored::TooLarge) | Err(_), None) => warn(
             "the aggregator has not stored your history. Give the file to its operator, for the folder history/history \
-             of its state, or repeat zipnet descriptor publish"
-        }
-    };
-    terminal::to_stderr(&fill(warning, "warning: ", ""));
+             of its state, or repeat zipnet descriptor publish",
+        ),
+    }
     Ok(())
+}
+
+/// Saves the replaced statement, and prints the command that signs its term. Its last rounds are known only now.
+fn leave_for_later(folder: &Path, replaced: &Replaced<'_>) -> Result<(), CliError> {
+    let path = folder.join(format!("replaced-statement-{}.json", replaced.statement.declares.sequence));
+    files::replace(&path, statement_text(replaced.statement).as_bytes())
+        .path_context("failed to write", &path)?;
+    warn(
+        "without --key, your history is not signed, so members who are away now will not see the messages from before the \
+         new server. Run this with your key file as KEY, and then zipnet descriptor publish with the new statement:",
+    );
+    let until =
+        String::from_iter(replaced.until.iter().map(|(log, last)| format!(" --until \\\n  {log}:{last}")));
+    let [folder, path] = [folder, &path].map(word);
+    terminal::to_stderr(&format!(
+        "zipnet descriptor history --key KEY --to {folder} \\\n  --previous {path}{until}"
+    ));
+    Ok(())
+}
+
+fn warn(text: &str) {
+    terminal::to_stderr(&fill(text, "warning: ", ""));
 }
 
 enum Stored {

@@ -197,6 +197,11 @@ impl Conversation {
         }
     }
 
+    /// Marks the place of a line of the member's file that cannot be read.
+    pub(in crate::tool::join) fn note_damage(&mut self, now: u64) {
+        self.note(now, Kind::Gap, wording::DAMAGED.to_owned());
+    }
+
     /// Lists a sentence, unless it is the last entry already.
     pub(super) fn note(&mut self, arrived: u64, kind: Kind, text: String) {
         if self.list.entries.back().is_none_or(|last| (last.kind, &last.text) != (kind, &text)) {
@@ -211,14 +216,15 @@ impl Conversation {
         }
     }
 
-    /// Moves the provisional rounds that no node keeps any more into the list.
+    /// Moves the provisional rounds into the list once no node keeps any of them, so that a run of them is one entry.
     fn give_up_signatures(&mut self, now: u64, log: LogId, newest: Round) {
-        let is_lost = |at: &(LogId, Round), _: &mut _| {
-            at.0 != log || at.1.0.saturating_add(SIGNATURES_WAITED) < newest.0
-        };
-        let lost = Vec::from_iter(self.unconfirmed.extract_if(.., is_lost));
-        if let Some(((_, first), _)) = lost.first() {
-            self.note(now, Kind::Gap, wording::unconfirmed(lost.len(), *first));
+        let is_lost =
+            |at: &(LogId, Round)| at.0 != log || at.1.0.saturating_add(SIGNATURES_WAITED) < newest.0;
+        if let Some((count, first)) = self.unconfirmed()
+            && (count == UNCONFIRMED_MAX || self.unconfirmed.keys().all(is_lost))
+        {
+            self.unconfirmed.clear();
+            self.note(now, Kind::Gap, wording::unconfirmed(count, first));
         }
     }
 

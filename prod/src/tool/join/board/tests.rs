@@ -25,6 +25,22 @@ fn only_confirmed_messages_are_listed_and_an_unconfirmed_round_is_named() {
 }
 
 #[test]
+fn a_run_of_rounds_that_stay_provisional_is_one_entry() {
+    for count in [1, 40, 10_000] {
+        let mut board = board();
+        for round in 1..count + 200 {
+            board.receive(
+                0,
+                &Broadcast { confirmed: round == 1 || round > count + 1, ..broadcast(round, &[]) },
+                None,
+            );
+        }
+        let gaps = board.conversation.list.entries.iter().filter(|entry| entry.kind == Kind::Gap);
+        assert_eq!(Vec::from_iter(gaps.map(|entry| entry.text.contains("round 2"))), [true], "{count}");
+    }
+}
+
+#[test]
 fn a_new_message_appears_during_a_catch_up_and_only_once() {
     let mut board = board();
     board.set_status(Standing::TakingPart, &[], false);

@@ -111,6 +111,8 @@ pub(super) const RETURNED: &str = "Not sent, because your computer slept while t
 const UNREVEALED: &str =
     "It was not revealed, so you can send it again, but not just after you return or rounds resume.";
 pub(super) const NEW_LOG: &str = "The instance has started a new log, so its rounds count from 1 again.";
+pub(super) const DAMAGED: &str =
+    "The saved conversation was damaged, so some earlier messages may be missing.";
 pub(super) const BEHIND: &str =
     "Some rounds are missing here, because they arrived faster than they were read.";
 
@@ -213,12 +215,10 @@ pub(super) fn lost(rounds: u64, Round(last): Round) -> String {
 }
 
 pub(super) fn unconfirmed(rounds: usize, Round(first): Round) -> String {
-    match rounds {
-        1 => format!("Not every server has signed round {first}, so its messages are not shown."),
-        _ => format!(
-            "Not every server has signed round {first} and some later ones, so their messages are not shown."
-        ),
-    }
+    let (more, whose) = if rounds == 1 { ("", "its") } else { (" and some later ones", "their") };
+    format!(
+        "The servers that you rely on have not all signed round {first}{more}, so {whose} messages are not shown."
+    )
 }
 
 pub(super) fn contradiction(Round(round): Round) -> String {

@@ -36,6 +36,8 @@ fn a_damaged_line_costs_no_other_and_an_unknown_file_is_left_alone() {
         parse(&damaged).map(|(conversation, lines)| (messages(&conversation).len(), lines)),
         Some((1, 1))
     );
+    let (_, mut conversation) = open(&with_file(&damaged), WEEK, 1_000).unwrap();
+    assert!(format!("{:?}", conversation.update(true).entries.last()).contains("was damaged"));
 
     let newer = FIXTURE.replace("conversation 1", "conversation 2");
     let folder = with_file(&newer);
