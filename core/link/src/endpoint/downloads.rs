@@ -18,8 +18,8 @@ use crate::host::Host;
 
 /// How long a linked peer may take to answer.
 const SILENCE: Duration = Duration::from_secs(30);
-/// How long after a connection has opened its peer may still offer an archive.
-const OFFER_WAIT: Duration = Duration::from_secs(2);
+/// How long a request waits for a linked peer to offer an archive. A slow handshake must not use up this time.
+const OFFER_WAIT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 pub(super) struct Downloads {
@@ -27,6 +27,8 @@ pub(super) struct Downloads {
     waiting: VecDeque<(Range, oneshot::Sender<Downloaded>)>,
     /// Where and when the first one was requested.
     asked: Option<(ConnectionId, Time)>,
+    /// Where and since when a request has waited for an offer.
+    unoffered: Option<(ConnectionId, Time)>,
     /// The number of the last request.
     number: u32,
 }
@@ -93,16 +95,20 @@ impl<H: Host> Endpoint<H> {
                 .linked_entries()
                 .filter(is_aggregator)
                 .min_by_key(|link| (!link.entry.offers_archive, Some(link.entry.peer) != in_use));
-            match source.map(|link| (link.id, link.entry.offers_archive, link.entry.opened)) {
-                Some((id, true, _)) => {
+            match source.map(|link| (link.id, link.entry.offers_archive)) {
+                Some((id, true)) => {
                     let request = self.downloads.number.wrapping_add(1);
                     self.links.send(id, &Frame::ChunkWanted { request, range: range.clone() });
                     (self.downloads.number, self.downloads.asked) = (request, Some((id, now)));
                 }
-                Some((_, false, opened)) if now.since(opened) >= OFFER_WAIT => {
+                Some((id, false)) => {
+                    self.downloads.unoffered.take_if(|(earlier, _)| *earlier != id);
+                    if now.since(self.downloads.unoffered.get_or_insert((id, now)).1) < OFFER_WAIT {
+                        return;
+                    }
                     self.downloads.finish(now, Chunk::NotFound);
                 }
-                Some(_) | None => return,
+                None => return,
             }
         }
     }
