@@ -54,7 +54,7 @@ pub enum Step<'a> {
     /// A server has installed this snapshot from a peer, with these effects.
     Installed(&'a [u8], &'a Outbox),
     /// An operation on the reader that shares a client's links.
-    Shared(&'a Step<'a>),
+    Shared(&'a Self),
     /// See [`reader::Reader::expect`].
     Expects(LogId, Round),
 }

@@ -523,7 +523,7 @@ mod tests {
 
     #[test]
     fn whatever_a_scenario_asks_for_a_node_can_say() {
-        let others = ["vote-still-counts", "rounds-spoiled", "clients-absent"];
+        let others = ["vote-still-counts", "rounds-spoiled", "clients-absent", "members-missing"];
         let notes = [&crate::story::NOTES[..], &others].concat();
         for (cause, word, _) in Cause::ALL {
             for name in cause.names() {

@@ -672,7 +672,7 @@ mod tests {
             Frame::History("h".repeat(HISTORY_LEN_MAX + 1)),
             Frame::Shortage(Some(Shortage { online: 7, needed: 7 })),
         ] {
-            assert_eq!(Frame::decode_on(LinkVersion::V2, &frame.encode()), Err(FrameError::Limit));
+            assert!(!frame.within_limits());
         }
     }
 

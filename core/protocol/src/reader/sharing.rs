@@ -40,7 +40,9 @@ impl<C: Checks> Reader<C> {
     pub fn needs_server(&self) -> bool {
         let is_recent = |round: Round| {
             let newest = self.newest.iter().map(|newest| newest.round).chain(self.expected()).max();
-            newest.is_some_and(|newest| newest.0.saturating_sub(round.0) < RECORDS_KEPT as u64)
+            newest.is_some_and(|newest| {
+                usize::try_from(newest.0.saturating_sub(round.0)).is_ok_and(|age| age < RECORDS_KEPT)
+            })
         };
         (AGGREGATOR_PATIENCE..=QUIET).contains(&self.in_vain)
             && self.is_overdue()

@@ -25,8 +25,7 @@ const ROUNDS_KEPT: usize = 128;
 pub(super) struct Truth {
     /// The clients whose pads the servers have removed from each round.
     participants: BTreeMap<(Round, LogId), BTreeSet<PeerId>>,
-    /// By client: its envelopes without a confirmed record, and whether each of the others was in its round.
-    clients: BTreeMap<usize, (BTreeSet<(Round, LogId)>, Vec<bool>)>,
+    clients: BTreeMap<usize, Envelopes>,
     /// The instances and round parameters of all processes so far.
     settings: BTreeSet<(UniqueId, UniqueId, RoundParams)>,
     /// The nodes on which each identity has run.
@@ -37,6 +36,9 @@ pub(super) struct Truth {
     changed_at: Time,
     is_tampered: bool,
 }
+
+/// A client's envelopes without a confirmed record, and whether each of the others was in its round.
+type Envelopes = (BTreeSet<(Round, LogId)>, Vec<bool>);
 
 impl Truth {
     pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) {

@@ -11,7 +11,7 @@ const WEEK: Duration = Duration::from_hours(7 * 24);
 const FIXTURE: &str = include_str!("../../../../tests/fixtures/conversation-1");
 
 fn open(folder: &TempDir, keep: Duration, now: u64) -> Result<(Option<Memory>, Conversation), CliError> {
-    Memory::open(StateFolder::open(folder.path()).unwrap(), keep, now)
+    Memory::open(StateFolder::open(folder.path()).failed_to()?, keep, now)
 }
 
 fn with_file(text: &str) -> TempDir {
