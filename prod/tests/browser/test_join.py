@@ -191,7 +191,6 @@ class Join(unittest.TestCase):
         expect(hers.locator("#entries time").first).to_contain_text(time.strftime("%Y"))
         self.look(hers, "messages")
         hers.set_viewport_size({"width": 390, "height": 664})
-        hers.get_by_role("button", name="Clear finished ones").click()
         expect(hers.locator("#entries .text").first).to_be_in_viewport()
 
         self.check_typing(hers)

@@ -24,6 +24,8 @@ pub(in crate::tool::join) struct Conversation {
     /// How many messages have appeared in either list since the start.
     pub(super) message_count: u64,
     pub(super) newest: Option<Confirmed>,
+    /// The log of the last preview, until its rounds arrive in their turn.
+    previewed_log: Option<LogId>,
     positions: Positions,
     /// The rounds that have arrived only as provisional, each with the position before it.
     unconfirmed: BTreeMap<(LogId, Round), Option<Position>>,
@@ -130,9 +132,10 @@ impl Conversation {
         self.list.entries.len() < count
     }
 
-    /// The last round that has arrived in its turn.
+    /// The last round of the newest log that has arrived in its turn.
     pub(super) fn reached(&self) -> Option<Round> {
-        self.positions.current().map(|at| at.parts().1)
+        let (log, round, _) = self.positions.current()?.parts();
+        self.newest.is_some_and(|newest| newest.log == log).then_some(round)
     }
 
     /// How many rounds are still provisional, and the first of them.
@@ -145,6 +148,7 @@ impl Conversation {
         let is_passed = |at: Position| at.parts().0 == broadcast.log && at.parts().1 >= broadcast.round;
         if !self.positions.iter().any(is_passed) && !self.ahead.has(Place::of(broadcast)) {
             self.note_newest(now, broadcast);
+            self.previewed_log = Some(broadcast.log);
             for entry in messages(now, broadcast) {
                 self.message_count += 1;
                 self.ahead.push(entry);
@@ -175,7 +179,8 @@ impl Conversation {
             Some(_) | None => {}
         }
         self.positions.advance(broadcast.position());
-        if self.newest.is_none_or(|newest| newest.log == log) || self.ahead.entries.is_empty() {
+        self.previewed_log.take_if(|previewed| *previewed == log);
+        if self.previewed_log.is_none() {
             self.note_newest(now, broadcast);
         }
         let has_failed = broadcast.garbled > 0 || decoding.is_some_and(|it| it.verdict != Verdict::Delivered);

@@ -25,6 +25,18 @@ fn only_confirmed_messages_are_listed_and_an_unconfirmed_round_is_named() {
 }
 
 #[test]
+fn an_earlier_log_that_is_being_fetched_does_not_count_as_the_last_round() {
+    let mut board = board();
+    board.conversation.preview(0, &Broadcast { log: LogId([2; 32]), participants: 9, ..broadcast(7, &[]) });
+    board.receive(5, &broadcast(3, &[]), None);
+    assert_eq!(
+        board.snapshot(5, 0)["knowledge"],
+        "The last round had 9 participants, and arrived 5 seconds ago."
+    );
+    assert_eq!(board.conversation.reached(), None);
+}
+
+#[test]
 fn a_run_of_rounds_that_stay_provisional_is_one_entry() {
     for count in [1, 40, 10_000] {
         let mut board = board();
