@@ -24,6 +24,6 @@ pub use zipnet_properties::{self as properties, remembered};
 pub use zipnet_reports_format::{
     Build, Checkpoint, Class, ClusterResult, Counts, Exit, FailedCheck, FailedRun, Failure, Finding, Hunt,
     Item, Items, Line, LineError, Measured, Mode, Plan, Related, RunResult, ScenarioResult, Scope, Seconds,
-    SecondsError, Seen, Step, StepOutcome, SweepResult, Trend, Unchecked, Verdict, audit_log, baseline,
-    broadcast, coverage, delivery, input, run::idle, trace, words,
+    SecondsError, Seen, Step, StepOutcome, SweepResult, Trend, Unchecked, Upgraded, Verdict, audit_log,
+    baseline, broadcast, coverage, delivery, input, run::idle, trace, words,
 };

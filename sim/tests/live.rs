@@ -255,7 +255,8 @@ fn a_step_that_only_a_simulation_can_make_is_inconclusive() {
     }
     let patch =
         "[[step]]\nid = \"patch\"\nsay = \"It is the same build.\"\ndo.upgrade = { node = \"server-1\" }\n";
-    Stage::new("same-build", Cast::default(), patch).result(0);
+    let result = Stage::new("same-build", Cast::default(), patch).result(0);
+    assert_eq!(result.not_controlled, ["another release (the upgrade was only imitated)"]);
 }
 
 #[test]
@@ -301,6 +302,51 @@ fn a_patch_upgrade_installs_the_binaries_of_the_upgrade_folder() {
         [read("client-1.binaries"), read("server-1.binaries")].map(|text| text.lines().count()),
         [2, 1]
     );
+}
+
+#[test]
+fn nodes_start_on_the_earlier_release_and_the_results_name_both() {
+    let steps = "[[step]]\nid = \"upgrade\"\nsay = \"It gets another binary.\"\ndo = [\n\
+                 { upgrade = { node = \"client-1\" } },\n\
+                 { restart = { node = \"client-1\", signal = \"KILL\" } },\n]\n\
+                 until.log-event = { node = \"client-1\", event = \"booting\", since = \"step\", within = \"2m\" }\n";
+    for (name, steps) in [("from", steps), ("from-unused", "")] {
+        let stage = Stage::new(name, Cast::default(), &format!("{STARTS}{steps}"));
+        let [old, out] = ["bin/old", "out"].map(|name| stage.folder.join(name).display().to_string());
+        stage.copy_binaries("old", &[]);
+        has(&stage.run(&["--upgrade-from", &old]).exits(78).all(), "the same binaries");
+
+        let named = r#"{"version":"0.1.2","commit":"9ac9bf6200","wire"#;
+        stage.copy_binaries("old", &[("booting\"", "booting old\""), ("{\"wire", named)]);
+        let said = stage.run(&["--upgrade-from", &old, "--out", &out]).exits(0);
+        let is_upgraded = !steps.is_empty();
+        has(
+            &said.out,
+            if is_upgraded { "upgraded from 0.1.2 (9ac9bf62) to" } else { "no node ran the new binaries" },
+        );
+        for (node, new_starts) in [("client", usize::from(is_upgraded)), ("server", 0)] {
+            let log = stage.artefact(&format!("nodes/{node}-1.log"));
+            assert_eq!(
+                ["booting old\"}", " booting\"}"].map(|words| log.matches(words).count()),
+                [1, new_starts],
+                "{log}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_simulation_says_that_it_imitates_an_upgrade_and_takes_no_binaries() {
+    let statement = Folder::empty("live-imitated").0.join("statement.json");
+    let run = |more: &[&str]| {
+        let arguments = ["run", "--builtin", "runbooks/10-patch-upgrade", "--seed", "0", "--statement"];
+        Said::of(simulator().args(arguments).arg(&statement).args(more))
+    };
+    for flag in ["--bin-dir", "--upgrade-from"] {
+        has(&run(&[flag, "no-such-folder"]).exits(2).all(), "need --live");
+    }
+    has(&run(&[]).exits(0).out, "1 run only imitated an upgrade");
+    has(&fs::read_to_string(&statement).unwrap(), "the upgrade was only imitated");
 }
 
 #[test]

@@ -31,7 +31,9 @@ pub mod words;
 pub use clusters::{ClusterResult, FailedCheck, FailedRun, Trend};
 pub use exit::Exit;
 pub use items::{Item, Items};
-pub use run::{Checkpoint, Class, Counts, Failure, LineError, Related, RunResult, Step, StepOutcome};
+pub use run::{
+    Checkpoint, Class, Counts, Failure, LineError, Related, RunResult, Step, StepOutcome, Upgraded,
+};
 pub use scope::{Mode, Scope};
 pub use seconds::{Seconds, SecondsError};
 pub use sweep::{Build, Finding, Hunt, Line, Measured, Plan, ScenarioResult, Seen, SweepResult};

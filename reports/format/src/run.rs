@@ -36,6 +36,9 @@ pub struct RunResult {
     /// and simulated time is real time.
     #[serde(default, skip_serializing_if = "is_false")]
     pub live: bool,
+    /// The two builds, if real processes have run both.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upgrade: Option<Upgraded>,
     /// The verdict of the run.
     pub verdict: Verdict,
     /// The final value of the hash chain over all events, in hexadecimal.
@@ -122,7 +125,7 @@ pub struct RunResult {
     /// A description of the randomly chosen faults that were injected, if any were requested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub strike: Option<String>,
-    /// What a run on real processes left out, because only a simulation controls it.
+    /// What the run left out or only imitated, such as a disk fault on real processes, or another release in a simulation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_controlled: Vec<String>,
     /// What would have failed a strict scenario, by its kind.
@@ -143,6 +146,16 @@ pub struct RunResult {
     /// What `zipnet status` would have printed for each node at the requested event.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub statuses: BTreeMap<String, String>,
+}
+
+/// The builds of an upgrade, each as its version and commit.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Upgraded {
+    /// The build on which the nodes started.
+    pub from: String,
+    /// The build that `upgrade` installed.
+    pub to: String,
 }
 
 /// The standard event counts of a run.

@@ -22,6 +22,7 @@ pub(crate) fn run() -> RunResult {
         seed: u64::MAX,
         defect: Some("floor-ignored".into()),
         live: true,
+        upgrade: None,
         verdict: Verdict::Violated,
         chain: "00ff".into(),
         events: 4_096,

@@ -99,7 +99,7 @@ pub struct ScenarioResult {
     /// The search for a planted defect, if there was one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hunt: Option<Hunt>,
-    /// What runs on real processes left out, because only a simulation controls it.
+    /// What its runs left out or only imitated.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_controlled: Vec<String>,
     /// The items that had no effect or case in any run, but only cause a warning. The others are findings.

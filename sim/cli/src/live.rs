@@ -30,5 +30,5 @@ mod site;
 mod start;
 mod tail;
 
-pub(crate) use build::{Binaries, build_command};
+pub(crate) use build::{Binaries, Folders, build_command};
 pub(crate) use run::{Interrupt, run};

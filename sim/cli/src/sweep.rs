@@ -64,8 +64,8 @@ pub(crate) struct Options {
     pub(crate) until_saturated: bool,
     /// The events after which a scenario that passes gets no further seed.
     pub(crate) event_budget: Option<u64>,
-    /// The folder of the binaries to run instead of simulations.
-    pub(crate) live: Option<PathBuf>,
+    /// The binaries to run instead of simulations.
+    pub(crate) live: Option<crate::live::Folders>,
     /// How many runs at a time.
     pub(crate) jobs: usize,
     /// Which share of the seeds.

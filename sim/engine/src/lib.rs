@@ -657,6 +657,7 @@ impl<'a, S: Site> Run<'a, S> {
         let (thresholds, waived) = (self.threshold_values(&outcome), properties::waived(&outcome));
         let Outcome {
             live,
+            upgrade,
             chain,
             events,
             checkpoints,
@@ -675,6 +676,7 @@ impl<'a, S: Site> Run<'a, S> {
             seed: 0,
             defect: None,
             live,
+            upgrade,
             verdict,
             chain,
             events,

@@ -362,7 +362,7 @@ pub trait Site {
 
     // Results.
 
-    /// The simulation-only actions that were skipped here.
+    /// The actions that were skipped or only imitated here.
     fn left_out(&self) -> Vec<String>;
 
     /// Why a property cannot be checked, if it cannot.
@@ -690,6 +690,8 @@ impl Breach {
 pub struct Outcome {
     /// Whether the nodes were real processes.
     pub live: bool,
+    /// The two builds, if real processes have run both.
+    pub upgrade: Option<zipnet_reports_format::Upgraded>,
     /// In hexadecimal; empty where events are not chained.
     pub chain: String,
     /// The number of events.

@@ -98,6 +98,8 @@ pub(crate) struct Machines {
     pub(crate) backed_up: BTreeMap<NodeId, Time>,
     pub(crate) last_request: u64,
     pub(crate) submissions: Submissions,
+    /// Whether an `upgrade` has stood for another release, and not only for other round parameters.
+    pub(crate) has_imitated_upgrade: bool,
     /// Clients send only cover traffic.
     pub(crate) silent: bool,
     /// How many messages were withheld for that reason.
@@ -199,6 +201,7 @@ impl Machines {
             submissions: Submissions::default(),
             silent: false,
             held_back: 0,
+            has_imitated_upgrade: false,
             answers: None,
             compact_records: scenario.network.compact_records,
             is_hardened: scenario.hardened,

@@ -307,6 +307,8 @@ impl Site for Machines {
             .params(self.cast.deployment(node).params)
             .round()
             .map_err(|_| Refusal("the binary would have invalid round parameters".to_owned()))?;
+        self.has_imitated_upgrade |= build.params == self.get(node).build.params
+            || upgrade.wire_version.or(upgrade.machine_version).is_some();
         let machine = self.get_mut(node);
         machine.build = build;
         machine.drifted = upgrade.apply == Apply::Drifted;
@@ -550,7 +552,7 @@ impl Site for Machines {
     }
 
     fn left_out(&self) -> Vec<String> {
-        Vec::new()
+        Vec::from_iter(self.has_imitated_upgrade.then(|| Upgrade::IMITATED.to_owned()))
     }
 
     fn cannot_tell(&self, always: &Always) -> Option<&'static str> {
@@ -625,6 +627,7 @@ impl Site for Machines {
         });
         Outcome {
             live: false,
+            upgrade: None,
             chain: hex(recorder.chain()),
             events: recorder.events(),
             checkpoints: checkpoints.collect(),

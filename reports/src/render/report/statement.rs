@@ -35,6 +35,7 @@ impl Report {
                 "nodes": scope.nodes,
                 "properties_off": scope.unchecked.off,
                 "properties_without_case": scope.unchecked.without_case,
+                "not_controlled": scenario.not_controlled,
                 "without_effect": Vec::from_iter(scenario.without_effect.iter().map(ToString::to_string)),
             });
             if let Some((Some(defect), _)) = self.runs_of(scenario) {

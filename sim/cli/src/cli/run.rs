@@ -7,13 +7,13 @@ use clap::Args;
 use zipnet_reports::Exit;
 
 use super::select::{SelectFlags, select};
-use crate::live::{self, Binaries};
+use crate::live::{self, Binaries, Folders};
 use crate::search::flags::defects;
 use crate::sweep;
 use crate::sweep::choice::{Choice, Permille, Seeds, Shard};
 use crate::sweep::memory::Memory;
 use crate::sweep::{baselines, cores, one};
-use crate::ui::streams::fail;
+use crate::ui::streams::{fail, to_stderr};
 use crate::ui::values;
 
 #[derive(Debug, Args)]
@@ -70,6 +70,9 @@ pub(super) struct RunFlags {
     /// The folder with zipnet-server, zipnet-aggregator and zipnet-client [default: that of this binary].
     #[arg(long, value_name = "DIR", requires = "live", help_heading = "Execution")]
     bin_dir: Option<PathBuf>,
+    /// Start the nodes on the binaries in this folder, so that an `upgrade` step installs those of --bin-dir.
+    #[arg(long, value_name = "DIR", requires = "live", help_heading = "Execution")]
+    upgrade_from: Option<PathBuf>,
     /// Results of earlier sweeps. Their failed seeds run first, and each failure cluster is marked as new, ongoing or
     /// resolved; repeat for several files.
     #[arg(long, value_name = "FILE", help_heading = "Earlier sweeps")]
@@ -114,8 +117,18 @@ pub(super) struct RunFlags {
 pub(super) fn run(flags: RunFlags) -> Result<Exit, Exit> {
     let scenarios = select(&flags.select)?;
     let misconfigured = |reason| fail(Exit::Configuration, reason);
-    let binaries =
-        flags.live.then(|| find_binaries(flags.bin_dir.as_deref())).transpose().map_err(misconfigured)?;
+    // clap waives `requires` if another flag conflicts with the required one.
+    if !flags.live && (flags.bin_dir.is_some() || flags.upgrade_from.is_some()) {
+        return Err(fail(
+            Exit::Usage,
+            "--bin-dir and --upgrade-from need --live: a simulation runs no other binaries",
+        ));
+    }
+    if flags.trace_all && flags.traces.is_none() {
+        to_stderr("warning: --trace-all has no effect, because a live run has no trace");
+    }
+    let find = || find_binaries(flags.bin_dir.as_deref(), flags.upgrade_from.as_deref());
+    let live = flags.live.then(find).transpose().map_err(misconfigured)?;
     let baselines = flags.baseline.as_deref().map(baselines::read).transpose().map_err(misconfigured)?;
     let plants = |defect: &str| flags.defect.as_deref() == Some(defect);
     let previous = Memory::read(&flags.previous, &scenarios, plants).map_err(misconfigured)?;
@@ -133,7 +146,7 @@ pub(super) fn run(flags: RunFlags) -> Result<Exit, Exit> {
             until_saturated: flags.until_saturated,
             event_budget: flags.event_budget,
             jobs: flags.jobs.map_or_else(jobs, usize::from),
-            live: binaries.map(|binaries| binaries.folder().to_owned()),
+            live,
             shard: flags.shard.unwrap_or_default(),
             wall_budget: flags.wall_budget,
             fail_fast: flags.fail_fast,
@@ -159,8 +172,8 @@ pub(super) fn run(flags: RunFlags) -> Result<Exit, Exit> {
     )
 }
 
-/// The binaries in a folder, by default that of this binary.
-fn find_binaries(folder: Option<&Path>) -> Result<Binaries, String> {
+/// Checks the binaries in these folders. The default for the first is that of this binary.
+fn find_binaries(folder: Option<&Path>, upgrade_from: Option<&Path>) -> Result<Folders, String> {
     let own = || {
         let own = live::process::own_path().ok().and_then(|path| Some(path.parent()?.to_owned()));
         own.ok_or_else(|| {
@@ -172,7 +185,16 @@ fn find_binaries(folder: Option<&Path>) -> Result<Binaries, String> {
     };
     let folder = folder.map_or_else(own, |folder| Ok(folder.to_owned()))?;
     // Processes are started by their path, and a run may have another working directory.
-    Binaries::find(&folder.canonicalize().unwrap_or(folder))
+    let absolute = |folder: &Path| folder.canonicalize().unwrap_or_else(|_| folder.to_owned());
+    let folders = Folders { bin: absolute(&folder), upgrade_from: upgrade_from.map(absolute) };
+    Binaries::find(&folders)?;
+    if folders.are_the_same() {
+        return Err(format!(
+            "--upgrade-from has the same binaries as {}: name those of another release",
+            folders.bin.display()
+        ));
+    }
+    Ok(folders)
 }
 
 fn seeds(text: &str) -> Result<Seeds, String> {

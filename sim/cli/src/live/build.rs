@@ -7,8 +7,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_node::config::parameter_settings;
+use zipnet_reports::Upgraded;
 use zipnet_scenarios_format::node::Role;
 
 use super::reader;
@@ -24,13 +26,21 @@ const OTHERS: &str = "builds";
 /// The folder, below that of the first build, with the binaries that an `upgrade` without other changes installs.
 const UPGRADE: &str = "upgrade";
 
+/// Where the binaries of live runs are.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Folders {
+    pub(crate) bin: PathBuf,
+    /// If there is one, nodes start on its binaries, and an `upgrade` installs those of `bin`.
+    pub(crate) upgrade_from: Option<PathBuf>,
+}
+
 /// The binaries of all roles, for every available build.
 #[derive(Clone, Debug)]
 pub(crate) struct Binaries {
     folder: PathBuf,
     own: Build,
     others: Vec<(Build, PathBuf)>,
-    upgrade: Option<(Build, PathBuf)>,
+    upgrade: Option<(Build, PathBuf, Upgraded)>,
 }
 
 /// The versions that binaries report.
@@ -58,11 +68,12 @@ pub(super) fn settings(params: RoundParams) -> BTreeMap<String, String> {
 }
 
 impl Binaries {
-    /// Looks for the binaries in a folder and for other builds below it, and asks all of them what they were built as.
+    /// Looks for the first binaries and for other builds, and asks all of them what they were built as.
     ///
     /// # Errors
     /// What is missing or does not fit, and what to do about it.
-    pub(crate) fn find(folder: &Path) -> Result<Self, String> {
+    pub(crate) fn find(folders: &Folders) -> Result<Self, String> {
+        let folder = folders.upgrade_from.as_ref().unwrap_or(&folders.bin);
         let own = build_in(folder)?;
         let mut others = Vec::new();
         for entry in fs::read_dir(folder.join(OTHERS)).into_iter().flatten() {
@@ -73,13 +84,23 @@ impl Binaries {
             }
         }
         others.sort_by(|(_, one), (_, other)| one.cmp(other));
-        let upgrade = folder.join(UPGRADE);
-        let upgrade = if upgrade.is_dir() { Some((build_in(&upgrade)?, upgrade)) } else { None };
+        let next = match folders.upgrade_from {
+            Some(_) => Some(folders.bin.clone()),
+            None => Some(folder.join(UPGRADE)).filter(|next| next.is_dir()),
+        };
+        let upgrade = match next {
+            Some(next) => {
+                let (build, names) =
+                    (build_in(&next)?, Upgraded { from: name_in(folder)?, to: name_in(&next)? });
+                Some((build, next, names))
+            }
+            None => None,
+        };
         Ok(Self { folder: folder.to_owned(), own, others, upgrade })
     }
 
     /// Where the first build is.
-    pub(crate) fn folder(&self) -> &Path {
+    pub(super) fn folder(&self) -> &Path {
         &self.folder
     }
 
@@ -90,7 +111,12 @@ impl Binaries {
 
     /// The binaries that a patch upgrade installs, if there are any.
     pub(super) fn patch(&self) -> Option<(Build, PathBuf)> {
-        self.upgrade.clone()
+        self.upgrade.as_ref().map(|(build, folder, _)| (*build, folder.clone()))
+    }
+
+    /// The names of the first build and of that one.
+    pub(super) fn upgrade(&self) -> Option<Upgraded> {
+        self.upgrade.as_ref().map(|(.., names)| names.clone())
     }
 
     /// Where the binaries of a build are, if they are anywhere.
@@ -110,7 +136,7 @@ pub(super) fn binary(role: Role) -> String {
 /// What the binaries in a folder were built as.
 fn build_in(folder: &Path) -> Result<Build, String> {
     let command = build_command();
-    let mut builds = Vec::new();
+    let mut builds = Vec::<Build>::new();
     for name in Role::ALL.into_iter().map(binary).chain([reader::BINARY.to_owned()]) {
         let path = folder.join(&name);
         if !path.is_file() {
@@ -131,8 +157,15 @@ fn build_in(folder: &Path) -> Result<Build, String> {
     }
 }
 
+/// The version and commit of the binaries in a folder, as far as they report them.
+fn name_in(folder: &Path) -> Result<String, String> {
+    let info: serde_json::Value = asked(&folder.join(binary(Role::Server)))?;
+    let field = |name: &str| info[name].as_str().unwrap_or("unknown");
+    Ok(format!("{} ({:.8})", field("version"), field("commit")))
+}
+
 /// Asks a binary what it was built as.
-fn asked(path: &Path) -> Result<Build, String> {
+fn asked<T: DeserializeOwned>(path: &Path) -> Result<T, String> {
     let command = build_command();
     let output = Command::new(path).args(["build-info", "--format", "json"]).env_clear().output();
     let output = output.map_err(|reason| format!("{} cannot be started: {reason}", path.display()))?;
@@ -142,6 +175,29 @@ fn asked(path: &Path) -> Result<Build, String> {
             path.display()
         )
     })
+}
+
+impl Folders {
+    /// Whether the two folders have the same programs, so that an upgrade would change nothing.
+    pub(crate) fn are_the_same(&self) -> bool {
+        let read = |folder: &Path, role| fs::read(folder.join(binary(role))).ok();
+        self.upgrade_from
+            .as_ref()
+            .is_some_and(|old| Role::ALL.into_iter().all(|role| read(old, role) == read(&self.bin, role)))
+    }
+}
+
+impl<P: AsRef<Path> + ?Sized> From<&P> for Folders {
+    fn from(bin: &P) -> Self {
+        Self { bin: bin.as_ref().to_owned(), upgrade_from: None }
+    }
+}
+
+impl fmt::Display for Folders {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.upgrade_from.iter().try_for_each(|old| write!(f, "{}, and then in ", old.display()))?;
+        write!(f, "{}", self.bin.display())
+    }
 }
 
 impl fmt::Display for Build {

@@ -84,6 +84,8 @@ pub(super) struct Machines<'a> {
     /// Lines that were printed.
     pub(super) lines: u64,
     pub(super) left_out: Vec<String>,
+    /// Whether a process has been started from the binaries of a patch upgrade.
+    pub(super) has_run_patch: bool,
     /// Processes started.
     pub(super) starts: u64,
     /// Processes that were killed in place of a power failure.
@@ -159,6 +161,7 @@ impl<'a> Machines<'a> {
                 .map(|fault| format!("the fault {} ({})", fault.id, fault.act.verb()))
                 .chain(scenario.tuning.as_ref().map(|_| "the tuning of nodes".to_owned()))
                 .collect(),
+            has_run_patch: false,
             starts: 0,
             crashes: 0,
         })

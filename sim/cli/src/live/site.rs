@@ -222,6 +222,9 @@ impl Site for Machines<'_> {
         };
         let is_patch = build == first && params == round_params(deployment) && !upgrade.is_original;
         let patch = self.binaries.patch().filter(|_| is_patch);
+        if is_patch && patch.is_none() {
+            self.leave_out(Upgrade::IMITATED.to_owned());
+        }
         let machine = self.get_mut(node);
         machine.params = params;
         (machine.build, machine.patched) =
@@ -404,7 +407,9 @@ impl Site for Machines<'_> {
     }
 
     fn left_out(&self) -> Vec<String> {
-        self.left_out.clone()
+        let is_unused = self.binaries.patch().is_some() && !self.has_run_patch;
+        let unused = is_unused.then(|| "the upgrade (no node ran the new binaries)".to_owned());
+        self.left_out.iter().cloned().chain(unused).collect()
     }
 
     fn cannot_tell(&self, always: &Always) -> Option<&'static str> {
@@ -435,7 +440,13 @@ impl Site for Machines<'_> {
     fn outcome(&self) -> Outcome {
         let mut checked = self.properties.cases();
         checked.insert(Always::Validity {}.verb().to_owned(), self.broadcasts.rounds_read());
-        Outcome { live: true, checked, events: self.lines, ..Outcome::default() }
+        Outcome {
+            live: true,
+            upgrade: self.binaries.upgrade().filter(|_| self.has_run_patch),
+            checked,
+            events: self.lines,
+            ..Outcome::default()
+        }
     }
 }
 

@@ -84,7 +84,7 @@ fn merge(flags: &Flags) -> Result<Exit, (Exit, String)> {
     let scenarios = scenarios(&shards)?;
     let plants = |defect: &str| shards.iter().any(|shard| shard.mode.defect.as_deref() == Some(defect));
     let options = Options {
-        live: shards.iter().find_map(|shard| shard.sweep.live.as_ref()).map(PathBuf::from),
+        live: shards.iter().find_map(|shard| shard.sweep.live.as_ref()).map(Into::into),
         junit: flags.junit.clone(),
         report: flags.report.clone(),
         statement: flags.statement.clone(),

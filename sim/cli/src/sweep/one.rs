@@ -21,7 +21,7 @@ use zipnet_sim_simulated::Speech;
 use zipnet_sim_world::random::Branch;
 
 use crate::embedded;
-use crate::live::{Binaries, Interrupt};
+use crate::live::{Binaries, Folders, Interrupt};
 use crate::stopwatch::{Stopwatch, processor_time, processor_time_of_children};
 use crate::sweep::selection::{self, Unreadable};
 use crate::sweep::watchdog;
@@ -84,6 +84,9 @@ pub(crate) struct Flags {
     /// The folder of the binaries to run instead of a simulation.
     #[arg(long, value_name = "DIR", conflicts_with_all = ["defect", "window"])]
     pub(crate) live: Option<PathBuf>,
+    /// The folder of the binaries on which the nodes start.
+    #[arg(long, value_name = "DIR", requires = "live")]
+    pub(crate) upgrade_from: Option<PathBuf>,
     /// The process without which this one must not go on.
     #[arg(long, requires = "live")]
     pub(crate) parent: Option<i32>,
@@ -111,6 +114,10 @@ impl Extra {
 }
 
 impl Flags {
+    fn folders(&self) -> Option<Folders> {
+        Some(Folders { bin: self.live.clone()?, upgrade_from: self.upgrade_from.clone() })
+    }
+
     /// The path of the text event log, if one is requested.
     fn event_log(&self) -> Option<PathBuf> {
         let beside = |trace: &PathBuf| trace.with_added_extension(format!("{}.events", std::process::id()));
@@ -128,9 +135,9 @@ pub(crate) fn run(flags: &Flags) -> Exit {
         }
     };
     let (executed, strike) = decided(&scenario, flags.seed, flags.extra);
-    let mut done = match &flags.live {
+    let mut done = match flags.folders() {
         None => simulate(&executed, flags),
-        Some(folder) => run_live(&executed, flags, folder),
+        Some(folders) => run_live(&executed, flags, &folders),
     };
     if let (Ok(Ran { result: Some(result), .. }), Some(flag)) = (&mut done, flags.extra.flag()) {
         result.strike = strike;
@@ -217,7 +224,7 @@ fn simulate(scenario: &Scenario, flags: &Flags) -> Result<Ran, String> {
     Ok(Ran { result: Some(result), unwritten })
 }
 
-fn run_live(scenario: &Scenario, flags: &Flags, folder: &Path) -> Result<Ran, String> {
+fn run_live(scenario: &Scenario, flags: &Flags, folders: &Folders) -> Result<Ran, String> {
     let interrupt = Arc::new(Interrupt::default());
     let raised = Arc::clone(&interrupt);
     ctrlc::set_handler(move || raised.raise()).map_err(|reason| format!("listen to signals: {reason}"))?;
@@ -226,7 +233,7 @@ fn run_live(scenario: &Scenario, flags: &Flags, folder: &Path) -> Result<Ran, St
             .map_err(|reason| format!("end together with its parent: {reason}"))?;
     }
     let unwritten = prepare(scenario, flags).err();
-    let binaries = Binaries::find(folder)?;
+    let binaries = Binaries::find(folders)?;
     let logs = flags.out.as_ref().map(|out| out.join("nodes"));
     let watch = Stopwatch::start();
     let mut result = live::run(scenario, flags.seed, &binaries, logs.as_deref(), &interrupt)?;
@@ -248,9 +255,9 @@ fn conclude(ran: Ran, text: &str, flags: &Flags) -> Result<Exit, String> {
     result.defect.clone_from(&flags.defect);
     if let Some(failure) = &mut result.failure {
         failure.file.clone_from(&result.scenario);
-        failure.reproduce = match &flags.live {
+        failure.reproduce = match flags.folders() {
             None => reproduce(&flags.scenario, flags.seed, flags.extra, flags.defect.as_deref()),
-            Some(folder) => reproduce_live(&flags.scenario, flags.seed, flags.extra, folder),
+            Some(folders) => reproduce_live(&flags.scenario, flags.seed, flags.extra, &folders),
         };
     }
     if let (Some(path), Some(events)) = (&flags.trace, flags.event_log()) {
@@ -313,11 +320,14 @@ pub(crate) fn command(name: &str, scenario: &Path, seed: u64, extra: Extra, defe
 }
 
 /// The command that repeats a run on real processes.
-pub(crate) fn reproduce_live(scenario: &Path, seed: u64, extra: Extra, folder: &Path) -> String {
-    let own = live::process::own_path().ok();
+pub(crate) fn reproduce_live(scenario: &Path, seed: u64, extra: Extra, folders: &Folders) -> String {
+    let (own, folder) = (live::process::own_path().ok(), &folders.bin);
     let is_default = own.as_deref().and_then(Path::parent).is_some_and(|own| own == folder);
     let folder = if is_default { String::new() } else { format!(" --bin-dir {}", quoted_path(folder)) };
-    format!("{} --live{folder}", reproduce(scenario, seed, extra, None))
+    let old = String::from_iter(
+        folders.upgrade_from.iter().map(|it| format!(" --upgrade-from {}", quoted_path(it))),
+    );
+    format!("{} --live{folder}{old}", reproduce(scenario, seed, extra, None))
 }
 
 /// Quotes a path for the shell, so that no command takes it for an option.

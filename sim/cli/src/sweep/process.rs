@@ -19,6 +19,7 @@ use zipnet_sim_world::random::Branch;
 use zipnet_sim_world::util::lock;
 
 use crate::about;
+use crate::live::Folders;
 use crate::live::process::own_binary;
 use crate::sweep::one::Extra;
 use crate::sweep::{INTERRUPTED, determinism, one, watchdog};
@@ -36,8 +37,8 @@ pub(crate) struct Job {
     pub(crate) text: Arc<str>,
     /// The seed.
     pub(crate) seed: u64,
-    /// The folder of the binaries to run instead of a simulation.
-    pub(crate) live: Option<PathBuf>,
+    /// The binaries to run instead of a simulation.
+    pub(crate) live: Option<Folders>,
     /// The defect to plant.
     pub(crate) defect: Option<String>,
     /// The random faults that replace those of the scenario.
@@ -79,7 +80,7 @@ impl Job {
     fn reproduce(&self) -> String {
         match &self.live {
             None => one::reproduce(&self.scenario, self.seed, self.extra, self.defect.as_deref()),
-            Some(folder) => one::reproduce_live(&self.scenario, self.seed, self.extra, folder),
+            Some(folders) => one::reproduce_live(&self.scenario, self.seed, self.extra, folders),
         }
     }
 }
@@ -398,8 +399,9 @@ fn arguments(job: &Job, wanted: &Wanted<'_>) -> Vec<OsString> {
         arguments.push("--choices".into());
     }
     arguments.extend(job.extra.flag().map(OsString::from));
-    if let Some(folder) = &job.live {
-        arguments.push(path_flag("--live", folder));
+    if let Some(Folders { bin, upgrade_from }) = &job.live {
+        arguments.push(path_flag("--live", bin));
+        arguments.extend(upgrade_from.iter().map(|folder| path_flag("--upgrade-from", folder)));
         arguments.extend(["--parent".into(), std::process::id().to_string().into()]);
     }
     if let Some(out) = wanted.out {

@@ -140,8 +140,7 @@ impl<'o> Reporter<'o> {
         self.plan = Some(plan);
         let (scenarios, jobs) = (counted_len(tasks.len(), "scenario"), counted_len(self.options.jobs, "run"));
         let shard = self.options.shard.name().map(|shard| format!(", shard {shard}")).unwrap_or_default();
-        let live =
-            self.options.live.as_ref().map(|folder| format!(", with the binaries in {}", folder.display()));
+        let live = self.options.live.as_ref().map(|folders| format!(", with the binaries in {folders}"));
         let text = format!("{scenarios}{shard}, {jobs} at a time{}", live.unwrap_or_default());
         self.line(&self.layout.labelled(Label::Running, None, &text));
     }
@@ -340,7 +339,7 @@ impl<'o> Reporter<'o> {
             exit: self.exit().code(),
             outcome: self.outcome(),
             stopped: cut.map(str::to_owned),
-            live: self.options.live.as_ref().map(|folder| folder.display().to_string()),
+            live: self.options.live.as_ref().map(|folders| folders.bin.display().to_string()),
             shard: self.options.shard.name(),
             plan: self.plan.clone(),
             command: Some(command()),
@@ -496,6 +495,8 @@ impl<'o> Reporter<'o> {
         if task.until_saturated {
             prose.push(coverage.to_string());
         }
+        let upgrade = task.results().find_map(|result| result.upgrade.as_ref());
+        prose.extend(upgrade.map(|it| format!("upgraded from {} to {}", it.from, it.to)));
         if !sums.not_controlled.is_empty() {
             prose.push(format!("not controlled: {}", sums.not_controlled.join(", ")));
         }

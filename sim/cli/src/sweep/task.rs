@@ -42,7 +42,7 @@ pub(crate) struct Task {
     /// How many runs that budget has left out.
     pub(crate) left_out: u64,
     check_determinism: Permille,
-    live: Option<PathBuf>,
+    live: Option<crate::live::Folders>,
     unlink: bool,
     out: Option<PathBuf>,
     traces: Option<PathBuf>,
@@ -653,7 +653,7 @@ mod tests {
 
     #[test]
     fn runs_on_real_processes_are_no_sweep() {
-        let live = Some(PathBuf::from("target/debug"));
+        let live = Some("target/debug".into());
         let mut task =
             Task::new(canary(), &Options { live, seeds: Choice::Sweep(Seeds::count(2)), ..options() });
         assert_eq!(

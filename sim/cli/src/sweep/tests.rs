@@ -64,6 +64,7 @@ pub(crate) fn result(seed: u64, verdict: Verdict) -> RunResult {
         seed,
         defect: None,
         live: false,
+        upgrade: None,
         verdict,
         chain: blake3::hash(&seed.to_le_bytes()).to_hex().to_string(),
         events: 1_000,

@@ -31,6 +31,9 @@ pub struct Upgrade {
 }
 
 impl Upgrade {
+    /// What a run lists as not controlled if an `upgrade` has installed no other code.
+    pub const IMITATED: &str = "another release (the upgrade was only imitated)";
+
     /// Another binary with the same versions and parameters.
     pub(crate) const PATCH: Self = Self {
         wire_version: None,

@@ -1,7 +1,7 @@
 //! The result lines of one shard: reading them, and checking that they agree with each other.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use zipnet_reports::{
     Counts, Exit, Line, Measured, Mode, RunResult, ScenarioResult, Seen, StepOutcome, SweepResult, Verdict,
@@ -157,7 +157,7 @@ pub(super) fn task(scenario: &Selected, shards: &[&Shard]) -> Task {
     let Shard { mode, sweep, .. } = shards[0];
     let options = Options {
         seeds: Choice::Sweep(Seeds::None),
-        live: sweep.live.as_ref().map(PathBuf::from),
+        live: sweep.live.as_ref().map(Into::into),
         control: mode.control,
         defect: mode.defect.clone(),
         extra: Extra { strike: mode.strike, swarm: mode.swarm },

@@ -19,7 +19,7 @@ pub(super) struct Sums {
     verdicts: BTreeMap<String, u64>,
     /// Whether the runs used real processes.
     live: bool,
-    /// The actions that live runs skipped, without duplicates.
+    /// The actions that runs skipped or imitated, without duplicates.
     pub(super) not_controlled: Vec<String>,
 }
 

@@ -89,7 +89,9 @@ fn case(task: &Task, seed: u64, done: Result<&RunResult, &Broken>, options: &Opt
     ];
     properties.extend(result.failure.iter().map(|failure| ("command".to_owned(), failure.reproduce.clone())));
     properties.extend(result.warnings.iter().map(|(kind, text)| (format!("warning:{kind}"), text.clone())));
-    if result.live {
+    properties
+        .extend(result.upgrade.iter().map(|it| ("upgrade".to_owned(), format!("{} to {}", it.from, it.to))));
+    if result.live || !result.not_controlled.is_empty() {
         properties.push(("not_controlled".to_owned(), result.not_controlled.join(", ")));
     }
     let trace = traces::written(options, task, result);

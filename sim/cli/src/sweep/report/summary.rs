@@ -2,6 +2,7 @@
 
 use zipnet_reports::words::counted;
 use zipnet_reports::{Exit, RunResult, Seconds, Verdict};
+use zipnet_sim_engine::site::Upgrade;
 use zipnet_sim_world::util::count;
 
 use super::lines::short_time;
@@ -27,6 +28,8 @@ pub(super) struct Tally {
     defects_found: u64,
     pub(super) repeated: u64,
     pub(super) unlinked: u64,
+    /// Runs in which an upgrade installed no other code.
+    imitated: u64,
     /// One if the sweep as a whole lacks evidence, such as a shard.
     pub(super) lacking: u64,
     events: u64,
@@ -53,6 +56,7 @@ impl Tally {
         self.defects_found += u64::from(task.hunt.as_ref().is_some_and(|hunt| hunt.is_found()));
         self.repeated += runs(|result| result.repeated);
         self.unlinked += runs(|result| result.unlinked);
+        self.imitated += runs(|result| result.not_controlled.iter().any(|it| it == Upgrade::IMITATED));
         self.events = self.events.saturating_add(task.events());
         self.simulated = self.simulated + task.results().map(|result| result.simulated_s).sum();
         self.cpu = self.cpu + task.results().map(|result| result.cpu_s).sum();
@@ -115,6 +119,10 @@ impl Tally {
             ),
             (self.unlinked > 0 || asks_unlink)
                 .then(|| format!("{} repeated to check unlinkability", counted(self.unlinked, "run"))),
+            unless_zero(
+                self.imitated,
+                format!("{} only imitated an upgrade; see --upgrade-from", counted(self.imitated, "run")),
+            ),
             // CI scripts read this line.
             (!is_live).then(|| format!("{} events in all", self.events)),
             Some(format!(
