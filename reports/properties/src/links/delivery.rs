@@ -6,9 +6,9 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
 
-use zipnet_core::machine::{Effect, Input};
+use zipnet_core::machine::{Effect, Input, Report};
 use zipnet_core::step::Step;
-use zipnet_core::types::id::{Digest, PeerId, Role};
+use zipnet_core::types::id::{Digest, PeerId, Role, Round};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::is_envelope;
 
@@ -28,6 +28,8 @@ const LATE_ANSWERS: Duration = Duration::from_secs(2);
 pub(super) struct Delivery {
     /// The links that each machine knows of, by its own peer id and the other one.
     ends: BTreeMap<(PeerId, PeerId), End>,
+    /// The round of each client's newest envelope.
+    sealed: BTreeMap<PeerId, Round>,
     pub(super) delivered: u64,
 }
 
@@ -44,8 +46,11 @@ struct Sent {
     at: Time,
     digest: Digest,
     len: usize,
-    /// Whether a queue that a fault had filled refused a message at that moment, or it is an envelope behind another.
-    may_overflow: bool,
+    /// Whether a queue that a fault had filled refused a message at that moment, or it is a held envelope that
+    /// has become obsolete.
+    may_be_dropped: bool,
+    /// Whether it is a client's envelope behind a message that has not arrived. The client may hold it back.
+    is_held: bool,
 }
 
 impl Delivery {
@@ -68,7 +73,7 @@ impl Delivery {
                 .iter_mut()
                 .rev()
                 .take_while(|sent| sent.at == now)
-                .for_each(|sent| sent.may_overflow = true);
+                .for_each(|sent| sent.may_be_dropped = true);
         }
         let Seen::Step(Step::Took { input, effects, .. }) = seen else {
             // A client's reader alone gets the records that a server sends.
@@ -91,17 +96,33 @@ impl Delivery {
         }
         // A broadcast shares its bytes, so they are hashed once.
         let mut last: Option<(&[u8], Digest)> = None;
+        let is_client = subject.role == Role::Client;
         for effect in effects.iter() {
+            if is_client {
+                self.follow_envelopes(own, effect);
+            }
             let Effect::Send { to, bytes } = effect else { continue };
             let Some(end) = self.ends.get_mut(&(own, *to)) else { continue };
             last.take_if(|(hashed, _)| !core::ptr::eq(*hashed, &**bytes));
             let (_, digest) = *last.get_or_insert_with(|| (bytes, hash(bytes)));
-            // A client holds an envelope back, and may drop it, while an earlier one has not arrived.
-            let may_overflow = is_envelope(bytes)
-                && end.pending.iter().map(|sent| sent.len).sum::<usize>() >= bytes.len().min(4 << 10);
-            end.pending.push_back(Sent { at: now, digest, len: bytes.len(), may_overflow });
+            let is_held = is_client && is_envelope(bytes) && !end.pending.is_empty();
+            end.pending.push_back(Sent { at: now, digest, len: bytes.len(), may_be_dropped: false, is_held });
         }
         Ok(())
+    }
+
+    /// A held envelope is obsolete once its client has another one, or the record of its round.
+    fn follow_envelopes(&mut self, client: PeerId, effect: &Effect) {
+        match effect {
+            Effect::Report(Report::Sealed { round, .. }) => _ = self.sealed.insert(client, *round),
+            Effect::Report(Report::RecordSeen { record, .. })
+                if self.sealed.get(&client) == Some(&record.round) => {}
+            Effect::Send { bytes, .. } if is_envelope(bytes) => {}
+            _ => return,
+        }
+        let ends =
+            self.ends.range_mut((client, PeerId::default())..).take_while(|((own, _), _)| *own == client);
+        ends.flat_map(|(_, end)| &mut end.pending).for_each(|sent| sent.may_be_dropped |= sent.is_held);
     }
 
     fn receive(&mut self, pair: (PeerId, PeerId), bytes: &[u8], nodes: &Nodes) -> Result<(), String> {
@@ -110,11 +131,11 @@ impl Delivery {
         let Some(place) = pending.iter().position(|sent| sent.digest == digest) else { return Ok(()) };
         self.delivered += 1;
         let matched = pending[place];
-        let overtaken = pending.drain(..=place).take(place).rfind(|sent| !sent.may_overflow);
+        let overtaken = pending.drain(..=place).take(place).rfind(|sent| !sent.may_be_dropped);
         // If the match could be discarded, the receiver may have got a later copy instead.
         for copy in pending.iter_mut().filter(|sent| sent.digest == digest) {
             if responsible(nodes, pair, *linked_at, matched).is_none() {
-                (copy.at, copy.may_overflow) = (matched.at, copy.may_overflow || matched.may_overflow);
+                (copy.at, copy.may_be_dropped) = (matched.at, copy.may_be_dropped || matched.may_be_dropped);
             }
         }
         let Some(lost) = overtaken else { return Ok(()) };
@@ -129,7 +150,7 @@ impl Delivery {
         for (pair, End { linked_at, pending, .. }) in &self.ends {
             // The newest overdue message is the least likely to be excused.
             let overdue = pending.iter().take_while(|sent| now.since(sent.at) >= WITHIN);
-            if let Some(sent) = overdue.filter(|sent| !sent.may_overflow).last()
+            if let Some(sent) = overdue.filter(|sent| !sent.may_be_dropped).last()
                 && let Some([sender, receiver]) = responsible(nodes, *pair, *linked_at, *sent)
                 && sender.healthy_since.max(receiver.healthy_since) <= sent.at
             {
@@ -167,5 +188,5 @@ fn responsible(
 ) -> Option<[&Process; 2]> {
     let ends @ [_, receiver] = [nodes.of(&from)?, nodes.of(&to)?];
     let is_intact = ends.iter().all(|end| nodes.is_untampered_since(end, linked_at));
-    (is_intact && !sent.may_overflow && !nodes.may_have_discarded(receiver, sent.at)).then_some(ends)
+    (is_intact && !sent.may_be_dropped && !nodes.may_have_discarded(receiver, sent.at)).then_some(ends)
 }

@@ -149,6 +149,27 @@ fn a_message_arrives_unchanged_unless_its_sender_loses_the_link() {
 }
 
 #[test]
+fn only_a_client_may_drop_an_envelope_and_only_a_held_one_that_is_obsolete() {
+    let kind = (0..=u8::MAX).find(|kind| zipnet_core::wire::is_envelope(&[0, *kind])).unwrap();
+    let [first, second, third]: [&[u8]; 3] = [&[0, kind, 1], &[0, kind, 2], &[0, kind, 3]];
+    let holds = |sender: &str, sent: &[&[u8]], received: &[&[u8]]| {
+        let mut judge = running(&[sender, "aggregator-1"]);
+        let linked = Input::Linked { peer: peer("aggregator-1"), role: Role::Aggregator };
+        step(&mut judge, sender, linked, &Vec::from_iter(sent.iter().map(|it| ("aggregator-1", *it))))
+            .unwrap();
+        let arrives = |bytes: &&[u8]| {
+            let input = Input::Received { from: peer(sender), bytes: (*bytes).into() };
+            step(&mut judge, "aggregator-1", input, &[]).is_ok()
+        };
+        received.iter().all(arrives) && holds_after(&mut judge, WITHIN)
+    };
+    assert!(holds("client-1", &[first, second, third], &[first, third]));
+    assert!(!holds("aggregator-2", &[first, second, third], &[first, third]), "a relay drops nothing");
+    assert!(!holds("client-1", &[first, second], &[first]), "nothing has replaced the second");
+    assert!(!holds("client-1", &[first, second], &[second]), "the first had a free link");
+}
+
+#[test]
 fn only_tampering_explains_an_overtaken_message() {
     for (fault, holds) in [(Seen::Hindered { over: false }, false), (Seen::Tampers { over: false }, true)] {
         let mut judge = running(&["server-1", "server-2"]);
