@@ -12,7 +12,7 @@ use zipnet_facts::Fact;
 use zipnet_link::config::Part;
 use zipnet_link::status::Standing;
 
-use super::Reading;
+use super::{Reading, matters};
 use crate::{Seen, Subject};
 
 /// How long after a change the aggregator may still count a client that has left: its link and its registration expire.
@@ -86,7 +86,7 @@ impl Truth {
 }
 
 pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
-    let Reading { now, view, own, all, node, .. } = *reading;
+    let Reading { now, view, status, own, all, node, .. } = *reading;
     let (Part::Client(_), truth) = (&own.part, &all.truth) else { return Ok(()) };
     if all.faults.byzantine_server {
         return Ok(());
@@ -100,6 +100,10 @@ pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
         && truth.settings.len() == 1;
     let online = all.processes.values().filter(|it| matches!(it.part, Part::Client(_))).count();
     let floor = truth.floors.values().try_fold(0, |highest, floor| Some(highest.max((*floor)?)));
+    let is_in_rounds = is_settled && own.progress.is_stalled(now) == Some(false) && is_in_recent;
+    if is_in_rounds && matters(&status.notes).contains_key("members-missing") {
+        return Err("has the note members-missing, but it is in rounds".to_owned());
+    }
     let standing = Standing::of(view);
     let flaw = match standing {
         Standing::TakingPart if !is_in_recent => "the last records of its envelopes lack it",
@@ -118,11 +122,12 @@ pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
         Standing::WaitingForMembers(claim) if is_settled && claim.online as usize > online => {
             "fewer clients run"
         }
-        Standing::WaitingForMembers(_)
-            if is_settled && own.progress.is_stalled(now) == Some(false) && is_in_recent =>
+        Standing::WaitingForMembers(claim)
+            if is_settled && floor.is_some_and(|floor| claim.needed > floor) =>
         {
-            "it is in rounds"
+            "no server needs that many"
         }
+        Standing::WaitingForMembers(_) if is_in_rounds => "it is in rounds",
         Standing::Stalled | Standing::Registering
             if is_settled && floor.is_some_and(|floor| online < floor as usize) =>
         {

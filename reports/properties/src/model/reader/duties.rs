@@ -76,6 +76,19 @@ struct Open {
     is_delivered: bool,
 }
 
+impl Duties {
+    fn judge_recipients(&self, sent: &[(PeerId, Option<Round>)]) -> Verdict {
+        let linked = |role| self.peers.values().filter(|it| **it == role).count();
+        let asked = |role| sent.iter().filter(|(to, _)| self.peers.get(to) == Some(&role)).count();
+        let expected = [linked(Role::Aggregator), linked(Role::Server).min(1)];
+        need(
+            [Role::Aggregator, Role::Server].map(asked) == expected
+                && sent.len() == expected[0] + expected[1],
+            "does not ask every aggregator and one server",
+        )
+    }
+}
+
 impl Open {
     fn is_confirmed(&self) -> bool {
         self.signers.len() == self.record.servers.len()
@@ -457,6 +470,7 @@ impl Reader {
             need(must_ask || lacks_signatures, "asks for records although none is overdue")?;
             need(duties.ask_at <= turn.now, "asks for records twice in one interval")?;
             need(from.is_some_and(|from| from <= wanted), "skips a record that it lacks")?;
+            duties.judge_recipients(sent)?;
             (duties.ask_at, duties.in_vain) = (turn.now.after(resend), duties.in_vain + 1);
         }
         if !must_ask || duties.peers.is_empty() {
@@ -479,14 +493,7 @@ impl Reader {
         turn.at(ask_at, !sent.is_empty(), "ask for records")?;
         let Some(&(_, from)) = sent.first() else { return Ok(()) };
         let from = from.ok_or("sends something other than a request for records")?;
-        let linked = |role| duties.peers.values().filter(|it| **it == role).count();
-        let asked = |role| sent.iter().filter(|(to, _)| duties.peers.get(to) == Some(&role)).count();
-        let expected = [linked(Role::Aggregator), linked(Role::Server).min(1)];
-        need(
-            [Role::Aggregator, Role::Server].map(asked) == expected
-                && sent.len() == expected[0] + expected[1],
-            "does not ask every aggregator and one server",
-        )?;
+        duties.judge_recipients(sent)?;
         let is_lost = duties.in_vain >= 8 && duties.in_vain.is_power_of_two();
         let probes = is_lost || !duties.is_answered && duties.in_vain < START_WAITED;
         if probes {
