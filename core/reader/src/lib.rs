@@ -11,6 +11,7 @@
 #![forbid(unsafe_code)]
 
 mod archives;
+mod bookmark;
 mod catch_up;
 mod download;
 mod feed;
@@ -23,6 +24,7 @@ mod trust;
 mod verification;
 mod writer;
 
+pub use self::bookmark::Bookmark;
 pub use self::catch_up::{ARCHIVE_WAIT, CatchUp, Settings};
 pub use self::download::Downloader;
 pub use self::feed::Feed;

@@ -20,6 +20,7 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use litemap::LiteMap;
+use zipnet_core::committee::RECORDS_KEPT;
 use zipnet_core::machine::Effect;
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::step::Step;
@@ -174,6 +175,7 @@ struct Reader {
 struct Log {
     /// The last confirmed record. The default stands before a log's first one.
     last: (Round, Digest),
+    first_confirmed: Option<Round>,
     provisional: Vec<(Round, Digest)>,
     /// The round at which the last reported gap ends, until a record follows it.
     gap: Option<Round>,
@@ -221,6 +223,16 @@ impl Reading {
             self.broken = Some(rule);
             format!("{} {what}", subject.name)
         })
+    }
+
+    /// A round before a member's new position that its last process got only as provisional, although the servers still
+    /// had it. A member that had confirmed nothing earlier in the log has no position to return to.
+    fn skipped(&self, reader: &Reader, log: LogId, after: Round) -> Option<Round> {
+        let known = reader.logs.get(&log).filter(|_| reader.is_member && reader.saved.is_some())?;
+        let first = known.first_confirmed?;
+        let genuine = known.provisional.iter().filter(|(_, digest)| self.genuine.contains_key(digest));
+        let is_kept = |round: &Round| round.0 + RECORDS_KEPT as u64 > known.last.0.0;
+        genuine.map(|(round, _)| *round).find(|round| (first..after).contains(round) && is_kept(round))
     }
 
     /// Whether any operator has told this reader that the log has ended.
@@ -284,6 +296,14 @@ impl Reading {
                 (reader.pins, reader.wait, reader.progress) = (pins.clone(), wait, now);
                 reader.held = reader.sequences.iter().map(|(operator, known)| (*operator, known.0)).collect();
                 reader.owed = Some(Owed::new(now));
+                if let Some(skipped) =
+                    positions.last().and_then(|(log, after, _)| self.skipped(reader, *log, *after))
+                {
+                    return Err((
+                        "position",
+                        format!("resumes after {skipped}, which it could still have confirmed"),
+                    ));
+                }
                 reader.log = positions.last().map(|(log, ..)| *log);
                 let resumed =
                     |&(log, round, digest): &_| (log, Log { last: (round, digest), ..Log::default() });
@@ -446,6 +466,7 @@ impl Reader {
         }
         if confirmed {
             log.last = log.last.max((round, digest));
+            log.first_confirmed.get_or_insert(round);
         } else {
             log.provisional.push((round, digest));
         }
@@ -699,6 +720,24 @@ mod tests {
             held.remove(&(log, Round(2)));
             held.extend(wrong.map(|wrong| ((log, Round(2)), wrong)));
             show(&mut judge, Read::Holds(&held)).expect_err("it lacks the confirmed r2");
+        }
+    }
+
+    #[test]
+    fn a_member_resumes_before_a_recent_provisional_round() {
+        for (resumes_after, holds) in [(0, true), (2, false)] {
+            let (mut judge, chain) = linked();
+            let (log, pins) = (chain[0].0.log, &BTreeSet::from([peer("server-1")]));
+            judge.see("client-1", Seen::Step(Step::Shared(&Step::Pinned(pins)))).expect("it is a member");
+            let provisional = Read::Record { record: &chain[1].0, confirmed: false, signers: &[] };
+            for read in [Read::Saved(log, Round(1)), provisional] {
+                judge.see("client-1", Seen::Read(&read)).expect("it is in order");
+            }
+            deliver(&mut judge, &chain[2].0).expect("it follows");
+            let record = &chain[resumes_after].0;
+            let positions = &[(log, record.round, record.digest())];
+            let begins = Read::Begins { positions, pins, wait: Duration::ZERO };
+            assert_eq!(judge.see("client-1", Seen::Read(&begins)).is_ok(), holds);
         }
     }
 

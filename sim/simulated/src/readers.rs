@@ -29,8 +29,8 @@ use zipnet_properties::reading::Read;
 use zipnet_properties::remembered::Remembering;
 use zipnet_reader::layout::{FileSize, QUEUE, history_name};
 use zipnet_reader::{
-    Catalog, CatchUp, Delivered, Downloader, Feed, FetchError, Io, Item, Limits, Position, Positions, Queue,
-    Settings, Writer,
+    Bookmark, Catalog, CatchUp, Delivered, Downloader, Feed, FetchError, Io, Item, Limits, Position,
+    Positions, Queue, Settings, Writer,
 };
 use zipnet_scenarios_format::words::Metric;
 use zipnet_sim_engine::site::cast::NodeId;
@@ -65,6 +65,8 @@ pub(super) struct Progress {
     /// The last confirmed record of the current process.
     last: Option<Position>,
     feed: Option<Arc<Feed>>,
+    /// The newest confirmed records, and where the next process continues. Only a member may go back.
+    reached: Positions,
     saved: Positions,
     /// Every position that it has written to its file.
     history: Vec<Position>,
@@ -250,6 +252,7 @@ impl Application {
         {
             let mut progress = lock(&self.progress);
             (progress.last, progress.feed) = (None, Some(feed.clone()));
+            progress.reached.clone_from(&settings.positions);
             progress.saved.clone_from(&settings.positions);
         }
         let (failed, failure) = oneshot::channel();
@@ -263,6 +266,7 @@ impl Application {
             queue,
             feed: feed.clone(),
             overflows: 0,
+            bookmark: is_member.then(|| Bookmark::new(settings.positions.clone())),
             failed: Some(failed),
         };
         let catch_up = CatchUp::new(&settings, feed, process, checks.clone());
@@ -322,6 +326,8 @@ struct Process {
     feed: Arc<Feed>,
     /// How many of the feed's overflows were counted.
     overflows: u64,
+    /// Where a member continues.
+    bookmark: Option<Bookmark>,
     failed: Option<oneshot::Sender<io::Error>>,
 }
 
@@ -373,7 +379,19 @@ impl Process {
             SimRuntime::sleep(SAVE).await;
         }
         let mut progress = lock(&application.progress);
-        let Some(saved) = confirmed.then(|| progress.saved.advance(delivered.position())).flatten() else {
+        let saved = confirmed.then(|| progress.reached.advance(delivered.position())).flatten();
+        progress.saved = match &mut self.bookmark {
+            Some(bookmark) if *confirmed => {
+                bookmark.confirm(delivered.position());
+                bookmark.resume_at()
+            }
+            Some(bookmark) => {
+                bookmark.wait_for(record.log, record.round);
+                bookmark.resume_at()
+            }
+            None => progress.reached.clone(),
+        };
+        let Some(saved) = saved else {
             application.counters.add(if *confirmed {
                 Metric::ReaderLateConfirmations
             } else {
@@ -387,8 +405,9 @@ impl Process {
             self.world.disk().write(POSITION_FILE, &saved.current)?;
             progress.history.push(delivered.position());
         }
-        if application.resumes || self.writer.is_some() || application.downloader.is_some() {
-            application.show(&Read::Saved(record.log, record.round));
+        if application.resumes || self.writer.is_some() || self.bookmark.is_some() {
+            let (log, round, _) = progress.saved.current().expect("it has just advanced").parts();
+            application.show(&Read::Saved(log, round));
         }
         Ok(())
     }

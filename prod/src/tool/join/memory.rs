@@ -65,13 +65,13 @@ impl Memory {
             Err(reason) if reason.kind() == io::ErrorKind::NotFound => Vec::new(),
             found => found.path_context("failed to use", &path)?,
         };
-        let Some((mut conversation, damaged)) = parse(&String::from_utf8_lossy(&bytes)) else {
+        let Some((mut conversation, is_damaged)) = parse(&String::from_utf8_lossy(&bytes)) else {
             bail!(
                 "{} is damaged, not UTF-8, or from a newer release: move it away, or pass --keep 0s to delete it",
                 path.display()
             );
         };
-        if damaged > 0 {
+        if is_damaged {
             conversation.note_damage(now);
         }
         conversation.expire(now.saturating_sub(keep.as_secs()));
@@ -135,10 +135,10 @@ fn line(entries: Vec<Entry>, positions: &Positions) -> String {
     serde_json::to_string(&line).expect("it is plain data") + "\n"
 }
 
-/// The conversation, and the number of damaged lines. An incomplete last line is what a crash leaves. `None` if the text
+/// The conversation, and whether a line is damaged. An incomplete last line is what a crash leaves. `None` if the text
 /// has another format.
-fn parse(text: &str) -> Option<(Conversation, usize)> {
-    let (mut conversation, mut damaged) = (Conversation::default(), 0);
+fn parse(text: &str) -> Option<(Conversation, bool)> {
+    let (mut conversation, mut is_damaged) = (Conversation::default(), false);
     let mut lines =
         text.trim_start_matches('\u{feff}').split_inclusive('\n').filter(|line| !line.trim().is_empty());
     if lines.next().is_some_and(|header| header.trim() != format!("{HEADER} {}", CONVERSATION.version)) {
@@ -152,10 +152,10 @@ fn parse(text: &str) -> Option<(Conversation, usize)> {
         });
         match update {
             Some(update) => conversation.restore(update),
-            None => damaged += usize::from(text.ends_with('\n')),
+            None => is_damaged |= text.ends_with('\n'),
         }
     }
-    Some((conversation, damaged))
+    Some((conversation, is_damaged))
 }
 
 #[cfg(test)]

@@ -1,10 +1,10 @@
 //! The group's messages in the order of their rounds, and where reading continues. All of it follows from public records.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 use zipnet::{Broadcast, Decoding, LogId, Position, Round, Verdict};
-use zipnet_reader::Positions;
+use zipnet_reader::{Bookmark, Positions};
 
 use super::wording;
 use crate::tool::invisible::displayed;
@@ -12,9 +12,6 @@ use crate::tool::invisible::displayed;
 /// A list drops its oldest entries beyond either of these.
 const ENTRIES_MAX: usize = 10_000;
 const TEXT_BYTES_MAX: usize = 4 << 20;
-const UNCONFIRMED_MAX: usize = 4_096;
-/// For how many rounds the missing signatures of a record may still arrive: as many as the aggregator keeps.
-const SIGNATURES_WAITED: u64 = 64;
 
 #[derive(Default)]
 pub(in crate::tool::join) struct Conversation {
@@ -26,9 +23,7 @@ pub(in crate::tool::join) struct Conversation {
     pub(super) newest: Option<Confirmed>,
     /// The log of the last preview, until its rounds arrive in their turn.
     previewed_log: Option<LogId>,
-    positions: Positions,
-    /// The rounds that have arrived only as provisional, each with the position before it.
-    unconfirmed: BTreeMap<(LogId, Round), Option<Position>>,
+    bookmark: Bookmark,
     /// The id of the first entry that has changed since [`Self::update`].
     changed_from: Option<u64>,
 }
@@ -99,17 +94,12 @@ impl Conversation {
             self.list.next_id = self.list.next_id.max(entry.id);
             self.list.push(entry);
         }
-        self.positions = update.positions;
+        self.bookmark = Bookmark::new(update.positions);
     }
 
-    /// Where a later process continues. That is before any recent round that may still be confirmed.
+    /// Where a later process continues.
     pub(in crate::tool::join) fn positions(&self) -> Positions {
-        let Some((log, last, _)) = self.positions.current().map(|at| at.parts()) else {
-            return Positions::default();
-        };
-        let earlier = self.unconfirmed.range((log, Round(0))..(log, last)).find_map(|(_, before)| *before);
-        let position = |at: Position| earlier.filter(|it| it.parts().0 == at.parts().0).unwrap_or(at);
-        self.positions.iter().map(position).collect()
+        self.bookmark.resume_at()
     }
 
     /// Whether entries have changed since the last update.
@@ -134,19 +124,19 @@ impl Conversation {
 
     /// The last round of the newest log that has arrived in its turn.
     pub(super) fn reached(&self) -> Option<Round> {
-        let (log, round, _) = self.positions.current()?.parts();
+        let (log, round, _) = self.bookmark.reached().current()?.parts();
         self.newest.is_some_and(|newest| newest.log == log).then_some(round)
     }
 
     /// How many rounds are still provisional, and the first of them.
     pub(super) fn unconfirmed(&self) -> Option<(usize, Round)> {
-        self.unconfirmed.keys().next().map(|(_, round)| (self.unconfirmed.len(), *round))
+        self.bookmark.provisional()
     }
 
     /// Takes a confirmed broadcast ahead of its turn. That may have come meanwhile.
     pub(in crate::tool::join) fn preview(&mut self, now: u64, broadcast: &Broadcast) {
         let is_passed = |at: Position| at.parts().0 == broadcast.log && at.parts().1 >= broadcast.round;
-        if !self.positions.iter().any(is_passed) && !self.ahead.has(Place::of(broadcast)) {
+        if !self.bookmark.reached().iter().any(is_passed) && !self.ahead.has(Place::of(broadcast)) {
             self.note_newest(now, broadcast);
             self.previewed_log = Some(broadcast.log);
             for entry in messages(now, broadcast) {
@@ -162,15 +152,13 @@ impl Conversation {
         broadcast: &Broadcast,
         decoding: Option<Decoding>,
     ) {
-        let (&Broadcast { log, round, .. }, before) = (broadcast, self.positions.current());
+        let (&Broadcast { log, round, .. }, before) = (broadcast, self.bookmark.reached().current());
         if !broadcast.confirmed {
-            if self.unconfirmed.len() < UNCONFIRMED_MAX {
-                self.unconfirmed.entry((log, round)).or_insert(before);
-            }
-            return;
+            return self.bookmark.wait_for(log, round);
         }
-        self.unconfirmed.remove(&(log, round));
-        self.give_up_signatures(now, log, round);
+        if let Some((count, first)) = self.bookmark.confirm(broadcast.position()) {
+            self.note(now, Kind::Gap, wording::unconfirmed(count, first));
+        }
         match before {
             None if self.list.entries.is_empty() => self.note(now, Kind::Note, wording::beginning(round)),
             Some(before) if before.parts().0 != log => {
@@ -178,7 +166,6 @@ impl Conversation {
             }
             Some(_) | None => {}
         }
-        self.positions.advance(broadcast.position());
         self.previewed_log.take_if(|previewed| *previewed == log);
         if self.previewed_log.is_none() {
             self.note_newest(now, broadcast);
@@ -218,18 +205,6 @@ impl Conversation {
         let Broadcast { log, round, participants, .. } = *broadcast;
         if self.newest.is_none_or(|newest| newest.log != log || newest.round < round) {
             self.newest = Some(Confirmed { log, round, participants, arrived });
-        }
-    }
-
-    /// Moves the provisional rounds into the list once no node keeps any of them, so that a run of them is one entry.
-    fn give_up_signatures(&mut self, now: u64, log: LogId, newest: Round) {
-        let is_lost =
-            |at: &(LogId, Round)| at.0 != log || at.1.0.saturating_add(SIGNATURES_WAITED) < newest.0;
-        if let Some((count, first)) = self.unconfirmed()
-            && (count == UNCONFIRMED_MAX || self.unconfirmed.keys().all(is_lost))
-        {
-            self.unconfirmed.clear();
-            self.note(now, Kind::Gap, wording::unconfirmed(count, first));
         }
     }
 
@@ -273,8 +248,9 @@ impl List {
 
     /// Rounds are in order, except for those that were confirmed a little late.
     fn has(&self, place: Place) -> bool {
-        let is_near =
-            |it: &Place| it.log == place.log && it.round.saturating_add(SIGNATURES_WAITED) >= place.round;
+        let is_near = |it: &Place| {
+            it.log == place.log && it.round.saturating_add(Bookmark::SIGNATURES_WAITED) >= place.round
+        };
         self.entries.iter().rev().filter_map(|entry| entry.place).take_while(is_near).any(|it| it == place)
     }
 

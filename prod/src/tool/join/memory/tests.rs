@@ -33,8 +33,8 @@ fn the_first_version_opens_also_after_an_editor_has_saved_it() {
 fn a_damaged_line_costs_no_other_and_an_unknown_file_is_left_alone() {
     let damaged = FIXTURE.replace("\"Shall", "Shall");
     assert_eq!(
-        parse(&damaged).map(|(conversation, lines)| (messages(&conversation).len(), lines)),
-        Some((1, 1))
+        parse(&damaged).map(|(conversation, is_damaged)| (messages(&conversation).len(), is_damaged)),
+        Some((1, true))
     );
     let (_, mut conversation) = open(&with_file(&damaged), WEEK, 1_000).unwrap();
     assert!(format!("{:?}", conversation.update(true).entries.last()).contains("was damaged"));
