@@ -15,7 +15,7 @@ use crate::layout::{
     INDEX, NEWEST, PARTIAL, QUEUE, SEALED, file_name, history_name, is_foreign_log, parameters_name,
     parse_history_at, parse_parameters,
 };
-use crate::{Downloader, FetchError, Io, Limits, Position, Settings};
+use crate::{FetchError, Io, Limits, Position, Settings};
 
 /// The pause after the first failure. It doubles up to the maximum.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(30));
@@ -188,8 +188,7 @@ impl<I: Io> Archives<I> {
     pub(crate) async fn index(&mut self, source: usize) -> Option<Arc<Index>> {
         if self.sources[source].index.is_none() {
             let cause = match self.get(source, INDEX, Index::BYTES_MAX).await?.map(|it| Index::parse(&it)) {
-                Err(cause) if self.sources[source].name == Downloader::NAME => cause,
-                Err(cause) => format!("it has no index; check the URL or path ({cause})"),
+                Err(cause) => format!("it has no index: {cause}"),
                 Ok(Err(flaw)) => format!("its index is unusable: {flaw}"),
                 Ok(Ok(index)) if !index.is_of(&self.instance) => {
                     format!("it belongs to instance {}", index.instance)

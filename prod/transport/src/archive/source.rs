@@ -75,10 +75,10 @@ impl Source {
     /// See [`FetchError`].
     pub fn fetch(&self, name: &str, limits: Limits) -> Result<Vec<u8>, FetchError> {
         let bytes_max = limits.bytes;
+        let advice = if name == INDEX { "; check the URL or path" } else { "" };
+        let not_found = |cause: &str| FetchError::NotFound(format!("{cause}{advice}"));
         let failed = |error: io::Error| match error.kind() {
-            io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => {
-                FetchError::NotFound("no such file".to_owned())
-            }
+            io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => not_found("no such file"),
             io::ErrorKind::FileTooLarge => FetchError::TooLarge(bytes_max),
             _ => FetchError::Unavailable { cause: error.to_string(), retry_after: None },
         };
@@ -94,8 +94,8 @@ impl Source {
         match response.status().as_u16() {
             200 => read_limited(response.into_body().into_reader(), bytes_max).map_err(failed),
             // Object stores answer 403 for a missing file unless they allow listing.
-            403 if name != INDEX => Err(FetchError::NotFound(cause)),
-            404 | 410 => Err(FetchError::NotFound(cause)),
+            403 if name != INDEX => Err(not_found(&cause)),
+            404 | 410 => Err(not_found(&cause)),
             _ => Err(FetchError::Unavailable { cause, retry_after: retry_after(response.headers()) }),
         }
     }
