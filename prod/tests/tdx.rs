@@ -168,6 +168,12 @@ fn a_real_quote_is_judged() {
     said.assert_code(65).assert_stderr("failed to read ").assert_stderr("missing.json");
     // One of the flags that choose the report data is required.
     assert_eq!(desk.verify("signed.json", &["--at", THEN]).code, 78);
+    // These would look as if the quote had been bound to that peer.
+    for unused in ["--peer", "--boot-key"] {
+        let said = desk.verify("signed.json", &["--any-process", "--at", THEN, unused, &zeros]);
+        assert_ne!(said.code, 0, "{unused}: {}", said.stdout);
+        said.assert_stderr(unused);
+    }
     assert_eq!(desk.verify("signed.json", &["--any-process", "--att", THEN]).code, 64);
     assert_eq!(desk.verify("signed.json", &["--any-process", "--at", "now"]).code, 78);
 }

@@ -54,12 +54,14 @@ pub(super) fn command() -> Command {
         .arg(
             flags::option("peer", "PEER")
                 .requires("instance")
+                .conflicts_with_all(["report-data", "any-process"])
                 .value_parser(peer)
                 .help("Peer id of the process"),
         )
         .arg(
             flags::option("boot-key", "HEX")
                 .requires("instance")
+                .conflicts_with_all(["report-data", "any-process"])
                 .value_parser(boot_key)
                 .help("Boot key of the process: 64 hexadecimal digits"),
         )

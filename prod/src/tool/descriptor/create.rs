@@ -48,7 +48,7 @@ pub(super) fn command() -> Command {
                 .help("Require that the servers' boot keys countersign"),
             flags::switch("no-attestation")
                 .requires("refresh")
-                .conflicts_with("release-key")
+                .conflicts_with_all(["release-key", "require-countersignatures"])
                 .help("Stop requiring attested servers"),
         ])
         .args(parameters::arguments())
