@@ -25,6 +25,12 @@ stage_runbooks() {
   sweep coded scenarios/runbooks --layout coded --seeds 3
 }
 
+stage_releases() {
+  local simulator=target/debug/zipnet-sim-releases
+  sweep releases scenarios/runbooks --releases mixed --seeds 5
+  sweep releases-recommended {,coded:}scenarios/runbooks --releases mixed --recommended --seed 0
+}
+
 stage_faults() {
   sweep faults scenarios/faults --seeds 6
   sweep regressions scenarios/regressions --seeds 8

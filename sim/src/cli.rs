@@ -1,6 +1,7 @@
 //! The command line, with the data that is embedded in this build.
 
 use zipnet_scenarios::builtin;
+pub use zipnet_sim_cli::add_previous;
 use zipnet_sim_cli::{Embedded, Exit};
 
 static EMBEDDED: Embedded = Embedded {

@@ -283,13 +283,14 @@ fn nodes_are_upgraded_to_another_build_where_there_is_one() {
     assert!(!stage.artefact("nodes/server-1.log").contains("anew"));
 }
 
-#[test]
-fn a_patch_upgrade_installs_the_binaries_of_the_upgrade_folder() {
-    let steps = "[[step]]\nid = \"upgrade\"\nsay = \"It gets another binary.\"\ndo = [\n\
+const PATCH: &str = "[[step]]\nid = \"upgrade\"\nsay = \"It gets another binary.\"\ndo = [\n\
                  { upgrade = { node = \"client-1\" } },\n\
                  { restart = { node = \"client-1\", signal = \"KILL\" } },\n]\n\
                  until.log-event = { node = \"client-1\", event = \"booting\", since = \"step\", within = \"2m\" }\n";
-    let stage = Stage::new("patch", Cast::default(), &format!("{STARTS}{steps}"));
+
+#[test]
+fn a_patch_upgrade_installs_the_binaries_of_the_upgrade_folder() {
+    let stage = Stage::new("patch", Cast::default(), &format!("{STARTS}{PATCH}"));
     fs::create_dir(stage.folder.join("bin/upgrade")).unwrap();
     assert_eq!(stage.run(&[]).code, 78, "the folder lacks binaries");
     stage.copy_binaries("upgrade", &[("booting\"", "booting patched\"")]);
@@ -306,11 +307,7 @@ fn a_patch_upgrade_installs_the_binaries_of_the_upgrade_folder() {
 
 #[test]
 fn nodes_start_on_the_earlier_release_and_the_results_name_both() {
-    let steps = "[[step]]\nid = \"upgrade\"\nsay = \"It gets another binary.\"\ndo = [\n\
-                 { upgrade = { node = \"client-1\" } },\n\
-                 { restart = { node = \"client-1\", signal = \"KILL\" } },\n]\n\
-                 until.log-event = { node = \"client-1\", event = \"booting\", since = \"step\", within = \"2m\" }\n";
-    for (name, steps) in [("from", steps), ("from-unused", "")] {
+    for (name, steps) in [("from", PATCH), ("from-unused", "")] {
         let stage = Stage::new(name, Cast::default(), &format!("{STARTS}{steps}"));
         let [old, out] = ["bin/old", "out"].map(|name| stage.folder.join(name).display().to_string());
         stage.copy_binaries("old", &[]);
@@ -347,6 +344,15 @@ fn a_simulation_says_that_it_imitates_an_upgrade_and_takes_no_binaries() {
     }
     has(&run(&[]).exits(0).out, "1 run only imitated an upgrade");
     has(&fs::read_to_string(&statement).unwrap(), "the upgrade was only imitated");
+}
+
+#[test]
+fn a_binary_without_the_previous_release_says_how_to_get_it() {
+    for arguments in
+        [&["--builtin", "--releases", "mixed"][..], &["upgrade:builtin:runbooks/10-patch-upgrade"]]
+    {
+        has(&Said::of(simulator().arg("run").args(arguments)).exits(78).all(), "`.ci/releases`");
+    }
 }
 
 #[test]

@@ -10,7 +10,7 @@ use std::io;
 use std::sync::Arc;
 
 use futures_channel::{mpsc, oneshot};
-use futures_util::FutureExt as _;
+use futures_util::{FutureExt as _, Stream};
 use zipnet_core::checks::Checks;
 use zipnet_core::client::PublishError;
 use zipnet_core::committee::parts::Entries;
@@ -77,9 +77,9 @@ pub type Output = Box<dyn FnMut(&Report) + Send>;
 #[derive(Debug)]
 pub struct Replies {
     /// Whether the client accepts the message.
-    pub(crate) accepted: oneshot::Sender<Result<(), PublishError>>,
+    pub accepted: oneshot::Sender<Result<(), PublishError>>,
     /// The outcome.
-    pub(crate) fate: oneshot::Sender<Settled>,
+    pub fate: oneshot::Sender<Settled>,
 }
 
 /// When a message [expires](Handle::expire) by itself. By default, it never does.
@@ -219,6 +219,11 @@ impl Controls {
     #[must_use]
     pub fn archive(&self) -> Option<Arc<dyn Archive>> {
         self.archive.clone()
+    }
+
+    /// The requests of the handles, for a program that answers them in place of this crate's drivers.
+    pub fn requests(&mut self) -> impl Stream<Item = Control> {
+        &mut self.requests
     }
 }
 

@@ -39,6 +39,9 @@ pub struct RunResult {
     /// The two builds, if real processes have run both.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upgrade: Option<Upgraded>,
+    /// The part of the previous release in a simulation with `--releases`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous_release: Option<PreviousRelease>,
     /// The verdict of the run.
     pub verdict: Verdict,
     /// The final value of the hash chain over all events, in hexadecimal.
@@ -156,6 +159,25 @@ pub struct Upgraded {
     pub from: String,
     /// The build that `upgrade` installed.
     pub to: String,
+}
+
+/// What the previous release did in a simulation, and how far it was judged.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default)]
+pub struct PreviousRelease {
+    /// Its commit.
+    pub commit: String,
+    /// How many processes ran it.
+    pub processes: u64,
+    /// How many processes ran the simulator's own release.
+    pub other_processes: u64,
+    /// The properties that say nothing about its processes.
+    pub unjudged: BTreeSet<String>,
+    /// The properties that apply only some of their rules to its processes.
+    pub partly_judged: BTreeSet<String>,
+    /// Its known faults that have occurred and were waived, each as a property and a reason.
+    pub waived: BTreeSet<String>,
 }
 
 /// The standard event counts of a run.

@@ -25,6 +25,9 @@ pub struct Build {
     /// The commit that it was built from, if known. Uncommitted changes are not reflected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub commit: Option<String>,
+    /// The commit of the previous release, if the binary has its nodes too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous_release: Option<String>,
     /// The digest of the lock file, in hexadecimal, which identifies the versions of all dependencies.
     pub lock: String,
     /// The compiler and its version.
@@ -344,10 +347,13 @@ impl Build {
 
 impl core::fmt::Display for Build {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        let Self { version, commit, lock, compiler, profile, .. } = self;
+        let Self { version, commit, previous_release, lock, compiler, profile, .. } = self;
         write!(f, "{version} (build {}, ", self.short())?;
         if let Some(commit) = commit {
             write!(f, "commit {commit}, ")?;
+        }
+        if let Some(commit) = previous_release {
+            write!(f, "previous release {commit}, ")?;
         }
         write!(f, "lock file {}, {compiler}, {profile})", lock.get(..16).unwrap_or(lock))
     }

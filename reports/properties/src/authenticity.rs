@@ -276,6 +276,10 @@ impl Property for Authenticity {
         self.misuse(now, subject, seen).map_or(Ok(()), |what| Err(format!("{} {what}", subject.name)))
     }
 
+    fn needs_internals(&self) -> bool {
+        true
+    }
+
     fn cases(&self) -> u64 {
         self.cases
     }

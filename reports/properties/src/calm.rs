@@ -110,6 +110,7 @@ impl Property for Calm {
                 self.interrupted = now
             }
             Seen::Paces { deadline, .. } => self.deadline = self.deadline.into_iter().chain([deadline]).min(),
+            Seen::Expires(request) => _ = self.expired.insert((subject.node, request)),
             Seen::OpensRepeat(round) => self.repeat = round,
             Seen::Fact(fact) => match fact {
                 Fact::ServerDeparted { .. }

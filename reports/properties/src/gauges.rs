@@ -75,6 +75,10 @@ impl Property for Gauges {
         Ok(())
     }
 
+    fn needs_internals(&self) -> bool {
+        true
+    }
+
     fn cases(&self) -> u64 {
         self.cases
     }

@@ -248,6 +248,8 @@ pub enum Seen<'a> {
     Configured(&'a Config),
     /// A server's operator approves this aggregator.
     Approves(PeerId),
+    /// A server's operator changes the clients that it refuses.
+    Refuses,
     /// The leader's operator asks it to hand over to another server.
     HandsOver,
     /// The node has given an impossible answer to an operator's query. The text describes it.
@@ -334,6 +336,8 @@ pub struct Start {
     pub server_floor: Option<usize>,
     /// Whether it is a reader, which delivers records and takes no part in rounds.
     pub reads: bool,
+    /// Whether its steps, status, metrics and disk are hidden, because it runs another release.
+    pub is_opaque: bool,
 }
 
 impl<'a> Seen<'a> {
@@ -359,6 +363,7 @@ impl<'a> Seen<'a> {
             | Self::Configured(_)
             | Self::Approves(_)
             | Self::Receipt { .. }
+            | Self::Refuses
             | Self::HandsOver
             | Self::Misreports(_)
             | Self::Drifts { .. }
@@ -475,6 +480,11 @@ pub trait Property: std::fmt::Debug + Send {
 
     /// Whether it needs [`Seen::Step`], [`Seen::Acknowledges`] and [`Seen::Delayed`].
     fn follows_steps(&self) -> bool {
+        false
+    }
+
+    /// Whether it can say nothing about an [opaque](Start::is_opaque) process.
+    fn needs_internals(&self) -> bool {
         false
     }
 
@@ -631,15 +641,40 @@ impl Watch {
     /// # Errors
     /// The first violation.
     pub fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), Violation> {
+        self.see_excusing(now, subject, seen, &mut |_| false)
+    }
+
+    /// Like [`Self::see`], but passes over the violations that `is_excused` accepts. Their property stays on.
+    ///
+    /// # Errors
+    /// The first other violation.
+    pub fn see_excusing(
+        &mut self,
+        now: Time,
+        subject: &Subject,
+        seen: Seen<'_>,
+        is_excused: &mut dyn FnMut(&Violation) -> bool,
+    ) -> Result<(), Violation> {
         for (property, follows_steps) in self.properties.iter_mut().zip(&self.follow_steps) {
             if seen.is_for(*follows_steps)
                 && let Err(detail) = property.see(now, subject, seen)
             {
                 let rule = property.rule().unwrap_or_else(|| seen.kind().to_owned());
-                return Err(Violation { property: property.name(), detail, rule });
+                let violation = Violation { property: property.name(), detail, rule };
+                if !is_excused(&violation) {
+                    return Err(violation);
+                }
             }
         }
         Ok(())
+    }
+
+    /// The properties that say nothing about an [opaque](Start::is_opaque) process, and those that skip some of their rules.
+    #[must_use]
+    pub fn limited_by_opacity(&self) -> [BTreeSet<String>; 2] {
+        let limited = self.properties.iter().filter(|it| it.needs_internals() || it.follows_steps());
+        let (wholly, partly): (Vec<_>, Vec<_>) = limited.partition(|it| it.needs_internals());
+        [wholly, partly].map(|properties| properties.iter().map(|it| it.name().to_owned()).collect())
     }
 
     /// Stops checking a property, because the scenario opts out of it or has a Byzantine node against which it is not

@@ -62,6 +62,10 @@ impl Property for Links {
         true
     }
 
+    fn needs_internals(&self) -> bool {
+        true
+    }
+
     fn cases(&self) -> u64 {
         self.delivery.delivered
     }

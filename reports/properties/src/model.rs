@@ -179,6 +179,10 @@ impl Property for Model {
         true
     }
 
+    fn needs_internals(&self) -> bool {
+        true
+    }
+
     fn cases(&self) -> u64 {
         self.cases
     }

@@ -174,6 +174,10 @@ impl Property for Statuses {
         self.processes.values().try_for_each(check)
     }
 
+    fn needs_internals(&self) -> bool {
+        true
+    }
+
     fn cases(&self) -> u64 {
         self.cases
     }

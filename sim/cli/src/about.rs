@@ -11,6 +11,7 @@ use zipnet_reports::Build;
 
 use crate::embedded::{self, Embedded};
 use crate::live::process::own_binary;
+use crate::releases;
 use crate::ui::streams;
 
 /// The build of this binary. Reads its file once.
@@ -22,6 +23,7 @@ pub(crate) fn build() -> &'static Build {
         sha256: None,
         version: env!("CARGO_PKG_VERSION").to_owned(),
         commit: Some(commit).filter(|commit| !commit.is_empty()).map(str::to_owned),
+        previous_release: releases::commit().map(str::to_owned),
         lock: if lock_file.is_empty() { "unknown".to_owned() } else { digest(lock_file) },
         compiler: compiler.to_owned(),
         profile: if is_dev { "dev" } else { "release" }.to_owned(),
@@ -48,7 +50,7 @@ fn version_with(commit: &str) -> String {
 
 /// What `build-info` prints, without the final newline.
 pub(crate) fn build_info(output: streams::Format) -> String {
-    let Build { binary, version, commit, lock, compiler, profile, .. } = build();
+    let Build { binary, version, commit, previous_release, lock, compiler, profile, .. } = build();
     let mut all = [formats::NETWORK, formats::STORED, formats::SIMULATOR].concat();
     all.sort_by_key(|format| format.name);
     match output {
@@ -62,7 +64,8 @@ pub(crate) fn build_info(output: streams::Format) -> String {
                 ("compiler", compiler),
                 ("profile", profile),
             ];
-            let rows = rows.into_iter().map(|(name, value)| format!("{name:<18}{value}"));
+            let previous = previous_release.as_deref().map(|commit| ("previous release", commit));
+            let rows = rows.into_iter().chain(previous).map(|(name, value)| format!("{name:<18}{value}"));
             let formats = all.iter().map(|format| format!("  {format}"));
             rows.chain(["formats".to_owned()]).chain(formats).collect::<Vec<_>>().join("\n")
         }
@@ -72,6 +75,7 @@ pub(crate) fn build_info(output: streams::Format) -> String {
             json!({
                 "version": version,
                 "commit": commit,
+                "previous_release": previous_release,
                 "binary": binary,
                 "lock": lock,
                 "compiler": compiler,

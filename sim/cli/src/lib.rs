@@ -7,7 +7,7 @@
 //! - `search`: crash points, branches, shrinking and explaining.
 //! - `inspect`: commands that read traces and state folders.
 //! - `cli`, `ui`: the command line, and the input and output that commands share.
-//! - `embedded`, `about`: the built-in scenarios, and which build this is.
+//! - `embedded`, `releases`, `about`: the built-in scenarios, the previous release, and which build this is.
 #![forbid(unsafe_code)]
 
 mod about;
@@ -15,6 +15,7 @@ mod cli;
 mod embedded;
 mod inspect;
 mod live;
+mod releases;
 mod search;
 mod stopwatch;
 mod sweep;
@@ -22,4 +23,5 @@ mod ui;
 
 pub use cli::main;
 pub use embedded::Embedded;
+pub use releases::add_previous;
 pub use zipnet_reports::Exit;

@@ -658,6 +658,7 @@ impl<'a, S: Site> Run<'a, S> {
         let Outcome {
             live,
             upgrade,
+            previous_release,
             chain,
             events,
             checkpoints,
@@ -677,6 +678,7 @@ impl<'a, S: Site> Run<'a, S> {
             defect: None,
             live,
             upgrade,
+            previous_release,
             verdict,
             chain,
             events,

@@ -692,6 +692,8 @@ pub struct Outcome {
     pub live: bool,
     /// The two builds, if real processes have run both.
     pub upgrade: Option<zipnet_reports_format::Upgraded>,
+    /// The part of the previous release, if a simulation could run it.
+    pub previous_release: Option<zipnet_reports_format::PreviousRelease>,
     /// In hexadecimal; empty where events are not chained.
     pub chain: String,
     /// The number of events.

@@ -9,7 +9,6 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use zipnet_core::committee::Transition;
 use zipnet_core::crypto::key::PublicKey;
 use zipnet_core::machine::Report;
 use zipnet_core::step::Step;
@@ -21,6 +20,7 @@ use zipnet_node::metrics::{BuildInfo, Metrics};
 use zipnet_node::status;
 use zipnet_properties::history::History;
 use zipnet_properties::{self as properties, Named, Seen, Subject, Watch};
+use zipnet_reports_format::PreviousRelease;
 use zipnet_reports_format::effect::{Effect, Unlogged};
 use zipnet_scenarios_format::value::Span;
 use zipnet_scenarios_format::words::{Property, Word as _};
@@ -29,11 +29,13 @@ use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_world::chain::{Kind, NodeIndex, Recorder, View};
 use zipnet_sim_world::loops::Loop;
 use zipnet_sim_world::runtime::{current_node, now};
+use zipnet_sim_world::supplement::Supplement;
 use zipnet_sim_world::util::count;
 use zipnet_sim_world::util::lock;
 
 use super::activity::Activity;
 use super::ledger::Ledger;
+use super::previous::{Waiver, Waivers};
 use super::remains::Remains;
 
 /// The shortest time between two checks of a node's page of metrics. A wrong counter stays wrong.
@@ -49,6 +51,8 @@ struct Known {
     subject: Subject,
     /// The group of the latest process; servers only.
     group: Option<GroupId>,
+    /// Whether that process is of the previous release, which has its own metrics and formats.
+    is_previous: bool,
     metrics: Option<Metrics>,
     /// When its page of metrics is next checked.
     scrape_at: Time,
@@ -63,6 +67,7 @@ struct Known {
 struct State {
     recorder: Recorder,
     watch: Watch,
+    waivers: Waivers,
     history: History,
     ledger: Ledger,
     activity: Activity,
@@ -87,6 +92,7 @@ pub(super) struct Start<'a> {
     pub(super) key_age_max: Duration,
     pub(super) reads: bool,
     pub(super) server_floor: Option<usize>,
+    pub(super) is_previous: bool,
 }
 
 impl Collector {
@@ -94,6 +100,7 @@ impl Collector {
         Self(Arc::new(Mutex::new(State {
             recorder,
             watch: Watch::new(named),
+            waivers: Waivers::default(),
             history: History::default(),
             ledger: Ledger::default(),
             activity: Activity::default(),
@@ -112,6 +119,7 @@ impl Collector {
         self.state().nodes.push(Known {
             subject,
             group: None,
+            is_previous: false,
             metrics: None,
             scrape_at: Time::default(),
             link_faults: BTreeSet::new(),
@@ -122,14 +130,18 @@ impl Collector {
 
     /// A process of a node begins.
     pub(super) fn started(&self, node: NodeId, now: Time, peer: PeerId, start: Start<'_>) {
-        let mut state = self.state();
+        let state = &mut *self.state();
         let Some(known) = state.nodes.get_mut(node) else { return };
         known.subject.peer = peer;
         known.group = start.group;
         known.newest.clear();
-        known.metrics = Some(Metrics::new(now, start.instance, peer, &start.build, start.floor));
-        let Start { group, key_age_max, reads, server_floor, .. } = start;
-        let start = properties::Start { group, key_age_max: Some(key_age_max), server_floor, reads };
+        let Start { group, key_age_max, reads, server_floor, is_previous, .. } = start;
+        known.is_previous = is_previous;
+        known.metrics =
+            (!is_previous).then(|| Metrics::new(now, start.instance, peer, &start.build, start.floor));
+        state.waivers.started(&known.subject, is_previous);
+        let key_age_max = Some(key_age_max);
+        let start = properties::Start { group, key_age_max, server_floor, reads, is_opaque: is_previous };
         state.activity.started(node, now, peer);
         state.judge(node, now, Seen::Started(start));
     }
@@ -195,6 +207,19 @@ impl Collector {
         state.reads_disks &= property != Property::Model.name();
     }
 
+    /// Excuses these faults of the previous release.
+    pub(super) fn expect(&self, waivers: &'static [Waiver]) {
+        self.state().waivers = Waivers::new(waivers);
+    }
+
+    /// What the properties have left out or excused for the previous release.
+    pub(super) fn judged_previous(&self) -> PreviousRelease {
+        let state = self.state();
+        let [mut unjudged, partly_judged] = state.watch.limited_by_opacity();
+        unjudged.insert("unlinkable".to_owned());
+        PreviousRelease { unjudged, partly_judged, waived: state.waivers.used.clone(), ..Default::default() }
+    }
+
     /// Marks the node as Byzantine, or as honest again.
     pub(super) fn lies(&self, node: NodeId, now: Time, liar: bool) {
         let mut state = self.state();
@@ -210,6 +235,17 @@ impl Collector {
     pub(super) fn observe(&self, node: NodeIndex, now: Time, event: &Event) {
         let Ok(node) = usize::try_from(node.0) else { return };
         self.state().observe(node, now, event);
+    }
+
+    /// Handles an event of the previous release.
+    pub(super) fn observe_fact(
+        &self,
+        node: NodeId,
+        now: Time,
+        fact: Option<Fact>,
+        supplement: Option<Supplement<'_>>,
+    ) {
+        self.state().observe_fact(node, now, fact, supplement);
     }
 
     /// Handles an operation of a node's keyring.
@@ -369,21 +405,28 @@ impl State {
                 );
             }
         }
-        let fact = event.fact();
+        self.observe_fact(node, now, event.fact(), Supplement::of(event));
+    }
+
+    fn observe_fact(
+        &mut self,
+        node: NodeId,
+        now: Time,
+        fact: Option<Fact>,
+        supplement: Option<Supplement<'_>>,
+    ) {
+        let Some(known) = self.nodes.get_mut(node) else { return };
         if let Some(Fact::RoundFinalized { end }) = &fact {
             known.newest = vec![end.previous, end.record];
             let last = self.last_rounds.entry(end.log).or_default();
             *last = end.round.max(*last);
         }
-        for seen in
-            opened_repeat(event).into_iter().chain(fact.iter().map(Seen::Fact)).chain(beyond_facts(event))
-        {
+        let (before, after) = (supplement.and_then(opened_repeat), supplement.and_then(beyond_facts));
+        for seen in before.into_iter().chain(fact.iter().map(Seen::Fact)).chain(after) {
             self.judge(node, now, seen);
         }
+        self.ledger.see(node, fact.as_ref(), supplement);
         self.told.extend(fact.map(|fact| (node, now, fact)));
-        if let Event::Core(report) | Event::Past(report) | Event::Finished { report, .. } = event {
-            self.ledger.see(node, report);
-        }
     }
 
     fn judge(&mut self, node: NodeId, now: Time, seen: Seen<'_>) {
@@ -391,7 +434,7 @@ impl State {
             return;
         }
         let Some(known) = self.nodes.get_mut(node) else { return };
-        let stored = if self.reads_disks { known.remains.after(seen) } else { None };
+        let stored = if self.reads_disks && !known.is_previous { known.remains.after(seen) } else { None };
         let founder = known.remains.founder(&known.subject.peer, seen);
         match seen {
             Seen::Fact(fact) => self.activity.logged(node, now, fact),
@@ -403,7 +446,10 @@ impl State {
         let event = self.recorder.events().saturating_sub(1);
         self.history.add(event, now, &known.subject, seen);
         let mut all = [seen].into_iter().chain(stored.iter().map(Seen::Stored)).chain(founder);
-        if let Err(violation) = all.try_for_each(|seen| self.watch.see(now, &known.subject, seen)) {
+        let is_excused = &mut |violation: &_| self.waivers.excuse(violation);
+        if let Err(violation) =
+            all.try_for_each(|seen| self.watch.see_excusing(now, &known.subject, seen, is_excused))
+        {
             let events =
                 self.history.behind(|| self.watch.fresh(violation.property), node, &violation.detail);
             let breach = Breach::of(violation, &known.subject.name);
@@ -437,23 +483,20 @@ impl State {
 }
 
 /// No fact says whether a round is a repeat.
-fn opened_repeat(event: &Event) -> Option<Seen<'_>> {
-    let (Event::Core(report) | Event::Past(report)) = event else { return None };
-    let Report::Applied(Transition::RoundOpened { header, .. }) = report else { return None };
+fn opened_repeat(supplement: Supplement<'_>) -> Option<Seen<'_>> {
+    let Supplement::Opened { header, .. } = supplement else { return None };
     header.repeat.map(|_| Seen::OpensRepeat(header.round))
 }
 
-/// The part of an event that no fact covers.
-fn beyond_facts(event: &Event) -> Option<Seen<'_>> {
-    match event {
-        Event::Finished { report: Report::Applied(Transition::RoundFinalized { record, .. }), .. }
-        | Event::Past(Report::Applied(Transition::RoundFinalized { record, .. }))
-        | Event::Core(Report::RecordSeen { record, .. }) => Some(Seen::Record(record)),
-        Event::Core(Report::Sealed { header, request: Some(request), .. }) => {
-            Some(Seen::Sealed { request: *request, header: *header })
+/// What the properties see after the fact.
+const fn beyond_facts(supplement: Supplement<'_>) -> Option<Seen<'_>> {
+    match supplement {
+        Supplement::Finalized(record) | Supplement::RecordSeen { record, is_past: false, .. } => {
+            Some(Seen::Record(record))
         }
-        Event::FileFailed(_) => Some(Seen::FileFailed),
-        Event::Exiting { code, .. } => Some(Seen::Exited { code: code.number() }),
+        Supplement::Sealed { header, request: Some(request) } => Some(Seen::Sealed { request, header }),
+        Supplement::FileFailed => Some(Seen::FileFailed),
+        Supplement::Exiting(code) => Some(Seen::Exited { code: code.number() }),
         _ => None,
     }
 }

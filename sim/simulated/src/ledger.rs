@@ -2,15 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::committee::Transition;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::layout::slot::trimmed;
-use zipnet_core::machine::{Outcome, Report, RequestId};
+use zipnet_core::machine::{Outcome, RequestId};
 use zipnet_core::types::id::Digest;
 use zipnet_core::wire::broadcast::{Contents, Status};
 use zipnet_core::wire::message::Record;
+use zipnet_facts::Fact;
 use zipnet_reports_format::delivery::{Delivery, Verdicts};
 use zipnet_sim_engine::site::cast::NodeId;
+use zipnet_sim_world::supplement::Supplement;
 use zipnet_sim_world::util::count;
 
 #[derive(Debug, Default)]
@@ -91,20 +92,20 @@ impl Ledger {
         }
     }
 
-    /// Takes in a node's report.
-    pub(super) fn see(&mut self, node: NodeId, report: &Report) {
-        match report {
-            Report::Applied(Transition::RoundOpened { header, digest, .. }) => {
-                self.open(*digest, header.params, header.repeat.is_some());
+    /// Takes in a node's event.
+    pub(super) fn see(&mut self, node: NodeId, fact: Option<&Fact>, supplement: Option<Supplement<'_>>) {
+        match (fact, supplement) {
+            (_, Some(Supplement::Opened { header, digest })) => {
+                self.open(digest, header.params, header.repeat.is_some());
             }
-            Report::Applied(Transition::RoundFinalized { record, .. }) => self.finalize(record),
-            Report::RecordSeen { record, confirmed: true, .. } => self.confirm(record),
-            Report::Sealed { header, request: Some(request), .. } => {
-                if let Some(message) = self.message(node, *request) {
-                    message.sealed.push(*header);
+            (_, Some(Supplement::Finalized(record))) => self.finalize(record),
+            (_, Some(Supplement::RecordSeen { record, confirmed: true, .. })) => self.confirm(record),
+            (_, Some(Supplement::Sealed { header, request: Some(request) })) => {
+                if let Some(message) = self.message(node, request) {
+                    message.sealed.push(header);
                 }
             }
-            Report::Published { request, outcome, .. } => {
+            (Some(Fact::Published { request, outcome, .. }), _) => {
                 if let Some(message) = self.message(node, *request).filter(|it| it.fate == Fate::Pending) {
                     message.fate = Fate::Reported(*outcome);
                 }
@@ -192,7 +193,7 @@ mod tests {
         let mut ledger = Ledger::default();
         ledger.follow_messages();
         ledger.open(header, params, false);
-        let landed = |request| Report::Published {
+        let landed = |request| Fact::Published {
             request: RequestId(request),
             outcome: Outcome::Landed,
             round: Round(1),
@@ -204,9 +205,9 @@ mod tests {
         for request in [1, 2, 3] {
             ledger.message(0, RequestId(request)).unwrap().sealed.push(header);
         }
-        ledger.see(0, &landed(1));
+        ledger.see(0, Some(&landed(1)), None);
         ledger.interrupt(0);
-        ledger.see(0, &landed(3));
+        ledger.see(0, Some(&landed(3)), None);
         ledger.rounds.get_mut(&header).unwrap().listed = Some([digest(&[1]), digest(&[2])].into());
         let expected = Delivery {
             offered: 5,

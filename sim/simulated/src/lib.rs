@@ -5,6 +5,7 @@
 //!
 //! - `run`: one run of a scenario; `site`: what the engine does to the machines
 //! - `machines`: their state; `start`: a new process and its settings
+//! - [`previous`], `releases`: nodes of the previous release
 //! - `collector`: the nodes' events
 //! - `activity`: what the nodes of each role do, for baselines
 //! - `monitoring`: the operators' periodic queries
@@ -43,7 +44,9 @@ mod monitoring;
 mod node_faults;
 mod paths;
 mod platforms;
+pub mod previous;
 mod readers;
+mod releases;
 mod remains;
 mod run;
 mod site;

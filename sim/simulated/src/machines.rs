@@ -38,6 +38,7 @@ use crate::archive::Archive;
 use crate::collector::Collector;
 use crate::late_signatures::LateSignatures;
 use crate::paths;
+use crate::previous::{self, Installed, Release};
 use crate::readers::{Counters, Progress, Sizes};
 use crate::remains::Remains;
 use crate::submissions::Submissions;
@@ -56,6 +57,8 @@ pub(crate) struct Machine {
     pub(crate) drifted: bool,
     pub(crate) handle: Option<Handle>,
     pub(crate) process: Option<Process<Exit>>,
+    /// Its latest process, if that was of the previous release.
+    pub(crate) previous: Option<Arc<dyn previous::Process>>,
     /// How the latest process ended, if it ended by itself.
     pub(crate) exit: Option<Ended>,
     /// The clients that its operator refuses.
@@ -100,6 +103,8 @@ pub(crate) struct Machines {
     pub(crate) submissions: Submissions,
     /// Whether an `upgrade` has stood for another release, and not only for other round parameters.
     pub(crate) has_imitated_upgrade: bool,
+    /// Set if nodes may run the previous release.
+    pub(crate) releases: Option<(&'static dyn Release, Installed)>,
     /// Clients send only cover traffic.
     pub(crate) silent: bool,
     /// How many messages were withheld for that reason.
@@ -166,6 +171,7 @@ impl Machines {
                 drifted: false,
                 handle: None,
                 process: None,
+                previous: None,
                 exit: None,
                 refused: BTreeSet::new(),
                 told_to_stop: false,
@@ -202,6 +208,7 @@ impl Machines {
             silent: false,
             held_back: 0,
             has_imitated_upgrade: false,
+            releases: None,
             answers: None,
             compact_records: scenario.network.compact_records,
             is_hardened: scenario.hardened,

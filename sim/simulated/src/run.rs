@@ -28,9 +28,10 @@ use crate::answers::Answers;
 use crate::collector::Collector;
 use crate::ledger::Ledger;
 use crate::machines::Machines;
+use crate::previous::{Release, Releases};
 
-/// The options of a run besides its scenario and seed. Only `defect`, `branch`, `until` and `endless_poll` change what
-/// happens.
+/// The options of a run besides its scenario and seed. Only `defect`, `branch`, `until`, `endless_poll` and `releases`
+/// change what happens.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
     /// The defect to plant, by name; none in an ordinary run.
@@ -49,6 +50,8 @@ pub struct Options {
     pub choices: bool,
     /// The poll of a node that did not return in an earlier process: see [`loops`]. The run fails there.
     pub endless_poll: Option<u64>,
+    /// The previous release, and which nodes run it. Such a run cannot be compared with a silent one.
+    pub releases: Option<(&'static dyn Release, Releases)>,
 }
 
 /// Whether clients write what a scenario has them write.
@@ -161,6 +164,9 @@ fn run_once(
                 let mut machines = Machines::new(simulation, collector, scenario);
                 if let Some((defect, marker)) = defect {
                     machines.plant(scenario, defect, marker);
+                }
+                if let Some((release, releases)) = options.releases {
+                    machines.add_release(scenario, release, releases);
                 }
                 machines.silent = options.outside == Some(Speech::Nobody);
                 machines.answers = answers;

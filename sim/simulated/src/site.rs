@@ -307,7 +307,8 @@ impl Site for Machines {
             .params(self.cast.deployment(node).params)
             .round()
             .map_err(|_| Refusal("the binary would have invalid round parameters".to_owned()))?;
-        self.has_imitated_upgrade |= build.params == self.get(node).build.params
+        let is_real = self.releases.as_mut().is_some_and(|(_, it)| it.upgrade(node, upgrade.is_original));
+        self.has_imitated_upgrade |= !is_real && build.params == self.get(node).build.params
             || upgrade.wire_version.or(upgrade.machine_version).is_some();
         let machine = self.get_mut(node);
         machine.build = build;
@@ -396,6 +397,7 @@ impl Site for Machines {
                 }
                 if let Some(handle) = &machine.handle {
                     handle.refuse(machine.refused.clone());
+                    self.collector.look(server, self.now(), Seen::Refuses);
                 }
             }
             Order::Transfer(to) => {
@@ -470,24 +472,32 @@ impl Site for Machines {
     async fn retire(&mut self, asked: NodeId, dead: Option<PeerId>) -> Later<Retired> {
         let silent = Retired::NotAsked(format!("{} does not answer", self.cast.name(asked)));
         let Some(handle) = self.get(asked).handle.clone() else { return Later::Now(silent) };
-        let checks = self.checks(asked);
+        let (checks, previous) = (self.checks(asked), self.get(asked).previous.clone());
         let (tell, mut told) = oneshot::channel();
-        madsim::task::spawn(async move {
-            let answer = handle.retire(dead, SimRuntime::sleep(DEAD_AFTER), &checks);
-            let answer = SimRuntime::timeout(TOOL_WAIT, answer).await.ok().flatten();
-            drop(tell.send(match answer {
-                Some(Ok(_)) => Retired::Agreed,
-                Some(Err(refusal)) => Retired::Refused {
+        let answer = async move {
+            let pause = SimRuntime::sleep(DEAD_AFTER);
+            if let Some(previous) = previous {
+                return previous.retire(dead, Box::pin(pause)).await;
+            }
+            Some(match handle.retire(dead, pause, &checks).await? {
+                Ok(_) => Retired::Agreed,
+                Err(refusal) => Retired::Refused {
                     reason: Some(refusal.why.name().to_owned()),
                     text: refusal.to_string(),
                 },
-                None => silent,
-            }));
+            })
+        };
+        madsim::task::spawn(async move {
+            let answer = SimRuntime::timeout(TOOL_WAIT, answer).await.ok().flatten();
+            drop(tell.send(answer.unwrap_or(silent)));
         });
         Later::Soon(Box::new(move || told.try_recv().ok().flatten()))
     }
 
     async fn status(&self, node: NodeId) -> Option<Status> {
+        if let Some(previous) = &self.get(node).previous {
+            return SimRuntime::timeout(VIEW_WAIT, previous.status()).await.ok()?;
+        }
         self.view(node, VIEW_WAIT).await.as_ref().map(Status::of)
     }
 
@@ -504,6 +514,10 @@ impl Site for Machines {
             words::Plan::Remove => Step::Remove(server),
             words::Plan::Add => Step::Add,
         };
+        if let Some(previous) = &self.get(node).previous {
+            let foreseen = SimRuntime::timeout(VIEW_WAIT, previous.plan(step)).await;
+            return Ok(foreseen.ok().flatten().ok_or("does not answer")?);
+        }
         let view = self.view(node, VIEW_WAIT).await.ok_or("does not answer")?;
         let plan = Plan::of(&view, step);
         let rounds = serde_json::to_value(plan.rounds).ok().and_then(|said| said.as_str().map(str::to_owned));
@@ -518,6 +532,9 @@ impl Site for Machines {
     fn metric(&self, node: NodeId, name: &str) -> Option<u64> {
         if let Some(count) = self.get(node).counters.get(name) {
             return (self.cast.reads(node) || self.is_member(node)).then_some(count * 1_000);
+        }
+        if let Some(previous) = &self.get(node).previous {
+            return Some(previous.metric(name));
         }
         let now = self.simulation.now();
         self.collector.metrics(node, |metrics| {
@@ -552,7 +569,8 @@ impl Site for Machines {
     }
 
     fn left_out(&self) -> Vec<String> {
-        Vec::from_iter(self.has_imitated_upgrade.then(|| Upgrade::IMITATED.to_owned()))
+        let imitated = self.has_imitated_upgrade.then(|| Upgrade::IMITATED.to_owned());
+        imitated.into_iter().chain(self.without_previous_release()).collect()
     }
 
     fn cannot_tell(&self, always: &Always) -> Option<&'static str> {
@@ -628,6 +646,7 @@ impl Site for Machines {
         Outcome {
             live: false,
             upgrade: None,
+            previous_release: self.previous_release(),
             chain: hex(recorder.chain()),
             events: recorder.events(),
             checkpoints: checkpoints.collect(),

@@ -39,6 +39,7 @@ use crate::impostor::Impostor;
 use crate::inspector::Inspector;
 use crate::late_signatures::Withholding;
 use crate::machines::{Machines, first_address};
+use crate::previous::Launch;
 use crate::traffic::Observed;
 
 impl Machines {
@@ -56,6 +57,11 @@ impl Machines {
         self.starts += 1;
         self.cast.begins(node, &env);
         let (peer, role) = (self.cast.peer(node), self.cast.get(node).role);
+        let release = self.draw_release(node);
+        release
+            .iter()
+            .flat_map(|release| release.unknown_variables())
+            .for_each(|name| drop(env.remove(*name)));
         let machine = self.machines.get_mut(node).expect("machines are never taken away");
         machine.host.set_peer(peer);
         self.secrets.extend(env.get(SECRET).map(|secret| (peer, secret.clone())));
@@ -95,7 +101,9 @@ impl Machines {
         self.collector.lies(node, self.simulation.now(), liar);
         let reads = self.cast.reads(node);
         let server_floor = configured.as_ref().ok().and_then(|(config, _)| config.server_floor());
-        let start = Start { instance, build: info, floor, group, key_age_max, reads, server_floor };
+        let is_previous = release.is_some();
+        let start =
+            Start { instance, build: info, floor, group, key_age_max, reads, server_floor, is_previous };
         self.collector.started(node, now, peer, start);
         let leaking = match (self.planted.defect, role) {
             (Some(Defect::Leaks(leak)), Role::Client) => {
@@ -127,6 +135,12 @@ impl Machines {
             }
             self.collector.look(node, now, Seen::Configured(config));
         }
+        let (previous, old_program) = release
+            .zip(configured.as_ref().ok())
+            .map(|(release, (config, _))| {
+                release.launch(Launch { peer, env: &env, config, observer: self.observer(node) })
+            })
+            .unzip();
         let (handle, mut controls) = node::control();
         let application = (reads || self.is_member(node)).then(|| self.application(node, &handle));
         let history = self.history(node);
@@ -140,6 +154,7 @@ impl Machines {
         let secret = env.get("ZIPNET_SECRET").filter(|_| self.is_hardened && role != Role::Client);
         let checkpoints = secret.map(|secret| checkpoints::send(handle.clone(), secret.clone(), self.starts));
         machine.handle = Some(handle);
+        machine.previous = previous;
         machine.host.set_tap(Some(tap));
         machine.process = Some(machine.host.start(async move |world| match (configured, as_promised) {
             // Within the process, this fails the run as an invariant of the node does.
@@ -148,6 +163,9 @@ impl Machines {
                 leaking.inspect(|leaking| leaking.enter(&world));
                 if let Some(checkpoints) = checkpoints {
                     madsim::task::spawn(checkpoints);
+                }
+                if let Some(old_program) = old_program {
+                    return old_program(world, checks, controls).await;
                 }
                 for warning in warnings {
                     world.observe(Event::Warned(warning.to_string()));

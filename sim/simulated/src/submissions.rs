@@ -42,7 +42,13 @@ impl Machines {
             self.offer(node, request, &message.payload);
             message.payload
         };
-        if self.simulation.recorder().view() == View::Whole {
+        if self.get(node).previous.is_some() {
+            // In the previous release, the publisher times the deadline.
+            message
+                .deadline
+                .into_iter()
+                .for_each(|wait| self.withdraw_after(node, handle.clone(), request, wait));
+        } else if self.simulation.recorder().view() == View::Whole {
             self.collector.look(node, now(), Seen::Submits { request, expiry });
         } else if let Some(wait) = message.deadline {
             // The runs that are compared need the same timers, so their clients set none for deadlines.

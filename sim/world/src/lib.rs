@@ -14,6 +14,7 @@ use openraft_rt::AsyncRuntime;
 use zipnet_core::step::Step;
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
+use zipnet_facts::Fact;
 use zipnet_node::event::{Event, Observer};
 use zipnet_node::world::{Address, World};
 
@@ -24,6 +25,7 @@ use self::network::{Network, NetworkConfig, SimLink, Tap};
 use self::processor::Processor;
 use self::random::Random;
 use self::runtime::{Local, SimRuntime, enrol, now};
+use self::supplement::Supplement;
 use self::util::lock;
 
 pub mod chain;
@@ -38,6 +40,7 @@ pub mod panics;
 pub mod processor;
 pub mod random;
 pub mod runtime;
+pub mod supplement;
 pub mod util;
 pub mod watch;
 
@@ -532,6 +535,13 @@ impl SimWorld {
     pub fn node(&self) -> NodeIndex {
         self.0.node
     }
+
+    /// Adds an event of the process to the chain, without passing it to the [`Sink`].
+    pub fn record(&self, fact: Option<&Fact>, supplement: Option<Supplement<'_>>) {
+        if let Some(shown) = effect::detail(fact, supplement, self.0.recorder.view()) {
+            self.0.recorder.note(now(), self.0.node, Kind::Effect, &shown);
+        }
+    }
 }
 
 impl World for SimWorld {
@@ -581,9 +591,7 @@ impl Observer for SimWorld {
     }
 
     fn observe(&self, event: Event) {
-        if let Some(shown) = effect::detail(&event, self.0.recorder.view()) {
-            self.0.recorder.note(now(), self.0.node, Kind::Effect, &shown);
-        }
+        self.record(event.fact().as_ref(), Supplement::of(&event));
         (self.0.sink)(self.0.node, now(), &event);
     }
 }

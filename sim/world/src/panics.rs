@@ -22,6 +22,12 @@ thread_local! {
     static IN_NODE: Cell<bool> = const { Cell::new(false) };
     /// The message of the node panic that is unwinding.
     static SAID: Cell<Option<String>> = const { Cell::new(None) };
+    static OTHER_CATCHER: Cell<fn() -> bool> = const { Cell::new(|| false) };
+}
+
+/// Registers another release's [`zipnet_node::integrity::catches_panics`] for this thread.
+pub fn also_caught_by(catches_panics: fn() -> bool) {
+    OTHER_CATCHER.set(catches_panics);
 }
 
 /// While `run` runs on this thread, panics of nodes go to the witness. All others end the process as usual.
@@ -30,7 +36,7 @@ pub fn witnessed<T>(witness: impl Fn(String) + 'static, run: impl FnOnce() -> T)
     HOOK.call_once(|| {
         let usual = panic::take_hook();
         panic::set_hook(Box::new(move |panic| match of_a_node(panic) {
-            _ if zipnet_node::integrity::catches_panics() => {}
+            _ if zipnet_node::integrity::catches_panics() || OTHER_CATCHER.get()() => {}
             Some(said) => SAID.set(Some(said)),
             None => usual(panic),
         }));

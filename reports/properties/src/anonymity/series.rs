@@ -20,6 +20,8 @@ use crate::{Seen, hash};
 /// One process of a client.
 #[derive(Debug, Default)]
 pub(super) struct Writer {
+    /// It does not show its entries, so its vector in a repeat cannot be predicted.
+    is_opaque: bool,
     cadence: u32,
     participant_floor: u32,
     /// Its last coin, which depends on no message, allows none.
@@ -54,6 +56,7 @@ impl Writer {
             return self.entry(header, entry);
         }
         match seen {
+            Seen::Started(start) if start.is_opaque => *self = Self { is_opaque: true, ..Self::default() },
             Seen::Step(step) => return self.step(step),
             Seen::Mixed(mixed @ Mixed { what: Mixture::Envelope { payload }, .. }) => {
                 return self.envelope(mixed, payload.map(hash));
@@ -158,6 +161,9 @@ impl Writer {
             return Ok(());
         };
         let first = self.first.as_ref().filter(|first| first.header == repeat.first);
+        if self.is_opaque && first.is_some_and(|first| payload.is_none() || payload == first.payload) {
+            return Ok(());
+        }
         let Some((first, entry)) = first.and_then(|first| Some((first, first.entry?))) else {
             return Err(format!("seals {round}, which does not repeat the last first round that it sealed"));
         };

@@ -21,7 +21,7 @@ const FIRST_QUOTE: Duration = Duration::from_secs(3);
 #[derive(Debug, Default)]
 pub(super) struct Nodes {
     pub(super) faults: Faults,
-    /// The running processes that have never been Byzantine, by node.
+    /// The running processes that are not opaque and have never been Byzantine, by node.
     pub(super) processes: BTreeMap<usize, Process>,
     /// By identity: its node, or `None` once it has run on two.
     homes: BTreeMap<PeerId, Option<usize>>,
@@ -82,7 +82,7 @@ impl Nodes {
                     operators: Vec::new(),
                     accepted_at: None,
                 };
-                self.processes.extend((!subject.liar).then_some((node, process)));
+                self.processes.extend((!subject.liar && !start.is_opaque).then_some((node, process)));
             }
             Seen::Exited { .. } | Seen::Killed | Seen::Deviates => _ = self.processes.remove(&node),
             Seen::Hindered { .. } => {

@@ -157,6 +157,7 @@ impl Attendance {
             | Seen::Killed
             | Seen::Exited { .. }
             | Seen::AllowsClients(_)
+            | Seen::Refuses
             | Seen::Step(Step::Took { input: Input::Server(server::Input::Refuse { .. }), .. })
             | Seen::Fact(Fact::Departing | Fact::Challenged { .. }) => true,
             // A long stall can bring a key to its maximum age.

@@ -14,10 +14,13 @@ impl Report {
     #[must_use]
     pub fn to_statement(&self, builds: &[Build]) -> String {
         let subjects = builds.iter().flat_map(|build| {
-            let source = build.commit.as_deref().map(|commit| ("zipnet", vec![("gitCommit", commit)]));
+            let commits = [("zipnet", &build.commit), ("zipnet-previous-release", &build.previous_release)];
+            let source = commits
+                .into_iter()
+                .filter_map(|(name, commit)| Some((name, vec![("gitCommit", commit.as_deref()?)])));
             let binary = [("blake3", Some(build.binary.as_str())), ("sha256", build.sha256.as_deref())];
             let binary = binary.into_iter().filter_map(|(kind, digest)| Some((kind, digest?))).collect();
-            source.into_iter().chain([("zipnet-sim", binary)])
+            source.chain([("zipnet-sim", binary)])
         });
         let subjects = subjects.collect::<BTreeSet<_>>().into_iter();
         let subjects =
@@ -38,6 +41,13 @@ impl Report {
                 "not_controlled": scenario.not_controlled,
                 "without_effect": Vec::from_iter(scenario.without_effect.iter().map(ToString::to_string)),
             });
+            if !scope.unchecked.previous_unjudged.is_empty() {
+                annotations["previous_release"] = json!({
+                    "unjudged": scope.unchecked.previous_unjudged,
+                    "partly_judged": scope.unchecked.previous_partly_judged,
+                    "waived": scope.unchecked.previous_waived,
+                });
+            }
             if let Some((Some(defect), _)) = self.runs_of(scenario) {
                 annotations["defect"] = json!(defect);
             }

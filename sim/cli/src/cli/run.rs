@@ -12,6 +12,7 @@ use crate::search::flags::defects;
 use crate::sweep;
 use crate::sweep::choice::{Choice, Permille, Seeds, Shard};
 use crate::sweep::memory::Memory;
+use crate::sweep::selection::Selected;
 use crate::sweep::{baselines, cores, one};
 use crate::ui::streams::{fail, to_stderr};
 use crate::ui::values;
@@ -123,6 +124,14 @@ pub(super) fn run(flags: RunFlags) -> Result<Exit, Exit> {
             Exit::Usage,
             "--bin-dir and --upgrade-from need --live: a simulation runs no other binaries",
         ));
+    }
+    if (flags.live || flags.unlink) && scenarios.iter().any(Selected::has_two_releases) {
+        let why = if flags.live {
+            "--live: use --upgrade-from"
+        } else {
+            "--unlink: old clients cannot be silenced"
+        };
+        return Err(fail(Exit::Usage, format!("--releases does not work with {why}")));
     }
     if flags.trace_all && flags.traces.is_none() {
         to_stderr("warning: --trace-all has no effect, because a live run has no trace");

@@ -8,13 +8,14 @@ use zipnet_reports::Exit;
 use zipnet_reports::words::{one_line, printable};
 use zipnet_scenarios_format::words::{Layout, Word as _};
 use zipnet_scenarios_format::{builtin_path, folder};
+use zipnet_sim_simulated::previous::Releases;
 
-use crate::embedded;
 use crate::sweep::report::annotate;
 use crate::sweep::selection::{self, Selected, Unreadable};
 use crate::sweep::variant::Variant;
-use crate::ui::streams::{Format, to_stderr, to_stdout};
+use crate::ui::streams::{Format, fail, to_stderr, to_stdout};
 use crate::ui::terminal;
+use crate::{embedded, releases};
 
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("scenarios").args(["paths", "builtin"]).required(true).multiple(true))]
@@ -49,6 +50,11 @@ pub(super) struct SelectFlags {
     /// Other commands take the PATH coded:FILE or slots:FILE.
     #[arg(long, value_name = "LAYOUT", ignore_case = true, value_parser = layouts())]
     layout: Option<Layout>,
+    /// Run nodes of the previous release too. Only the binary that `.ci/releases` builds has them.
+    ///
+    /// Other commands take a PATH such as mixed:FILE.
+    #[arg(long, value_name = "WHICH")]
+    releases: Option<Releases>,
     /// Only scenarios with this tag; repeat to accept any of several.
     #[arg(long = "tag", value_name = "TAG")]
     tags: Vec<String>,
@@ -133,8 +139,12 @@ pub(super) fn select(flags: &SelectFlags) -> Result<Vec<Selected>, Exit> {
         hardened: flags.hardened,
         layout: flags.layout,
         no_defect: false,
+        releases: flags.releases,
     };
     paths.iter_mut().for_each(|path| *path = variant.path(path));
+    if let Some(reason) = paths.iter().find_map(|path| releases::of(path).err()) {
+        return Err(fail(Exit::Configuration, reason));
+    }
     let all = selection::read(&paths).map_err(|refusals| {
         let mut exit = Exit::Held;
         for refusal in refusals {

@@ -32,6 +32,7 @@ use crate::sweep::one;
 use crate::sweep::process::{self, Fence, Job, Outcome};
 use crate::sweep::report::describe;
 use crate::sweep::selection;
+use crate::sweep::variant::Variant;
 use crate::ui::streams::{shown, to_stderr, to_stdout};
 use crate::ui::{terminal, values};
 
@@ -245,8 +246,9 @@ impl Shrinker {
     /// Writes the smallest case as a scenario with its trace beside it, and prints how it fails.
     pub(crate) fn keep(&self, out: &Path) -> Result<(), Exit> {
         let trace = failing::trace_beside(out);
+        let path = Variant::split(&self.first.scenario).0.path_of_derived(out);
         let alone =
-            Job::alone(out.to_owned(), self.write(out)?.into(), self.case.seed, self.first.defect.clone());
+            Job::alone(path.clone(), self.write(out)?.into(), self.case.seed, self.first.defect.clone());
         let fence = Fence::default();
         if let Outcome::Finished(result) = process::run(&Job { trace: Some(trace.clone()), ..alone }, &fence)
         {
@@ -257,7 +259,12 @@ impl Shrinker {
             }
             to_stdout(&format!("written: {} and {}", shown(out), shown(&trace)));
         }
-        to_stdout(&one::reproduce(out, self.case.seed, one::Extra::default(), self.first.defect.as_deref()));
+        to_stdout(&one::reproduce(
+            &path,
+            self.case.seed,
+            one::Extra::default(),
+            self.first.defect.as_deref(),
+        ));
         Ok(())
     }
 

@@ -26,7 +26,7 @@ use crate::stopwatch::{Stopwatch, processor_time, processor_time_of_children};
 use crate::sweep::selection::{self, Unreadable};
 use crate::sweep::watchdog;
 use crate::ui::streams::{fail, to_stderr};
-use crate::{about, live};
+use crate::{about, live, releases};
 
 /// How many of the last events a trace has: about a megabyte. The others follow from scenario and choices.
 const EVENTS_KEPT: u64 = 65_536;
@@ -204,6 +204,7 @@ fn simulate(scenario: &Scenario, flags: &Flags) -> Result<Ran, String> {
         until: flags.until,
         choices: flags.choices || flags.trace.is_some(),
         endless_poll: flags.endless_poll,
+        releases: releases::of(&flags.scenario).map_err(|reason| format!("run, because {reason}"))?,
     };
     let (limit, temporary) =
         (scenario.limits.compute_limit, flags.event_log().filter(|_| flags.out.is_none()));
@@ -219,6 +220,7 @@ fn simulate(scenario: &Scenario, flags: &Flags) -> Result<Ran, String> {
         ran = run(&options);
     }
     let mut result = ran?;
+    options.releases.into_iter().for_each(|(_, which)| releases::note(which, &mut result));
     result.cpu_s = Seconds::from(processor_time().saturating_sub(used_before));
     result.wall_s = Seconds::from(watch.elapsed());
     Ok(Ran { result: Some(result), unwritten })

@@ -497,6 +497,12 @@ impl<'o> Reporter<'o> {
         }
         let upgrade = task.results().find_map(|result| result.upgrade.as_ref());
         prose.extend(upgrade.map(|it| format!("upgraded from {} to {}", it.from, it.to)));
+        let previous = || task.results().filter_map(|result| result.previous_release.as_ref());
+        if let Some(first) = previous().next() {
+            let old: u64 = previous().map(|it| it.processes).sum();
+            let all = old + previous().map(|it| it.other_processes).sum::<u64>();
+            prose.push(format!("{old} of {all} processes ran release {:.8}", first.commit));
+        }
         if !sums.not_controlled.is_empty() {
             prose.push(format!("not controlled: {}", sums.not_controlled.join(", ")));
         }

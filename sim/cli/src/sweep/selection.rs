@@ -234,6 +234,10 @@ pub(crate) fn parse(path: &Path, text: &str) -> Result<Scenario, Unreadable> {
 }
 
 impl Selected {
+    pub(crate) fn has_two_releases(&self) -> bool {
+        Variant::split(Path::new(&self.path)).0.releases.is_some()
+    }
+
     fn new(path: &Path, text: Arc<str>, scenario: &Scenario) -> Self {
         let sometimes = scenario.expects.iter().filter(|expect| match expect.what {
             Expectation::Sometimes { .. } => true,

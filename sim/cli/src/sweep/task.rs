@@ -318,7 +318,8 @@ impl Task {
         let trace = traces.map(|folder| super::traces::usual_path(folder, &self.scenario, seed));
         let (scenario, live) = (PathBuf::from(&self.scenario.path), self.live.clone());
         let text = Arc::clone(&self.scenario.text);
-        let (extra, unlink) = (self.extra(), (self.unlink || repeat) && self.scenario.has_messages);
+        let is_comparable = self.scenario.has_messages && !self.scenario.has_two_releases();
+        let (extra, unlink) = (self.extra(), (self.unlink || repeat) && is_comparable);
         let trace_all = self.trace_all;
         let alone = Job::alone(scenario, text, seed, defect);
         Job { task, part, live, extra, repeat, unlink, out, trace, trace_all, ..alone }

@@ -65,6 +65,7 @@ pub(crate) fn result(seed: u64, verdict: Verdict) -> RunResult {
         defect: None,
         live: false,
         upgrade: None,
+        previous_release: None,
         verdict,
         chain: blake3::hash(&seed.to_le_bytes()).to_hex().to_string(),
         events: 1_000,

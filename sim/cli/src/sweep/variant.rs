@@ -4,7 +4,11 @@
 
 use std::path::{Path, PathBuf};
 
+use clap::ValueEnum as _;
 use zipnet_scenarios_format::words::{Layout, Word as _};
+use zipnet_sim_simulated::previous::Releases;
+
+use crate::releases;
 
 const STRICT: &str = "strict";
 const NO_DEFECT: &str = "no-defect";
@@ -21,10 +25,12 @@ pub(crate) struct Variant {
     pub(crate) layout: Option<Layout>,
     /// A canary runs like any other scenario, and its defect is never planted.
     pub(crate) no_defect: bool,
+    /// Which nodes run the previous release. Like `no_defect`, it leaves the text unchanged.
+    pub(crate) releases: Option<Releases>,
 }
 
 impl Variant {
-    /// Splits the prefixes off a path. The first layout counts.
+    /// Splits the prefixes off a path. The first layout and the first releases count.
     pub(crate) fn split(mut path: &Path) -> (Self, &Path) {
         let mut variant = Self::default();
         while let Some((prefix, rest)) = path.to_str().and_then(|text| text.split_once(':')) {
@@ -34,7 +40,10 @@ impl Variant {
                 None if prefix == HARDENED => variant.hardened = true,
                 None if prefix == STRICT => variant.strict = true,
                 None if prefix == NO_DEFECT => variant.no_defect = true,
-                None => break,
+                None => match Releases::from_str(prefix, false) {
+                    Ok(releases) => variant.releases = variant.releases.or(Some(releases)),
+                    Err(_) => break,
+                },
             }
             path = Path::new(rest);
         }
@@ -50,6 +59,7 @@ impl Variant {
             hardened: self.hardened || own.hardened,
             layout: self.layout.or(own.layout),
             no_defect: self.no_defect || own.no_defect,
+            releases: self.releases.or(own.releases),
         };
         let mut path =
             std::ffi::OsString::from(if both.strict { format!("{STRICT}:") } else { String::new() });
@@ -63,6 +73,7 @@ impl Variant {
         let names =
             self.recommended.then_some(RECOMMENDED).into_iter().chain(self.hardened.then_some(HARDENED));
         let names = names.chain(self.layout.map(Layout::name)).chain(self.no_defect.then_some(NO_DEFECT));
+        let names = names.map(str::to_owned).chain(self.releases.map(releases::name));
         names.map(|name| format!("{name}{separator}")).collect()
     }
 
@@ -70,7 +81,14 @@ impl Variant {
     pub(crate) fn flags(self) -> impl Iterator<Item = String> {
         let layout = self.layout.map(|layout| format!("--layout {layout}"));
         let switches = [(self.strict, STRICT), (self.recommended, RECOMMENDED), (self.hardened, HARDENED)];
-        switches.into_iter().filter(|(is_set, _)| *is_set).map(|(_, name)| format!("--{name}")).chain(layout)
+        let switches =
+            switches.into_iter().filter(|(is_set, _)| *is_set).map(|(_, name)| format!("--{name}"));
+        switches.chain(layout).chain(self.releases.map(|it| format!("--releases {}", releases::name(it))))
+    }
+
+    /// The path that selects a file which was derived from this variant's text.
+    pub(crate) fn path_of_derived(self, file: &Path) -> PathBuf {
+        Self { releases: self.releases, ..Self::default() }.path(file)
     }
 
     /// The text of this variant. Its tables go last, so that line numbers stay those of the file.
@@ -107,6 +125,7 @@ mod tests {
         hardened: false,
         layout: Some(Layout::Coded),
         no_defect: false,
+        releases: None,
     };
 
     #[test]
@@ -117,6 +136,7 @@ mod tests {
             ("hardened:strict:a.toml", "strict:hardened:coded:a.toml"),
             ("no-defect:hardened:a.toml", "hardened:coded:no-defect:a.toml"),
             ("recommended:strict:a.toml", "strict:recommended:coded:a.toml"),
+            ("mixed:rollback:hardened:a.toml", "hardened:coded:mixed:a.toml"),
             ("coded:builtin:a", "coded:builtin:a"),
         ] {
             assert_eq!(CODED.path(Path::new(given)), Path::new(expected));

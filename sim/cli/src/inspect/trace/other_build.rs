@@ -22,6 +22,9 @@ pub(super) fn introduce(original: &Build) {
     let text = format!("This is a different build, which may behave differently: {}", about::build());
     to_stdout(&format!("\n{}", terminal::wrap("", &text)));
     to_stdout(&match commit(original) {
+        Some(commit) if original.previous_release.is_some() => {
+            format!("To get the original one, check out this commit and run `.ci/releases`:\n    {commit}\n")
+        }
         Some(commit) => format!(
             "To install the original one as old/bin/zipnet-sim, from zipnet's git URL:\n    \
              RUSTFLAGS=\"--cfg madsim\" cargo install --locked --root old --git URL \\\n        --rev {commit} zipnet-sim\n"

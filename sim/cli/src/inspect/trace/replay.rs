@@ -10,12 +10,12 @@ use zipnet_reports::{Exit, RunResult, Seconds};
 use zipnet_sim_node::defect::Defect;
 
 use super::{compare, conclude, introduce, lines, other_build, read, somewhere, warn_of_damage};
-use crate::about;
 use crate::sweep::determinism::{self, Parting};
 use crate::sweep::process::{self, Fence, Job};
 use crate::ui::streams::{fail, to_stderr, to_stdout};
 use crate::ui::values::{self, Moment};
 use crate::ui::{output, terminal};
+use crate::{about, releases};
 
 /// A trace whose run is to be made again.
 #[derive(Debug, Args)]
@@ -39,6 +39,7 @@ pub(crate) struct ReplayFlags {
 pub(crate) fn replay(flags: &ReplayFlags) -> Result<Exit, Exit> {
     let trace = read(&flags.file)?;
     introduce(&trace);
+    releases::of(Path::new(&trace.header.scenario)).map_err(|reason| fail(Exit::Configuration, reason))?;
     let is_other_build = trace.header.build.binary != about::build().binary;
     if is_other_build {
         other_build::introduce(&trace.header.build);

@@ -121,7 +121,10 @@ impl Tally {
                 .then(|| format!("{} repeated to check unlinkability", counted(self.unlinked, "run"))),
             unless_zero(
                 self.imitated,
-                format!("{} only imitated an upgrade; see --upgrade-from", counted(self.imitated, "run")),
+                format!(
+                    "{} only imitated an upgrade; see --releases, --upgrade-from",
+                    counted(self.imitated, "run")
+                ),
             ),
             // CI scripts read this line.
             (!is_live).then(|| format!("{} events in all", self.events)),
