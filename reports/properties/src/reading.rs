@@ -728,7 +728,7 @@ mod tests {
         for (resumes_after, holds) in [(0, true), (2, false)] {
             let (mut judge, chain) = linked();
             let (log, pins) = (chain[0].0.log, &BTreeSet::from([peer("server-1")]));
-            judge.see("client-1", Seen::Step(Step::Shared(&Step::Pinned(pins)))).expect("it is a member");
+            judge.see("client-1", Seen::Step(Step::Shared(&Step::Allows(pins)))).expect("it is a member");
             let provisional = Read::Record { record: &chain[1].0, confirmed: false, signers: &[] };
             for read in [Read::Saved(log, Round(1)), provisional] {
                 judge.see("client-1", Seen::Read(&read)).expect("it is in order");

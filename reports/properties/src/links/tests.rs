@@ -158,7 +158,7 @@ fn only_a_client_may_drop_an_envelope_and_only_a_held_one_that_is_obsolete() {
         step(&mut judge, sender, linked, &Vec::from_iter(sent.iter().map(|it| ("aggregator-1", *it))))
             .unwrap();
         let arrives = |bytes: &&[u8]| {
-            let input = Input::Received { from: peer(sender), bytes: (*bytes).into() };
+            let input = Input::Received { from: peer(sender), bytes: bytes.to_vec().into() };
             step(&mut judge, "aggregator-1", input, &[]).is_ok()
         };
         received.iter().all(arrives) && holds_after(&mut judge, WITHIN)
