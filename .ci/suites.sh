@@ -28,7 +28,7 @@ stage_runbooks() {
 stage_releases() {
   local simulator=target/debug/zipnet-sim-releases
   sweep releases scenarios/runbooks --releases mixed --seeds 5
-  sweep releases-recommended {,coded:}scenarios/runbooks --releases mixed --recommended --seed 0
+  sweep releases-recommended {,coded:}scenarios/runbooks --releases mixed --recommended --seeds 2
 }
 
 stage_faults() {

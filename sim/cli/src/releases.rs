@@ -1,10 +1,9 @@
-//! `--releases`: the previous release that this binary may have, and what a run with it adds to its result.
+//! `--releases`: the previous release that this binary may have.
 
 use std::path::Path;
 use std::sync::OnceLock;
 
 use clap::ValueEnum as _;
-use zipnet_reports::{Item, RunResult};
 use zipnet_sim_simulated::previous::{Release, Releases};
 
 use crate::sweep::variant::Variant;
@@ -37,14 +36,7 @@ pub(crate) fn of(path: &Path) -> Result<Option<(&'static dyn Release, Releases)>
     Ok(Some((*PREVIOUS.get().ok_or(missing)?, releases)))
 }
 
-/// Notes whether the flag had an effect.
-pub(crate) fn note(releases: Releases, result: &mut RunResult) {
-    let Some(previous) = &result.previous_release else { return };
-    let why_not = if previous.processes == 0 {
-        Some("no node ran the previous release")
-    } else {
-        (previous.other_processes == 0 && releases != Releases::Previous)
-            .then_some("no node ran this release")
-    };
-    result.items.note(Item::new("flags", "--releases", 1, why_not.map(str::to_owned)));
+/// The program that can run a scenario with this path, as a command line names it.
+pub(crate) fn program(path: &Path) -> &'static str {
+    if Variant::split(path).0.releases.is_some() { ".ci/releases" } else { "zipnet-sim" }
 }

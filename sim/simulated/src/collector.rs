@@ -35,7 +35,7 @@ use zipnet_sim_world::util::lock;
 
 use super::activity::Activity;
 use super::ledger::Ledger;
-use super::previous::{Waiver, Waivers};
+use super::previous::{Installed, Waiver, Waivers};
 use super::remains::Remains;
 
 /// The shortest time between two checks of a node's page of metrics. A wrong counter stays wrong.
@@ -67,6 +67,8 @@ struct Known {
 struct State {
     recorder: Recorder,
     watch: Watch,
+    /// Set if nodes may run the previous release.
+    installed: Option<Installed>,
     waivers: Waivers,
     history: History,
     ledger: Ledger,
@@ -100,6 +102,7 @@ impl Collector {
         Self(Arc::new(Mutex::new(State {
             recorder,
             watch: Watch::new(named),
+            installed: None,
             waivers: Waivers::default(),
             history: History::default(),
             ledger: Ledger::default(),
@@ -207,9 +210,15 @@ impl Collector {
         state.reads_disks &= property != Property::Model.name();
     }
 
-    /// Excuses these faults of the previous release.
-    pub(super) fn expect(&self, waivers: &'static [Waiver]) {
-        self.state().waivers = Waivers::new(waivers);
+    /// Begins a run with the previous release, whose known faults are excused.
+    pub(super) fn add_release(&self, installed: Installed, waivers: &'static [Waiver]) {
+        let mut state = self.state();
+        (state.installed, state.waivers) = (Some(installed), Waivers::new(waivers));
+    }
+
+    /// Reads or updates the nodes' releases. `None` in a run with one release.
+    pub(super) fn installed<T>(&self, with: impl FnOnce(&mut Installed) -> T) -> Option<T> {
+        self.state().installed.as_mut().map(with)
     }
 
     /// What the properties have left out or excused for the previous release.

@@ -38,7 +38,7 @@ use crate::archive::Archive;
 use crate::collector::Collector;
 use crate::late_signatures::LateSignatures;
 use crate::paths;
-use crate::previous::{self, Installed, Release};
+use crate::previous::{self, Release};
 use crate::readers::{Counters, Progress, Sizes};
 use crate::remains::Remains;
 use crate::submissions::Submissions;
@@ -104,7 +104,7 @@ pub(crate) struct Machines {
     /// Whether an `upgrade` has stood for another release, and not only for other round parameters.
     pub(crate) has_imitated_upgrade: bool,
     /// Set if nodes may run the previous release.
-    pub(crate) releases: Option<(&'static dyn Release, Installed)>,
+    pub(crate) release: Option<&'static dyn Release>,
     /// Clients send only cover traffic.
     pub(crate) silent: bool,
     /// How many messages were withheld for that reason.
@@ -208,7 +208,7 @@ impl Machines {
             silent: false,
             held_back: 0,
             has_imitated_upgrade: false,
-            releases: None,
+            release: None,
             answers: None,
             compact_records: scenario.network.compact_records,
             is_hardened: scenario.hardened,

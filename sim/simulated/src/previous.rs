@@ -32,7 +32,7 @@ pub trait Release: fmt::Debug + Sync {
     /// Its full commit id.
     fn commit(&self) -> &'static str;
 
-    /// A feature that the scenario needs of this role and the release does not have.
+    /// Why this role cannot run the release in the scenario, as a phrase that follows "any server that".
     fn lacks(&self, scenario: &Scenario, role: Role) -> Option<&'static str>;
 
     /// The newer variables, which an operator removes before it starts this release.

@@ -28,27 +28,27 @@ impl Machines {
         let liars = Vec::from_iter(liars.flatten().flat_map(|reference| self.cast.matching(reference)));
         let kept = self.cast.all().filter_map(|(node, member)| {
             let reason = if self.planted.defect.is_some() {
-                "planted defects"
+                "has a planted defect"
             } else if liars.contains(&node) {
-                "nodes that may deviate"
+                "may deviate"
             } else if self.cast.reads(node) || self.is_member(node) {
-                "nodes that read"
+                "reads"
             } else {
                 release.lacks(scenario, member.role)?
             };
-            Some((node, reason))
+            Some((node, format!("the previous release on any {} that {reason}", member.role)))
         });
-        // With the title, one seed gives each scenario of a suite other releases.
-        let random = self.simulation.random("releases").fork(&scenario.title);
-        self.releases = Some((release, Installed::new(releases, kept.collect(), random)));
-        self.collector.expect(release.waivers());
+        let installed = Installed::new(releases, kept.collect(), self.simulation.random("releases"));
+        self.collector.add_release(installed, release.waivers());
+        self.release = Some(release);
     }
 
     /// The previous release, if the process that is about to start runs it.
-    pub(super) fn draw_release(&mut self, node: NodeId) -> Option<&'static dyn Release> {
-        let (release, installed) = self.releases.as_mut()?;
-        let release = installed.start(node).then_some(*release)?;
-        self.simulation.note(&format!("{} runs release {:.8}", self.cast.name(node), release.commit()));
+    pub(super) fn draw_release(&self, node: NodeId) -> Option<&'static dyn Release> {
+        let (name, starts) = (self.cast.name(node), self.get(node).host.incarnation());
+        let release =
+            self.collector.installed(|it| it.start(node, name, starts))?.then_some(self.release?)?;
+        self.simulation.note(&format!("{name} runs release {:.8}", release.commit()));
         Some(release)
     }
 
@@ -58,17 +58,22 @@ impl Machines {
         Arc::new(move |fact, supplement| collector.observe_fact(node, now(), fact, supplement))
     }
 
-    /// What the run lists as not controlled because of nodes that cannot run the previous release.
-    pub(super) fn without_previous_release(&self) -> impl Iterator<Item = String> {
-        let reasons = self.releases.iter().flat_map(|(_, installed)| installed.reasons());
-        reasons.map(|reason| format!("the previous release for {reason}"))
+    /// What a failure says about the nodes that run the previous release, if any do.
+    pub(super) fn name_previous_nodes(&self) -> Option<String> {
+        let nodes = self.collector.installed(|it| it.previous_nodes()).filter(|nodes| !nodes.is_empty())?;
+        let names = Vec::from_iter(nodes.into_iter().map(|node| self.cast.name(node))).join(", ");
+        Some(format!("on release {:.8}: {names}", self.release?.commit()))
     }
 
     pub(super) fn previous_release(&self) -> Option<PreviousRelease> {
-        let (release, installed) = self.releases.as_ref()?;
-        let [other_processes, processes] = installed.processes;
+        let [other_processes, processes] = self.collector.installed(|it| it.processes)?;
         let judged =
             if processes > 0 { self.collector.judged_previous() } else { PreviousRelease::default() };
-        Some(PreviousRelease { commit: release.commit().to_owned(), processes, other_processes, ..judged })
+        Some(PreviousRelease {
+            commit: self.release?.commit().to_owned(),
+            processes,
+            other_processes,
+            ..judged
+        })
     }
 }

@@ -7,7 +7,7 @@ use std::io::BufWriter;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use zipnet_reports_format::RunResult;
+use zipnet_reports_format::{Item, RunResult};
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::scenario::Resolved;
 use zipnet_scenarios_format::value::Span;
@@ -161,7 +161,7 @@ fn run_once(
             Arc::new(move |node, now, event| sink.observe(node, now, event)),
             async |simulation| {
                 disturbance.iter().for_each(|word| simulation.note(word));
-                let mut machines = Machines::new(simulation, collector, scenario);
+                let mut machines = Machines::new(simulation, collector.clone(), scenario);
                 if let Some((defect, marker)) = defect {
                     machines.plant(scenario, defect, marker);
                 }
@@ -179,6 +179,9 @@ fn run_once(
     recorder.finish().map_err(|reason| format!("write the event log: {reason}"))?;
     let mut result = ended?.expect("nobody interrupts a simulation");
     result.seed = seed;
+    if let Some(why_not) = collector.installed(|it| it.why_no_effect()) {
+        result.items.note(Item::new("flags", "--releases", 1, why_not.map(str::to_owned)));
+    }
     result.window = if options.window.is_some() { recorder.lines() } else { Vec::new() };
     Ok(result)
 }

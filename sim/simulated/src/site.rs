@@ -307,8 +307,9 @@ impl Site for Machines {
             .params(self.cast.deployment(node).params)
             .round()
             .map_err(|_| Refusal("the binary would have invalid round parameters".to_owned()))?;
-        let is_real = self.releases.as_mut().is_some_and(|(_, it)| it.upgrade(node, upgrade.is_original));
-        self.has_imitated_upgrade |= !is_real && build.params == self.get(node).build.params
+        let is_imitated =
+            self.collector.installed(|it| it.upgrade(node, upgrade.is_original)).unwrap_or(true);
+        self.has_imitated_upgrade |= is_imitated && build.params == self.get(node).build.params
             || upgrade.wire_version.or(upgrade.machine_version).is_some();
         let machine = self.get_mut(node);
         machine.build = build;
@@ -570,7 +571,7 @@ impl Site for Machines {
 
     fn left_out(&self) -> Vec<String> {
         let imitated = self.has_imitated_upgrade.then(|| Upgrade::IMITATED.to_owned());
-        imitated.into_iter().chain(self.without_previous_release()).collect()
+        imitated.into_iter().chain(self.collector.installed(|it| it.reasons()).unwrap_or_default()).collect()
     }
 
     fn cannot_tell(&self, always: &Always) -> Option<&'static str> {
@@ -578,7 +579,7 @@ impl Site for Machines {
     }
 
     fn more(&self) -> Option<String> {
-        None
+        self.name_previous_nodes()
     }
 
     fn counted(&self) -> (Counts, BTreeMap<String, u64>) {

@@ -125,12 +125,14 @@ pub(super) fn run(flags: RunFlags) -> Result<Exit, Exit> {
             "--bin-dir and --upgrade-from need --live: a simulation runs no other binaries",
         ));
     }
-    if (flags.live || flags.unlink) && scenarios.iter().any(Selected::has_two_releases) {
-        let why = if flags.live {
-            "--live: use --upgrade-from"
-        } else {
-            "--unlink: old clients cannot be silenced"
-        };
+    let conflicts = [
+        (flags.live, "--live: use --upgrade-from"),
+        (flags.unlink, "--unlink: old clients cannot be silenced"),
+        (flags.defect.is_some(), "--defect: old nodes cannot have one"),
+    ];
+    if let Some((_, why)) = conflicts.into_iter().find(|(is_set, _)| *is_set)
+        && scenarios.iter().any(Selected::has_two_releases)
+    {
         return Err(fail(Exit::Usage, format!("--releases does not work with {why}")));
     }
     if flags.trace_all && flags.traces.is_none() {

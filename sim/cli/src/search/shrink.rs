@@ -33,7 +33,7 @@ use crate::sweep::process::{self, Fence, Job, Outcome};
 use crate::sweep::report::describe;
 use crate::sweep::selection;
 use crate::sweep::variant::Variant;
-use crate::ui::streams::{shown, to_stderr, to_stdout};
+use crate::ui::streams::{fail, shown, to_stderr, to_stdout};
 use crate::ui::{terminal, values};
 
 mod choices;
@@ -252,6 +252,11 @@ impl Shrinker {
         let fence = Fence::default();
         if let Outcome::Finished(result) = process::run(&Job { trace: Some(trace.clone()), ..alone }, &fence)
         {
+            if result.failure.is_none() {
+                let reason =
+                    format!("the failure does not recur in {}, so use the original scenario", shown(out));
+                return Err(fail(Exit::Inconclusive, reason));
+            }
             to_stdout(&describe(&result));
             if let Some(said) = fence.unwritten() {
                 to_stderr(said.trim_end());

@@ -220,7 +220,6 @@ fn simulate(scenario: &Scenario, flags: &Flags) -> Result<Ran, String> {
         ran = run(&options);
     }
     let mut result = ran?;
-    options.releases.into_iter().for_each(|(_, which)| releases::note(which, &mut result));
     result.cpu_s = Seconds::from(processor_time().saturating_sub(used_before));
     result.wall_s = Seconds::from(watch.elapsed());
     Ok(Ran { result: Some(result), unwritten })
@@ -314,11 +313,12 @@ pub(crate) fn reproduce(scenario: &Path, seed: u64, extra: Extra, defect: Option
 pub(crate) fn command(name: &str, scenario: &Path, seed: u64, extra: Extra, defect: Option<&str>) -> String {
     let extra = extra.flag().map(|flag| format!(" {flag}")).unwrap_or_default();
     let defect = defect.map(|name| format!(" --defect {name}")).unwrap_or_default();
+    let program = releases::program(scenario);
     let scenario = match embedded::scenario_at(scenario) {
         Some((name, _)) => format!("--builtin {name}"),
         None => quoted_path(scenario),
     };
-    format!("zipnet-sim {name} {scenario} --seed {seed}{extra}{defect}")
+    format!("{program} {name} {scenario} --seed {seed}{extra}{defect}")
 }
 
 /// The command that repeats a run on real processes.
@@ -388,6 +388,10 @@ mod tests {
         assert_eq!(
             reproduce(Path::new("it's here.toml"), 7, Extra::default(), Some("floor-ignored")),
             r"zipnet-sim run 'it'\''s here.toml' --seed 7 --defect floor-ignored"
+        );
+        assert_eq!(
+            reproduce(Path::new("mixed:a"), 7, Extra::default(), None),
+            ".ci/releases run mixed:a --seed 7"
         );
         assert_eq!(quoted("a\n'b"), r"$'a\012\047b'");
     }

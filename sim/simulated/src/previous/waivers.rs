@@ -39,7 +39,7 @@ impl Waivers {
     /// Whether a waiver covers the violation. If so, it counts as used.
     pub(crate) fn excuse(&mut self, violation: &Violation) -> bool {
         let blames = |waiver: &Waiver, Subject { name, peer, .. }: &Subject| {
-            let end = waiver.ends_with.replace("{node}", name).replace("{peer}", &peer.short().to_string());
+            let end = waiver.ends_with.replace("{node}", name).replace("{peer}", &peer.short());
             let before = violation.detail.strip_suffix(&end).filter(|_| end != waiver.ends_with);
             // One node's name may end with that of another.
             before.is_some_and(|before| before.is_empty() || before.ends_with(' '))

@@ -91,6 +91,13 @@ fn case(task: &Task, seed: u64, done: Result<&RunResult, &Broken>, options: &Opt
     properties.extend(result.warnings.iter().map(|(kind, text)| (format!("warning:{kind}"), text.clone())));
     properties
         .extend(result.upgrade.iter().map(|it| ("upgrade".to_owned(), format!("{} to {}", it.from, it.to))));
+    if let Some(previous) = &result.previous_release {
+        properties.push(("previous_release".to_owned(), previous.commit.clone()));
+        properties.extend(crate::about::build().commit.iter().map(|it| ("commit".to_owned(), it.clone())));
+        properties
+            .push(("unjudged".to_owned(), Vec::from_iter(previous.unjudged.iter().cloned()).join(", ")));
+        properties.extend(previous.waived.iter().map(|it| ("waived".to_owned(), it.clone())));
+    }
     if result.live || !result.not_controlled.is_empty() {
         properties.push(("not_controlled".to_owned(), result.not_controlled.join(", ")));
     }
