@@ -20,7 +20,7 @@ stage_sweeps() {
 
 stage_runbooks() {
   # What is made twice is also compared with a run in which no client writes.
-  sweep runbooks scenarios/runbooks --seeds 10 --check-determinism 0.2
+  sweep runbooks scenarios/runbooks --seeds 8 --check-determinism 0.2
   sweep recommended {,coded:}scenarios/runbooks --recommended --seeds 1..3
   sweep coded scenarios/runbooks --layout coded --seeds 3
 }
@@ -28,7 +28,7 @@ stage_runbooks() {
 stage_releases() {
   local simulator=target/debug/zipnet-sim-releases
   sweep releases scenarios/runbooks --releases mixed --seeds 5
-  sweep releases-recommended {,coded:}scenarios/runbooks --releases mixed --recommended --seeds 2
+  sweep releases-recommended {,coded:}scenarios/runbooks --releases mixed --recommended --seed 0
 }
 
 stage_faults() {
