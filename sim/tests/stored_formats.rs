@@ -163,12 +163,28 @@ fn result_lines_are_merged_to_the_same_totals() {
     }
 }
 
-#[test]
-fn the_optional_fields_of_results_read_back() {
-    let text = fixtures("optional-fields").read("results.jsonl");
+/// The lines of a file in `optional-fields`, after they were read and written again without a loss.
+fn rewritten(name: &str) -> Value {
+    let text = fixtures("optional-fields").read(name);
     let rewrite = |line| zipnet_reports::Line::read(line).unwrap().to_text();
     let lines = Value::from(json_lines(&String::from_iter(text.lines().map(rewrite))));
     assert_contains(&lines, &json_lines(&text).into(), "lines");
+    lines
+}
+
+#[test]
+fn the_results_of_two_releases_read_back() {
+    let lines = rewritten("two-releases.jsonl");
+    let (previous, sweep) = (&lines[0]["previous_release"], &lines[2]);
+    has(&previous["commit"].to_string(), "9ac9bf62");
+    has(&previous["waived"].to_string(), "blame: ");
+    assert_eq!(sweep["build"]["previous_release"], previous["commit"]);
+    assert_eq!(sweep["scope"]["unchecked"]["previous_unjudged"], previous["unjudged"]);
+}
+
+#[test]
+fn the_optional_fields_of_results_read_back() {
+    let lines = rewritten("results.jsonl");
     let [run, .., scenario, sweep] = lines.as_array().unwrap().as_slice() else { panic!("{lines}") };
     assert_eq!(run["strict"], true);
     assert!(run["thresholds"]["stalls:lowest"].is_array(), "{run}");
