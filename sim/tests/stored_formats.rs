@@ -166,7 +166,7 @@ fn result_lines_are_merged_to_the_same_totals() {
 /// The lines of a file in `optional-fields`, after they were read and written again without a loss.
 fn rewritten(name: &str) -> Value {
     let text = fixtures("optional-fields").read(name);
-    let rewrite = |line| zipnet_reports::Line::read(line).unwrap().to_text();
+    let rewrite = |line| zipnet_reports::Line::read(line).expect("a stored line reads").to_text();
     let lines = Value::from(json_lines(&String::from_iter(text.lines().map(rewrite))));
     assert_contains(&lines, &json_lines(&text).into(), "lines");
     lines
