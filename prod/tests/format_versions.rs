@@ -105,6 +105,7 @@ const FIXTURES: &[(Format<'_>, u32, &str)] = &[
     (formats::BASELINE, 3, "sim/tests/fixtures/9ac9bf62/baseline.jsonl"),
     (formats::DEPLOYMENT, 1, "prod/tests/fixtures/member-folders"),
     (formats::RESULTS, 1, "sim/tests/fixtures/optional-fields"),
+    (formats::RESULTS, 1, "sim/tests/fixtures/two-releases"),
 ];
 
 /// The format that a top-level key of a file of test vectors belongs to.

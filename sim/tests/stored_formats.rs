@@ -163,9 +163,9 @@ fn result_lines_are_merged_to_the_same_totals() {
     }
 }
 
-/// The lines of a file in `optional-fields`, after they were read and written again without a loss.
-fn rewritten(name: &str) -> Value {
-    let text = fixtures("optional-fields").read(name);
+/// The lines of the results in a folder, after they were read and written again without a loss.
+fn rewritten(folder: &str) -> Value {
+    let text = fixtures(folder).read("results.jsonl");
     let rewrite = |line| zipnet_reports::Line::read(line).expect("a stored line reads").to_text();
     let lines = Value::from(json_lines(&String::from_iter(text.lines().map(rewrite))));
     assert_contains(&lines, &json_lines(&text).into(), "lines");
@@ -174,7 +174,7 @@ fn rewritten(name: &str) -> Value {
 
 #[test]
 fn the_results_of_two_releases_read_back() {
-    let lines = rewritten("two-releases.jsonl");
+    let lines = rewritten("two-releases");
     let (previous, sweep) = (&lines[0]["previous_release"], &lines[2]);
     has(&previous["commit"].to_string(), "9ac9bf62");
     has(&previous["waived"].to_string(), "blame: ");
@@ -184,7 +184,7 @@ fn the_results_of_two_releases_read_back() {
 
 #[test]
 fn the_optional_fields_of_results_read_back() {
-    let lines = rewritten("results.jsonl");
+    let lines = rewritten("optional-fields");
     let [run, .., scenario, sweep] = lines.as_array().unwrap().as_slice() else { panic!("{lines}") };
     assert_eq!(run["strict"], true);
     assert!(run["thresholds"]["stalls:lowest"].is_array(), "{run}");

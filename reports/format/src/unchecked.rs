@@ -92,6 +92,7 @@ mod tests {
         let unchecked = Unchecked::of([&RunResult { previous_release: Some(previous), ..sample::run() }]);
         assert!(!unchecked.is_empty());
         let expected = [
+            "properties without a case: durability",
             "properties not judged on the previous release: model",
             "properties judged in part on the previous release: slots",
             "waived for the previous release: calm: a reason",
