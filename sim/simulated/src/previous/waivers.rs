@@ -60,7 +60,7 @@ mod tests {
     const KNOWN: [Waiver; 3] = [
         Waiver { property: "calm", ends_with: "{node} is late", reason: "it is slow" },
         Waiver { property: "calm", ends_with: "because of {peer}", reason: "it is rude" },
-        Waiver { property: "calm", ends_with: "somebody is wrong", reason: "it names no node" },
+        Waiver { property: "calm", ends_with: "a server is wrong", reason: "it names no node" },
     ];
 
     #[test]
@@ -80,7 +80,7 @@ mod tests {
             waivers.excuse(&Violation { property, detail: detail.to_owned(), rule: String::new() })
         };
         assert!(excuse("calm", "server-1 is late") && !excuse("pace", "server-1 is late"));
-        for other in ["server-2 is late", "server-3 is late", "next.server-1 is late", "somebody is wrong"] {
+        for other in ["server-2 is late", "server-3 is late", "next.server-1 is late", "a server is wrong"] {
             assert!(!excuse("calm", other), "{other}");
         }
         let because_of = |node| format!("server-1 gave up because of {}", server(node).peer.short());
