@@ -158,6 +158,8 @@ struct ServerDriver<W: Observer, C: Checks> {
 
     /// Whether the operator forced this server to start a log. Such a log is never given up for another.
     is_forced: bool,
+    /// Whether it started with a log that it had founded alone, and that no other server had joined.
+    is_sole_founder: bool,
     /// How many logs without records this process has given up.
     yields: u32,
     /// How many voters the first round of a log waits for.

@@ -172,6 +172,11 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for ServerDriver<W, C> {
             return Verdict::Same;
         }
         let Present { log, has_records, steadfast, .. } = self.present();
+        // A new log gets its id only from an entry. On a link before that, each leader would recruit the other server.
+        let has_own_log = hello.log.is_some() || hello.steadfast;
+        if self.is_sole_founder && has_own_log && log.and(hello.log).is_none() {
+            return Verdict::Keep;
+        }
         let other = LogView { log: hello.log, has_records: hello.has_records, steadfast: hello.steadfast };
         // The only voter of a log without records is this server, which is about to give it up.
         let is_named = self.pointers(node, &node.config.bootstrap, false).points_to(&peer);

@@ -115,7 +115,9 @@ pub(super) async fn start<W: Observer, C: Checks>(
     } else {
         bootstrap.is_empty() || !founders.is_empty()
     };
-    if raft.was_fresh() && !is_founded && (alone && yields == 0 || is_forced) {
+    let starts_log = raft.was_fresh() && !is_founded && (alone && yields == 0 || is_forced);
+    let is_sole_founder = starts_log || is_founded || raft.voters() == (Some(0), [own].into());
+    if starts_log {
         let started = raft.start_group().await;
         started.map_err(|error| Exit::broken(Fault::Disk, &format!("start a group: {error}")))?;
     }
@@ -128,6 +130,7 @@ pub(super) async fn start<W: Observer, C: Checks>(
         part: part.clone(),
         me: own,
         is_forced,
+        is_sole_founder,
         yields,
         first_voters,
         founding: Founding::new(founders, inherited.map(|inherited| inherited.retired), now),
