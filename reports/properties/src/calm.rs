@@ -53,6 +53,8 @@ pub struct Calm {
     troubled: Round,
     /// The messages that have expired, by node.
     expired: BTreeSet<(usize, RequestId)>,
+    /// The nodes whose latest process is opaque, so that no step shows an expiry.
+    opaque: BTreeSet<usize>,
     cases: u64,
 }
 
@@ -89,6 +91,10 @@ impl Property for Calm {
             }
             return Ok(());
         }
+        if let Seen::Started(start) = seen {
+            self.opaque.remove(&subject.node);
+            self.opaque.extend(start.is_opaque.then_some(subject.node));
+        }
         let is_calm = !self.faults.any() && self.stalled.is_empty() && now >= self.since.after(SETTLED);
         let is_committee_calm = self.is_committee_calm(now);
         self.faults.see(now, subject, seen);
@@ -110,7 +116,9 @@ impl Property for Calm {
                 self.interrupted = now
             }
             Seen::Paces { deadline, .. } => self.deadline = self.deadline.into_iter().chain([deadline]).min(),
-            Seen::Expires(request) => _ = self.expired.insert((subject.node, request)),
+            Seen::Expires(request) if self.opaque.contains(&subject.node) => {
+                self.expired.insert((subject.node, request));
+            }
             Seen::OpensRepeat(round) => self.repeat = round,
             Seen::Fact(fact) => match fact {
                 Fact::ServerDeparted { .. }
@@ -260,6 +268,18 @@ mod tests {
             .fact("server-1", abandoned(Abandonment::TooFewEnvelopes))
             .expect("clients may stay away");
         judge(SETTLED).fact("client-1", told(Outcome::Collided)).expect("that is chance");
+    }
+
+    #[test]
+    fn a_withdrawal_without_a_step_explains_a_loss_only_at_an_opaque_client() {
+        for is_opaque in [false, true] {
+            let mut judge = judge(Duration::ZERO);
+            judge.see("client-1", Seen::Started(crate::Start { is_opaque, ..Default::default() })).unwrap();
+            judge.pass(SETTLED);
+            judge.see("client-1", Seen::Expires(RequestId(1))).unwrap();
+            let lost = Fact::Published { request: RequestId(1), outcome: Outcome::Dropped, round: Round(3) };
+            assert_eq!(judge.fact("client-1", lost).is_ok(), is_opaque);
+        }
     }
 
     #[test]

@@ -248,7 +248,7 @@ pub enum Seen<'a> {
     Configured(&'a Config),
     /// A server's operator approves this aggregator.
     Approves(PeerId),
-    /// A server's operator changes the clients that it refuses.
+    /// The operator of an [opaque](Start::is_opaque) server changes the clients that it refuses.
     Refuses,
     /// The leader's operator asks it to hand over to another server.
     HandsOver,

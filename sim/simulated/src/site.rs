@@ -398,7 +398,9 @@ impl Site for Machines {
                 }
                 if let Some(handle) = &machine.handle {
                     handle.refuse(machine.refused.clone());
-                    self.collector.look(server, self.now(), Seen::Refuses);
+                    if machine.previous.is_some() {
+                        self.collector.look(server, self.now(), Seen::Refuses);
+                    }
                 }
             }
             Order::Transfer(to) => {

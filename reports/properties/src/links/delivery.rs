@@ -21,6 +21,9 @@ use crate::{Seen, Subject, hash};
 /// not derived from the nodes' limit, so that it does not shrink with a wrong one.
 const BACKLOG_BYTES: usize = 256 << 10;
 
+/// The backlog that explains why a client holds back even a larger envelope.
+const HOLDING_BYTES: usize = 4 << 10;
+
 /// How long after a fault a node may still answer the requests that the fault has delayed.
 const LATE_ANSWERS: Duration = Duration::from_secs(2);
 
@@ -49,7 +52,7 @@ struct Sent {
     /// Whether a queue that a fault had filled refused a message at that moment, or it is a held envelope that
     /// has become obsolete.
     may_be_dropped: bool,
-    /// Whether it is a client's envelope behind a message that has not arrived. The client may hold it back.
+    /// Whether it is a client's envelope behind a backlog, so that the client may hold it back.
     is_held: bool,
 }
 
@@ -105,7 +108,7 @@ impl Delivery {
             let Some(end) = self.ends.get_mut(&(own, *to)) else { continue };
             last.take_if(|(hashed, _)| !core::ptr::eq(*hashed, &**bytes));
             let (_, digest) = *last.get_or_insert_with(|| (bytes, hash(bytes)));
-            let is_held = is_client && is_envelope(bytes) && !end.pending.is_empty();
+            let is_held = is_client && is_envelope(bytes) && end.backlog() >= bytes.len().min(HOLDING_BYTES);
             end.pending.push_back(Sent { at: now, digest, len: bytes.len(), may_be_dropped: false, is_held });
         }
         Ok(())
@@ -168,6 +171,11 @@ impl Delivery {
 }
 
 impl End {
+    /// The bytes that have not arrived.
+    fn backlog(&self) -> usize {
+        self.pending.iter().map(|sent| sent.len).sum()
+    }
+
     /// Whether there is a backlog that began during a fault of this process, and has not drained since.
     fn is_filled_by(&self, process: &Process, nodes: &Nodes, now: Time) -> bool {
         nodes.faults.affected_within(process.node, WITHIN, now)
@@ -175,7 +183,7 @@ impl End {
                 .pending
                 .front()
                 .is_some_and(|oldest| oldest.at.since(process.healthy_since) < LATE_ANSWERS)
-            && self.pending.iter().map(|sent| sent.len).sum::<usize>() >= BACKLOG_BYTES
+            && self.backlog() >= BACKLOG_BYTES
     }
 }
 
