@@ -176,7 +176,7 @@ pub struct PreviousRelease {
     pub unjudged: BTreeSet<String>,
     /// The properties that apply only some of their rules to its processes.
     pub partly_judged: BTreeSet<String>,
-    /// Its known faults that have occurred and were waived, each as a property and a reason.
+    /// Its known faults that have occurred and were waived, each as a property, a node and a reason.
     pub waived: BTreeSet<String>,
 }
 

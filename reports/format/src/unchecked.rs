@@ -21,7 +21,7 @@ pub struct Unchecked {
     /// Those that apply only some of their rules to these nodes.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub previous_partly_judged: BTreeSet<String>,
-    /// The known faults of the previous release that were waived, each as a property and a reason.
+    /// The known faults of the previous release that were waived, each as a property, a node and a reason.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub previous_waived: BTreeSet<String>,
 }

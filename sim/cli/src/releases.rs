@@ -25,12 +25,17 @@ pub(crate) fn name(releases: Releases) -> String {
     releases.to_possible_value().expect("no value is skipped").get_name().to_owned()
 }
 
-/// The releases that a scenario's path asks for.
+/// The releases that a scenario's path asks for, if it asks for two.
+pub(crate) fn asked(path: &Path) -> Option<Releases> {
+    Variant::split(path).0.releases
+}
+
+/// The same together with the previous release.
 ///
 /// # Errors
 /// If it asks for the previous one, and this binary does not have it.
 pub(crate) fn of(path: &Path) -> Result<Option<(&'static dyn Release, Releases)>, &'static str> {
-    let Some(releases) = Variant::split(path).0.releases else { return Ok(None) };
+    let Some(releases) = asked(path) else { return Ok(None) };
     let missing =
         "this binary lacks the previous release: in a checkout,\nrun `.ci/releases` in place of `zipnet-sim`";
     Ok(Some((*PREVIOUS.get().ok_or(missing)?, releases)))
@@ -38,5 +43,5 @@ pub(crate) fn of(path: &Path) -> Result<Option<(&'static dyn Release, Releases)>
 
 /// The program that can run a scenario with this path, as a command line names it.
 pub(crate) fn program(path: &Path) -> &'static str {
-    if Variant::split(path).0.releases.is_some() { ".ci/releases" } else { "zipnet-sim" }
+    if asked(path).is_some() { ".ci/releases" } else { "zipnet-sim" }
 }

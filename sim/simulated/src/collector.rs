@@ -51,8 +51,6 @@ struct Known {
     subject: Subject,
     /// The group of the latest process; servers only.
     group: Option<GroupId>,
-    /// Whether that process is of the previous release, which has its own metrics and formats.
-    is_previous: bool,
     metrics: Option<Metrics>,
     /// When its page of metrics is next checked.
     scrape_at: Time,
@@ -94,7 +92,6 @@ pub(super) struct Start<'a> {
     pub(super) key_age_max: Duration,
     pub(super) reads: bool,
     pub(super) server_floor: Option<usize>,
-    pub(super) is_previous: bool,
 }
 
 impl Collector {
@@ -122,7 +119,6 @@ impl Collector {
         self.state().nodes.push(Known {
             subject,
             group: None,
-            is_previous: false,
             metrics: None,
             scrape_at: Time::default(),
             link_faults: BTreeSet::new(),
@@ -134,15 +130,14 @@ impl Collector {
     /// A process of a node begins.
     pub(super) fn started(&self, node: NodeId, now: Time, peer: PeerId, start: Start<'_>) {
         let state = &mut *self.state();
+        let is_previous = state.runs_previous(node);
         let Some(known) = state.nodes.get_mut(node) else { return };
         known.subject.peer = peer;
         known.group = start.group;
         known.newest.clear();
-        let Start { group, key_age_max, reads, server_floor, is_previous, .. } = start;
-        known.is_previous = is_previous;
+        let Start { group, key_age_max, reads, server_floor, .. } = start;
         known.metrics =
             (!is_previous).then(|| Metrics::new(now, start.instance, peer, &start.build, start.floor));
-        state.waivers.started(&known.subject, is_previous);
         let key_age_max = Some(key_age_max);
         let start = properties::Start { group, key_age_max, server_floor, reads, is_opaque: is_previous };
         state.activity.started(node, now, peer);
@@ -442,8 +437,10 @@ impl State {
         if self.breach.is_some() {
             return;
         }
+        let reads_disk = self.reads_disks && !self.runs_previous(node);
         let Some(known) = self.nodes.get_mut(node) else { return };
-        let stored = if self.reads_disks && !known.is_previous { known.remains.after(seen) } else { None };
+        let stored = if reads_disk { known.remains.after(seen) } else { None };
+        let known = &self.nodes[node];
         let founder = known.remains.founder(&known.subject.peer, seen);
         match seen {
             Seen::Fact(fact) => self.activity.logged(node, now, fact),
@@ -455,7 +452,10 @@ impl State {
         let event = self.recorder.events().saturating_sub(1);
         self.history.add(event, now, &known.subject, seen);
         let mut all = [seen].into_iter().chain(stored.iter().map(Seen::Stored)).chain(founder);
-        let is_excused = &mut |violation: &_| self.waivers.excuse(violation);
+        let is_excused = &mut |violation: &_| {
+            let previous = self.installed.iter().flat_map(Installed::previous_nodes);
+            self.waivers.excuse(violation, previous.map(|node| &self.nodes[node].subject))
+        };
         if let Err(violation) =
             all.try_for_each(|seen| self.watch.see_excusing(now, &known.subject, seen, is_excused))
         {
@@ -464,6 +464,11 @@ impl State {
             let breach = Breach::of(violation, &known.subject.name);
             self.report(Breach { place: Some((event, now)), events, ..breach });
         }
+    }
+
+    /// Whether the node's latest process is of the previous release, which has its own metrics and formats.
+    fn runs_previous(&self, node: NodeId) -> bool {
+        self.installed.as_ref().is_some_and(|it| it.runs_previous(node))
     }
 
     /// The node whose task is running, and its violation at the next event. `how` follows the node's name.

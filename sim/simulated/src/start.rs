@@ -101,9 +101,7 @@ impl Machines {
         self.collector.lies(node, self.simulation.now(), liar);
         let reads = self.cast.reads(node);
         let server_floor = configured.as_ref().ok().and_then(|(config, _)| config.server_floor());
-        let is_previous = release.is_some();
-        let start =
-            Start { instance, build: info, floor, group, key_age_max, reads, server_floor, is_previous };
+        let start = Start { instance, build: info, floor, group, key_age_max, reads, server_floor };
         self.collector.started(node, now, peer, start);
         let leaking = match (self.planted.defect, role) {
             (Some(Defect::Leaks(leak)), Role::Client) => {

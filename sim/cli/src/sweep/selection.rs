@@ -17,9 +17,9 @@ use zipnet_scenarios_format::{Diagnostic, Scenario};
 
 use super::names;
 use super::variant::Variant;
-use crate::embedded;
 use crate::ui::streams::{shown, to_stderr};
 use crate::ui::terminal;
+use crate::{embedded, releases};
 
 /// The largest scenario file. One that lists the choices of a long run has a few megabytes.
 const SCENARIO_BYTES_MAX: u64 = 32 * input::MIB;
@@ -235,7 +235,7 @@ pub(crate) fn parse(path: &Path, text: &str) -> Result<Scenario, Unreadable> {
 
 impl Selected {
     pub(crate) fn has_two_releases(&self) -> bool {
-        Variant::split(Path::new(&self.path)).0.releases.is_some()
+        releases::asked(Path::new(&self.path)).is_some()
     }
 
     fn new(path: &Path, text: Arc<str>, scenario: &Scenario) -> Self {

@@ -78,6 +78,11 @@ impl Installed {
         self.last.keys().filter_map(|node| self.kept.get(node).cloned()).collect()
     }
 
+    /// Whether the node's latest process is of the previous release.
+    pub(crate) fn runs_previous(&self, node: NodeId) -> bool {
+        self.last.get(&node) == Some(&true)
+    }
+
     /// The nodes whose latest process is of the previous release.
     pub(crate) fn previous_nodes(&self) -> Vec<NodeId> {
         self.last.iter().filter(|(_, is_previous)| **is_previous).map(|(node, _)| *node).collect()
@@ -99,7 +104,7 @@ impl Installed {
         let unless_upgraded = match self.releases {
             Releases::Upgrade | Releases::Previous => true,
             Releases::Rollback => false,
-            Releases::Mixed => self.last.get(&node) == Some(&true),
+            Releases::Mixed => self.runs_previous(node),
         };
         self.next.get(&node).copied().unwrap_or(unless_upgraded)
     }

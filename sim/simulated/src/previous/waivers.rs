@@ -1,9 +1,8 @@
 //! Excuses the known faults of the previous release, and never those of this one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use zipnet_properties::{Subject, Violation};
-use zipnet_sim_engine::site::cast::NodeId;
 
 /// A known fault of the previous release.
 #[derive(Clone, Copy, Debug)]
@@ -21,8 +20,6 @@ pub struct Waiver {
 #[derive(Debug, Default)]
 pub(crate) struct Waivers {
     known: &'static [Waiver],
-    /// The nodes whose latest process is of the previous release.
-    previous: BTreeMap<NodeId, Subject>,
     pub(crate) used: BTreeSet<String>,
 }
 
@@ -31,23 +28,23 @@ impl Waivers {
         Self { known, ..Self::default() }
     }
 
-    pub(crate) fn started(&mut self, subject: &Subject, is_previous: bool) {
-        self.previous.remove(&subject.node);
-        self.previous.extend(is_previous.then(|| (subject.node, subject.clone())));
-    }
-
-    /// Whether a waiver covers the violation. If so, it counts as used.
-    pub(crate) fn excuse(&mut self, violation: &Violation) -> bool {
+    /// Whether a waiver covers the violation at one of the nodes that run the `previous` release. If so, it counts as used.
+    pub(crate) fn excuse<'a>(
+        &mut self,
+        violation: &Violation,
+        mut previous: impl Iterator<Item = &'a Subject>,
+    ) -> bool {
         let blames = |waiver: &Waiver, Subject { name, peer, .. }: &Subject| {
             let end = waiver.ends_with.replace("{node}", name).replace("{peer}", &peer.short());
             let before = violation.detail.strip_suffix(&end).filter(|_| end != waiver.ends_with);
             // One node's name may end with that of another.
             before.is_some_and(|before| before.is_empty() || before.ends_with(' '))
         };
-        let mut of_property = self.known.iter().filter(|waiver| waiver.property == violation.property);
-        let waiver = of_property.find(|waiver| self.previous.values().any(|node| blames(waiver, node)));
-        self.used.extend(waiver.map(|waiver| format!("{}: {}", waiver.property, waiver.reason)));
-        waiver.is_some()
+        let of_property = || self.known.iter().filter(|waiver| waiver.property == violation.property);
+        let found =
+            previous.find_map(|node| Some((node, of_property().find(|waiver| blames(waiver, node))?)));
+        self.used.extend(found.map(|(node, it)| format!("{} at {}: {}", it.property, node.name, it.reason)));
+        found.is_some()
     }
 }
 
@@ -73,18 +70,19 @@ mod tests {
             liar: false,
         };
         let mut waivers = Waivers::new(&KNOWN);
-        for (node, is_previous) in [(1, true), (2, false), (3, true), (3, false)] {
-            waivers.started(&server(node), is_previous);
-        }
         let mut excuse = |property, detail: &str| {
-            waivers.excuse(&Violation { property, detail: detail.to_owned(), rule: String::new() })
+            let violation = Violation { property, detail: detail.to_owned(), rule: String::new() };
+            waivers.excuse(&violation, [server(1)].iter())
         };
         assert!(excuse("calm", "server-1 is late") && !excuse("pace", "server-1 is late"));
-        for other in ["server-2 is late", "server-3 is late", "next.server-1 is late", "a server is wrong"] {
+        for other in ["server-2 is late", "next.server-1 is late", "a server is wrong"] {
             assert!(!excuse("calm", other), "{other}");
         }
         let because_of = |node| format!("server-1 gave up because of {}", server(node).peer.short());
         assert!(!excuse("calm", &because_of(2)) && excuse("calm", &because_of(1)));
-        assert_eq!(Vec::from_iter(waivers.used), ["calm: it is rude", "calm: it is slow"]);
+        assert_eq!(
+            Vec::from_iter(waivers.used),
+            ["calm at server-1: it is rude", "calm at server-1: it is slow"]
+        );
     }
 }
