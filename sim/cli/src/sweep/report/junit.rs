@@ -6,7 +6,7 @@ use zipnet_reports::{Case, Finding, RunResult, Seconds, Suite, Verdict};
 
 use super::failure;
 use crate::sweep::Options;
-use crate::sweep::judge::Judgement;
+use crate::sweep::judge::{Judgement, skipped_checks};
 use crate::sweep::process::Broken;
 use crate::sweep::task::Task;
 use crate::sweep::traces;
@@ -34,6 +34,9 @@ pub(super) fn suite(task: &Task, judgement: &Judgement, options: &Options) -> Su
     let verdict =
         judgement.findings.iter().fold(Verdict::Held, |verdict, finding| verdict.and(finding.verdict));
     let outcome = match judgement.findings.first() {
+        None if skipped_checks(task) > 0 => CaseOutcome::Skipped {
+            message: "these checks need --seeds, and a simulation of the unchanged scenario".to_owned(),
+        },
         None => CaseOutcome::Passed,
         Some(first) => CaseOutcome::Failed {
             verdict,
@@ -109,7 +112,9 @@ fn case(task: &Task, seed: u64, done: Result<&RunResult, &Broken>, options: &Opt
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sweep::choice::Choice;
     use crate::sweep::judge::judge;
+    use crate::sweep::selection::{Demand, Selected};
     use crate::sweep::tests::{failed, options, plain, result, run_all};
 
     #[test]
@@ -122,5 +127,15 @@ mod tests {
         assert_eq!(suite.cases.len(), 21);
         let failures = suite.cases.iter().filter(|case| case.outcome != CaseOutcome::Passed);
         assert_eq!(failures.map(|case| case.name.as_str()).collect::<Vec<_>>(), ["seed 3"]);
+    }
+
+    #[test]
+    fn a_check_over_all_seeds_that_was_not_made_has_not_passed() {
+        let options = Options { seeds: Choice::One(0), ..options() };
+        let demand = Demand { id: "repeat".into(), say: "A round is repeated.".into(), line: 1 };
+        let mut task = Task::new(Selected { sometimes: vec![demand], ..plain() }, &options);
+        run_all(&mut task, |job| result(job.seed, Verdict::Held));
+        let cases = suite(&task, &judge(&task, None), &options).cases;
+        assert!(matches!(cases[1].outcome, CaseOutcome::Skipped { .. }), "{}", cases[1].name);
     }
 }
