@@ -52,9 +52,9 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     }
     let path = format!("/{}/{client}", if withdraw { "unrefuse" } else { "refuse" });
     let before: Status = page(folder, "/status").await?;
-    let page = order(folder, &path).await??;
-    let client = page["client"].as_str().unwrap_or(client);
-    terminal::to_stderr(&match (page["changed"] == true, withdraw) {
+    let answer = order(folder, &path).await??;
+    let (client, is_changed) = (answer["client"].as_str().unwrap_or(client), answer["changed"] == true);
+    terminal::to_stderr(&match (is_changed, withdraw) {
         (true, false) => format!(
             "refused: {client} is removed from the registry once this server's refusal is in the log. \
              Other servers refuse it only if their operators do the same"
@@ -66,10 +66,25 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         ),
         (false, true) => format!("{client} was not on the list"),
     });
-    if let Some(warning) = below_floor(&before).filter(|_| page["changed"] == true && !withdraw) {
-        terminal::to_stderr(&warning);
+    if !withdraw {
+        // The refusal is on the list, so a server that has stopped since is no error.
+        let quota = page(folder, "/refused").await.ok().as_ref().and_then(beyond_quota);
+        for warning in below_floor(&before).filter(|_| is_changed).into_iter().chain(quota) {
+            terminal::to_stderr(&warning);
+        }
     }
     Ok(0)
+}
+
+/// The warning for a list that the server cannot carry out in full.
+fn beyond_quota(List { clients, most }: &List) -> Option<String> {
+    let wanted = clients.iter().filter(|it| it.refused || it.registered).count();
+    (wanted > *most).then(|| {
+        format!(
+            "warning: each server may refuse at most {most} of the registered clients, and this one lists \
+             {wanted}. The others still take part: `zipnet refuse` shows them as registered"
+        )
+    })
 }
 
 /// The warning for a server whose rounds cannot spare another participant.
@@ -108,6 +123,19 @@ async fn list(folder: &Path, matches: &ArgMatches) -> Outcome {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_refusal_is_warned_about_if_it_exceeds_the_quota() {
+        let warns = |states: [(bool, bool); 3]| {
+            let listed = |(refused, registered)| Listed { client: String::new(), refused, registered };
+            beyond_quota(&List { clients: states.map(listed).into(), most: 2 }).is_some()
+        };
+        assert!(warns([(true, false), (true, false), (false, true)]));
+        assert!(
+            !warns([(true, false), (false, false), (false, true)]),
+            "an unregistered client needs no refusal"
+        );
+    }
 
     #[test]
     fn a_refusal_is_warned_about_if_no_participant_is_spare() {
