@@ -54,7 +54,10 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let before: Status = page(folder, "/status").await?;
     let answer = order(folder, &path).await??;
     let (client, is_changed) = (answer["client"].as_str().unwrap_or(client), answer["changed"] == true);
+    // The list has been changed, so a server that has stopped since is no error.
+    let quota = page(folder, "/refused").await.ok().as_ref().and_then(beyond_quota).filter(|_| !withdraw);
     terminal::to_stderr(&match (is_changed, withdraw) {
+        (true, false) if quota.is_some() => format!("{client} is on the list"),
         (true, false) => format!(
             "refused: {client} is removed from the registry once this server's refusal is in the log. \
              Other servers refuse it only if their operators do the same"
@@ -66,12 +69,8 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         ),
         (false, true) => format!("{client} was not on the list"),
     });
-    if !withdraw {
-        // The refusal is on the list, so a server that has stopped since is no error.
-        let quota = page(folder, "/refused").await.ok().as_ref().and_then(beyond_quota);
-        for warning in below_floor(&before).filter(|_| is_changed).into_iter().chain(quota) {
-            terminal::to_stderr(&warning);
-        }
+    for warning in below_floor(&before).filter(|_| is_changed && !withdraw).into_iter().chain(quota) {
+        terminal::to_stderr(&warning);
     }
     Ok(0)
 }
