@@ -307,16 +307,23 @@ fn a_patch_upgrade_installs_the_binaries_of_the_upgrade_folder() {
 
 #[test]
 fn nodes_start_on_the_earlier_release_and_the_results_name_both() {
-    for (name, steps) in [("from", PATCH), ("from-unused", "")] {
+    let without_upgrade = Stage::new("from-none", Cast::default(), STARTS).run(&["--upgrade-from", "old"]);
+    has(&without_upgrade.exits(2).all(), "needs a scenario with an upgrade");
+    let unused =
+        "[[step]]\nid = \"patch\"\nsay = \"It keeps running.\"\ndo.upgrade = { node = \"client-1\" }\n";
+    for (name, steps) in [("from", PATCH), ("from-unused", unused)] {
         let stage = Stage::new(name, Cast::default(), &format!("{STARTS}{steps}"));
         let [old, out] = ["bin/old", "out"].map(|name| stage.folder.join(name).display().to_string());
+        has(&stage.run(&["--upgrade-from", &old]).exits(78).all(), "--upgrade-from needs the folder");
         stage.copy_binaries("old", &[]);
         has(&stage.run(&["--upgrade-from", &old]).exits(78).all(), "the same binaries");
 
         let named = r#"{"version":"0.1.2","commit":"9ac9bf6200","wire"#;
         stage.copy_binaries("old", &[("booting\"", "booting old\""), ("{\"wire", named)]);
-        let said = stage.run(&["--upgrade-from", &old, "--out", &out]).exits(0);
-        let is_upgraded = !steps.is_empty();
+        let report = format!("{out}.html");
+        let said = stage.run(&["--upgrade-from", &old, "--out", &out, "--report", &report]).exits(0);
+        let is_upgraded = steps == PATCH;
+        assert_eq!(fs::read_to_string(report).unwrap().contains("from 0.1.2 (9ac9bf62) to"), is_upgraded);
         has(
             &said.out,
             if is_upgraded { "upgraded from 0.1.2 (9ac9bf62) to" } else { "no node ran the new binaries" },

@@ -76,6 +76,9 @@ impl fmt::Display for Mode {
 pub struct Scope {
     /// The first digits of the digest of each binary that made runs.
     pub builds: BTreeSet<String>,
+    /// The upgrades of live runs, each as `from RELEASE to RELEASE`.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub upgrades: BTreeSet<String>,
     /// The flags of each mode, or `plain`.
     pub modes: BTreeSet<String>,
     /// The seeds, as ranges that include both ends.
@@ -103,6 +106,7 @@ impl Scope {
             modes.insert(mode);
             seeds.insert(run.seed);
             scope.builds.insert(run.build.clone());
+            scope.upgrades.extend(run.upgrade.iter().map(|it| format!("from {} to {}", it.from, it.to)));
             scope.rounds = scope.rounds.saturating_add(run.counts.rounds_finalized);
             scope.nodes = scope.nodes.max(run.nodes);
         }
@@ -136,7 +140,8 @@ impl fmt::Display for Scope {
         }
         let plain = Mode::default().to_string();
         let modes = self.modes.iter().map(|mode| if *mode == plain { "default mode" } else { mode });
-        write!(f, ", {}, build {}", Vec::from_iter(modes).join(" and "), joined(&self.builds))
+        write!(f, ", {}, build {}", Vec::from_iter(modes).join(" and "), joined(&self.builds))?;
+        self.upgrades.iter().try_for_each(|upgrade| write!(f, ", with an upgrade {upgrade}"))
     }
 }
 

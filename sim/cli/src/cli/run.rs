@@ -68,7 +68,7 @@ pub(super) struct RunFlags {
     /// Run real processes instead of a simulation. The seed still determines every random choice of the scenario.
     #[arg(long, conflicts_with_all = ["control", "defect", "check_determinism"], help_heading = "Execution")]
     live: bool,
-    /// The folder with zipnet-server, zipnet-aggregator and zipnet-client [default: that of this binary].
+    /// The folder with zipnet, zipnet-server, zipnet-aggregator and zipnet-client [default: that of this binary].
     #[arg(long, value_name = "DIR", requires = "live", help_heading = "Execution")]
     bin_dir: Option<PathBuf>,
     /// Start the nodes on the binaries in this folder, so that an `upgrade` step installs those of --bin-dir.
@@ -134,6 +134,12 @@ pub(super) fn run(flags: RunFlags) -> Result<Exit, Exit> {
         && scenarios.iter().any(Selected::has_two_releases)
     {
         return Err(fail(Exit::Usage, format!("--releases does not work with {why}")));
+    }
+    if flags.upgrade_from.is_some() && !scenarios.iter().any(|scenario| scenario.has_upgrade) {
+        return Err(fail(
+            Exit::Usage,
+            "--upgrade-from needs a scenario with an upgrade, such as\n--builtin runbooks/10-patch-upgrade",
+        ));
     }
     if flags.trace_all && flags.traces.is_none() {
         to_stderr("warning: --trace-all has no effect, because a live run has no trace");

@@ -1,13 +1,12 @@
 //! Locates the node binaries of one or more builds, and queries their versions.
 
 use core::fmt;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_node::config::parameter_settings;
 use zipnet_reports::Upgraded;
@@ -50,6 +49,23 @@ pub(super) struct Build {
     pub(super) machine_version: u64,
 }
 
+/// What a binary says about itself.
+#[derive(Deserialize)]
+struct Info {
+    #[serde(flatten)]
+    build: Build,
+    version: Option<String>,
+    commit: Option<String>,
+}
+
+impl Info {
+    /// Such as `0.1.2 (9ac9bf62)`.
+    fn name(&self) -> String {
+        let commit = self.commit.as_ref().map(|commit| format!(" ({commit:.8})")).unwrap_or_default();
+        format!("{}{commit}", self.version.as_deref().unwrap_or("an unknown version"))
+    }
+}
+
 impl Build {
     /// Converts to the node's own type. `None` if no node can have these versions.
     pub(super) fn node(&self, params: RoundParams) -> Option<zipnet_node::config::Build> {
@@ -74,13 +90,19 @@ impl Binaries {
     /// What is missing or does not fit, and what to do about it.
     pub(crate) fn find(folders: &Folders) -> Result<Self, String> {
         let folder = folders.upgrade_from.as_ref().unwrap_or(&folders.bin);
-        let own = build_in(folder)?;
+        let advice = &format!(
+            "build it with `{}`, install it with `cargo install --locked --git URL zipnet-prod`, or name its \
+             folder with --bin-dir",
+            build_command()
+        );
+        let earlier = "--upgrade-from needs the folder with `zipnet` and the nodes of the earlier release";
+        let (own, from) = build_in(folder, if folders.upgrade_from.is_some() { earlier } else { advice })?;
         let mut others = Vec::new();
         for entry in fs::read_dir(folder.join(OTHERS)).into_iter().flatten() {
             let folder =
                 entry.map_err(|reason| format!("read {}/{OTHERS}: {reason}", folder.display()))?.path();
             if folder.is_dir() {
-                others.push((build_in(&folder)?, folder));
+                others.push((build_in(&folder, advice)?.0, folder));
             }
         }
         others.sort_by(|(_, one), (_, other)| one.cmp(other));
@@ -90,9 +112,8 @@ impl Binaries {
         };
         let upgrade = match next {
             Some(next) => {
-                let (build, names) =
-                    (build_in(&next)?, Upgraded { from: name_in(folder)?, to: name_in(&next)? });
-                Some((build, next, names))
+                let (build, to) = build_in(&next, advice)?;
+                Some((build, next, Upgraded { from, to }))
             }
             None => None,
         };
@@ -133,39 +154,31 @@ pub(super) fn binary(role: Role) -> String {
     format!("zipnet-{role}")
 }
 
-/// What the binaries in a folder were built as.
-fn build_in(folder: &Path) -> Result<Build, String> {
-    let command = build_command();
-    let mut builds = Vec::<Build>::new();
+/// What the binaries in a folder were built as, and the names of all their releases. `advice` is for a missing one.
+fn build_in(folder: &Path, advice: &str) -> Result<(Build, String), String> {
+    let mut infos = Vec::new();
     for name in Role::ALL.into_iter().map(binary).chain([reader::BINARY.to_owned()]) {
         let path = folder.join(&name);
         if !path.is_file() {
-            return Err(format!(
-                "there is no {name} in {}; build it with `{command}`, install it with \
-                 `cargo install --locked --git URL zipnet-prod`, or name its folder with --bin-dir",
-                folder.display()
-            ));
+            return Err(format!("there is no {name} in {}; {advice}", folder.display()));
         }
-        builds.push(asked(&path)?);
+        infos.push(asked(&path)?);
     }
-    match builds.as_slice() {
-        [build, others @ ..] if others.iter().all(|other| other == build) => Ok(*build),
+    let names = Vec::from_iter(infos.iter().map(Info::name).collect::<BTreeSet<_>>()).join(" and ");
+    match infos.as_slice() {
+        [first, others @ ..] if others.iter().all(|other| other.build == first.build) => {
+            Ok((first.build, names))
+        }
         _ => Err(format!(
-            "the binaries in {} come from different builds; build all of them with `{command}`",
-            folder.display()
+            "the binaries in {} come from different builds; build all of them with `{}`",
+            folder.display(),
+            build_command()
         )),
     }
 }
 
-/// The version and commit of the binaries in a folder, as far as they report them.
-fn name_in(folder: &Path) -> Result<String, String> {
-    let info: serde_json::Value = asked(&folder.join(binary(Role::Server)))?;
-    let field = |name: &str| info[name].as_str().unwrap_or("unknown");
-    Ok(format!("{} ({:.8})", field("version"), field("commit")))
-}
-
 /// Asks a binary what it was built as.
-fn asked<T: DeserializeOwned>(path: &Path) -> Result<T, String> {
+fn asked(path: &Path) -> Result<Info, String> {
     let command = build_command();
     let output = Command::new(path).args(["build-info", "--format", "json"]).env_clear().output();
     let output = output.map_err(|reason| format!("{} cannot be started: {reason}", path.display()))?;

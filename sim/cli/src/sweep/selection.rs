@@ -45,6 +45,8 @@ pub(crate) struct Selected {
     pub(crate) seeds: Vec<u64>,
     /// Whether a workload or a step gives clients messages.
     pub(crate) has_messages: bool,
+    /// Whether a step is an `upgrade`, or may be generated as one.
+    pub(crate) has_upgrade: bool,
     /// The defect it must find, if it is a canary.
     pub(crate) canary: Option<Planted>,
     /// The recorded median number of seeds that finding the defect takes.
@@ -243,8 +245,9 @@ impl Selected {
             Expectation::Sometimes { .. } => true,
             Expectation::Always(_) | Expectation::Eventually { .. } => false,
         });
-        let mut acts = scenario.steps.iter().flat_map(|step| &step.acts);
-        let publishes = acts.any(|act| matches!(act.verb, Do::Publish { .. }));
+        let acts = || scenario.steps.iter().flat_map(|step| &step.acts);
+        let publishes = acts().any(|act| matches!(act.verb, Do::Publish { .. }));
+        let upgrades = acts().any(|act| matches!(act.verb, Do::Upgrade { .. }));
         let canary = scenario.canary.as_ref().filter(|_| !Variant::split(path).0.no_defect);
         Self {
             path: path.display().to_string(),
@@ -256,6 +259,7 @@ impl Selected {
             tags: scenario.tags.clone(),
             seeds: scenario.seeds.clone(),
             has_messages: publishes || !scenario.workloads.is_empty(),
+            has_upgrade: upgrades || scenario.generated.is_some(),
             canary: canary.map(|canary| Planted {
                 defect: canary.defect.name().to_owned(),
                 property: Some(canary.property.name().to_owned()),

@@ -41,6 +41,7 @@ pub(crate) fn plain() -> Selected {
         tags: Vec::new(),
         seeds: Vec::new(),
         has_messages: true,
+        has_upgrade: false,
         canary: None,
         median_seeds: None,
         control: None,
