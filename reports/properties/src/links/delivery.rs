@@ -78,16 +78,22 @@ impl Delivery {
                 .take_while(|sent| sent.at == now)
                 .for_each(|sent| sent.may_be_dropped = true);
         }
-        let Seen::Step(Step::Took { input, effects, .. }) = seen else {
+        if let Seen::Step(Step::Shared(Step::Took { input, effects, .. })) = seen {
             // A client's reader alone gets the records that a server sends.
-            if let Seen::Step(Step::Shared(Step::Took { input, .. })) = seen
-                && let Some(Input::Received { from, bytes }) = common_input(input)
+            if let Some(Input::Received { from, bytes }) = common_input(input)
                 && nodes.of(from).is_none_or(|sender| sender.role == Role::Server)
             {
                 self.receive((*from, own), bytes, nodes)?;
             }
-            return Ok(());
-        };
+            // Its requests can equal the client's own, and their arrival must not be taken for that of a later one.
+            for effect in effects.iter() {
+                let Effect::Send { to, bytes } = effect else { continue };
+                let Some(end) = self.ends.get_mut(&(own, *to)) else { continue };
+                let (digest, len) = (hash(bytes), bytes.len());
+                end.pending.push_back(Sent { at: now, digest, len, may_be_dropped: true, is_held: false });
+            }
+        }
+        let Seen::Step(Step::Took { input, effects, .. }) = seen else { return Ok(()) };
         match common_input(input) {
             Some(Input::Linked { peer, .. }) => {
                 let end = End { node: subject.node, linked_at: now, pending: VecDeque::new() };
@@ -134,14 +140,17 @@ impl Delivery {
         let Some(place) = pending.iter().position(|sent| sent.digest == digest) else { return Ok(()) };
         self.delivered += 1;
         let matched = pending[place];
-        let overtaken = pending.drain(..=place).take(place).rfind(|sent| !sent.may_be_dropped);
+        let earlier = pending.drain(..=place).take(place).filter(|sent| !sent.may_be_dropped);
+        let (held, overtaken): (Vec<_>, Vec<_>) = earlier.partition(|sent| sent.is_held);
+        // Other messages pass a held envelope, which must still arrive or become obsolete.
+        held.into_iter().rev().for_each(|sent| pending.push_front(sent));
         // If the match could be discarded, the receiver may have got a later copy instead.
         for copy in pending.iter_mut().filter(|sent| sent.digest == digest) {
             if responsible(nodes, pair, *linked_at, matched).is_none() {
                 (copy.at, copy.may_be_dropped) = (matched.at, copy.may_be_dropped || matched.may_be_dropped);
             }
         }
-        let Some(lost) = overtaken else { return Ok(()) };
+        let Some(&lost) = overtaken.last() else { return Ok(()) };
         let Some([sender, receiver]) = responsible(nodes, pair, *linked_at, lost) else { return Ok(()) };
         Err(format!(
             "{} has received a message from {}, but not the {} bytes that came before it on the same link",

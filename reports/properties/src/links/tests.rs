@@ -168,6 +168,8 @@ fn only_a_client_may_drop_an_envelope_and_only_a_held_one_that_is_obsolete() {
     assert!(!holds("client-1", &[first, second], &[first]), "nothing has replaced the second");
     assert!(!holds("client-1", &[first, second], &[second]), "the first had a free link");
     assert!(!holds("client-1", &[b"?", second, third], &[b"?", third]), "a small message is no backlog");
+    assert!(holds("client-1", &[first, second, b"?"], &[first, b"?", second]), "a held one may be passed");
+    assert!(!holds("client-1", &[first, second, b"?"], &[first, b"?"]), "it must still arrive");
 }
 
 #[test]
