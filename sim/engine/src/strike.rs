@@ -290,6 +290,10 @@ fn relax(step: &mut Step, struck: Option<Trouble>) {
     // may coincide with the fault.
     step.checks.retain(|check| match check.verb {
         Check::ExitCode { .. } => !trouble.ends() && trouble != Trouble::Frozen,
+        // A leader that is cut off or frozen does not know of its successor.
+        Check::Leaders { .. } => trouble.ends() || trouble == Trouble::SlowDisk,
+        // A process that has just restarted may not have logged every event yet.
+        Check::LogOrder { .. } => !trouble.ends(),
         Check::AnnouncedDeparture { .. }
         | Check::Metric { .. }
         | Check::Readiness { .. }
