@@ -166,7 +166,7 @@ fn a_broken_file_of_variables_is_named_and_not_repeated() {
         ask_all(&what, &["--config", path.to_str().unwrap()], &environment);
     }
     // The same damaged values, passed in the environment as a shell or a unit would.
-    for (number, text) in sample(broken_files().into_iter().enumerate()) {
+    for (number, text) in broken_files().into_iter().enumerate() {
         let Ok(text) = String::from_utf8(text) else { continue };
         let mut environment = environment.clone();
         for (name, value) in text.split('\n').filter_map(|line| line.split_once('=')) {

@@ -1,4 +1,4 @@
-//! The tests that take too long for every change. `.ci/run slow` runs them, and the ignored ones of these modules.
+//! The tests that take too long for every change. `cargo test --test slow` runs them.
 
 #[expect(dead_code, reason = "the target `integration` uses the rest")]
 mod support;

@@ -57,7 +57,6 @@ fn restart(node: &mut Node, descriptor: &str) {
 }
 
 #[test]
-#[ignore = "`.ci/run slow` runs it"]
 fn statements_are_published_stored_before_use_and_never_undone() {
     let mut instance = Instance::start(3, long_fold);
     let mut client = instance.clients.pop().unwrap();

@@ -217,7 +217,6 @@ fn a_position_does_not_pass_what_is_still_in_the_pipe() {
 
 /// `.ci/nightly` runs it with 100,000 rounds.
 #[test]
-#[ignore = "`.ci/run slow` runs it"]
 fn a_reader_that_is_killed_ten_times_misses_nothing_of_a_throttled_and_stale_archive() {
     let rounds = size(900..=1_100, 1..=1_100, 1..=50_000);
     let (scratch, pins) = (tempfile::tempdir().unwrap(), pins());

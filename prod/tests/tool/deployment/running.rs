@@ -28,7 +28,6 @@ fn on_terminal(folder: &Folder, arguments: &str) -> String {
 }
 
 #[test]
-#[ignore = "`.ci/run slow` runs it"]
 fn a_server_is_rotated_without_a_restart_and_no_statement_stops_the_rounds() {
     let [one, two, three, four, aggregator] = [(); 5].map(|()| reserved_address().to_string());
     let folder = Folder::init(&format!(
