@@ -136,7 +136,9 @@ impl<C: Checks> Client<C> {
     fn validate_header(&self, live: &LiveHeader, digest: Digest) -> Result<Bitmap, Refused> {
         let header = &live.header;
         let newest = self.headers.last_key_value().filter(|_| self.log == Some(header.log));
-        if newest.is_some_and(|(newest, _)| *newest > header.round) {
+        // A replayed header must not take the client back to a log that it has left, nor count as a reason for a stall.
+        let is_past = self.log != Some(header.log) && self.sealed.get(&header.log) >= Some(&header.round);
+        if is_past || newest.is_some_and(|(newest, _)| *newest > header.round) {
             return Err(Refused::WrongRound);
         }
         if newest.is_some_and(|(newest, known)| *newest == header.round && known.digest != digest) {

@@ -412,6 +412,9 @@ impl Client {
         let newest = self.told.headers.last_key_value().filter(|_| is_same_log);
         let (round, known) = newest.map(|(round, (_, known))| (*round, *known)).unzip();
         self.demand(round <= Some(header.round), Refused::WrongRound, "the header is not the newest")?;
+        let is_ahead =
+            is_same_log || self.own.sealed.get(&header.log).is_none_or(|last| *last < header.round);
+        self.demand(is_ahead, Refused::WrongRound, "it has left that log after this round")?;
         let is_only = round < Some(header.round) || known == Some(digest);
         self.demand(is_only, Refused::Equivocation, "its round has another header")?;
         self.demand(is_live(&live, digest), Refused::BadSignature, "part of the roster has not signed")?;
