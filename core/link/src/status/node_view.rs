@@ -97,6 +97,7 @@ impl From<NodeView> for View {
                     max_absent: server.max_absent,
                     admission: server.admission,
                     refused_max: exclusions.quota,
+                    quota_used: exclusions.quota_used,
                     refusals: exclusions.refusals,
                     unrefused: exclusions.pending,
                     unfit_clients: exclusions.unattested,
@@ -318,6 +319,7 @@ fn server_of(view: &View, common: CommonView) -> ServerView {
         admission: view.admission.clone(),
         exclusions: Exclusions {
             quota: view.refused_max,
+            quota_used: view.quota_used,
             refusals: view.refusals.clone(),
             pending: view.unrefused.clone(),
             unattested: view.unfit_clients,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use zipnet_core::committee::BARRED_ROUNDS;
 use zipnet_core::types::id::{LogId, PeerId, Round};
 use zipnet_core::types::refused::Refused;
 use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS, MAX_ABSENT};
@@ -110,12 +111,17 @@ fn of_server(view: &ServerView, notes: &mut Notes) {
         );
         notes.add("clients-missing", &[], text);
     }
-    let Exclusions { quota, refusals, pending, .. } = &view.exclusions;
+    let Exclusions { quota, quota_used, refusals, pending, .. } = &view.exclusions;
     let refused = refusals.get(&view.common.me).map_or(0, BTreeSet::len);
-    if !pending.is_empty() && refused >= *quota {
+    if !pending.is_empty() && refused.max(*quota_used) >= *quota {
+        let withdrawn = if *quota_used > refused {
+            format!(", and a withdrawn refusal counts until it is {BARRED_ROUNDS} rounds old")
+        } else {
+            String::new()
+        };
         let text = format!(
             "{} of the clients that this server should refuse are still admitted: each server may refuse \
-             at most {quota}",
+             at most {quota}{withdrawn}",
             pending.len()
         );
         notes.add("refuses-too-many", &[], text);

@@ -132,6 +132,8 @@ pub struct Admission {
 pub struct Exclusions {
     /// How many clients one server may exclude.
     pub quota: usize,
+    /// How much of its quota this server uses. A withdrawn refusal counts until its client may register again.
+    pub quota_used: usize,
     /// The clients that each server refuses. Servers that refuse none are left out.
     pub refusals: BTreeMap<PeerId, BTreeSet<PeerId>>,
     /// The clients that this server's operator refuses and that are still registered.
@@ -160,5 +162,13 @@ impl ServerView {
         // A server without a vote has no election timeout, so it keeps naming a leader that has stepped down.
         (leader.is_none() || self.common.progress.is_stalled())
             && is_majority_lost(voters.len(), old_disks.len())
+            && !self.is_catching_up()
+    }
+
+    /// Whether this server has no vote, and hears from a leader. The voters that it knows may then be long outdated.
+    pub(super) fn is_catching_up(&self) -> bool {
+        let ConsensusView { leader, leader_is_silent, voters, old_disks, .. } = &self.consensus;
+        let me = &self.common.me;
+        leader.is_some() && !leader_is_silent && (old_disks.contains(me) || !voters.contains(me))
     }
 }

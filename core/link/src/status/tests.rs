@@ -711,6 +711,7 @@ fn the_flat_and_the_typed_form_agree_for_each_role() {
         appointed: Some(peer(38)),
         declines_aggregator: true,
         refused_max: 16,
+        quota_used: 1,
         refusals: [(peer(1), set(39))].into(),
         unrefused: set(40),
         unfit_clients: Some(8),
@@ -827,6 +828,8 @@ fn refused_clients_are_counted_and_notified() {
         ["2 of the clients that this server should refuse are still admitted: each server may refuse at \
              most 16"]
     );
+    let withdrawn = View { refusals: [].into(), quota_used: 16, ..full };
+    assert!(notes(&withdrawn)[0].ends_with("and a withdrawn refusal counts until it is 16 rounds old"));
     let client = View { barred: true, ..linked_client() };
     let [refused, unlisted] = &causes(&client)[..] else { panic!("{:?}", causes(&client)) };
     assert_eq!(

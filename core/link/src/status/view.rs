@@ -143,6 +143,8 @@ pub struct View {
     pub diverged_at: Option<Round>,
     /// How many clients one server may exclude.
     pub refused_max: usize,
+    /// How many clients count toward this server's quota.
+    pub quota_used: usize,
     /// The participant floor: for a server that of the open or next round, but at least its own; for other roles that of a
     /// header.
     pub min_participants: u32,
@@ -280,6 +282,7 @@ impl View {
             restored: BTreeSet::new(),
             diverged_at: None,
             refused_max: 0,
+            quota_used: 0,
             min_participants: 1,
             min_servers: None,
             server_floors: BTreeMap::new(),

@@ -86,7 +86,7 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for ServerDriver<W, C> {
                 .as_ref()
                 .map(|counted| admission(server, node.own.peer, counted))
                 .unwrap_or_default(),
-            exclusions: exclusions(server),
+            exclusions: exclusions(server, node.own.peer),
             abandoned: self.abandoned(node, server, now),
             unexplained_for: now.since(node.stalls.explained_at),
             missed_clients: missed_clients(committee, params),
@@ -218,7 +218,7 @@ fn admission<C: Checks>(server: &Server<C>, me: PeerId, counted: &BTreeSet<PeerI
     Admission { pending: server.pending_clients(), shortfall: server.shortfall(), excluding, other_floors }
 }
 
-fn exclusions<C: Checks>(server: &Server<C>) -> Exclusions {
+fn exclusions<C: Checks>(server: &Server<C>, me: PeerId) -> Exclusions {
     let committee = server.committee();
     let mut refusals: BTreeMap<PeerId, BTreeSet<PeerId>> = BTreeMap::new();
     for (client, servers) in committee.refusals() {
@@ -229,6 +229,7 @@ fn exclusions<C: Checks>(server: &Server<C>) -> Exclusions {
     let registered = |client: &&PeerId| committee.clients().get(client).is_some();
     Exclusions {
         quota: committee::refused_max(committee.clients().len()),
+        quota_used: committee.kept_out_by(&me).len(),
         refusals,
         pending: server.unwanted().iter().filter(registered).copied().collect(),
         unattested: server.unfit_clients(),

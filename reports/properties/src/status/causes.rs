@@ -162,10 +162,12 @@ fn check_server(reading: &Reading<'_>, part: &ServerPart, shown: &Matters<'_>) -
         }
     }
     let is_stalled = own.progress.is_stalled(now) == Some(true);
+    // The voters that a new disk has received so far say nothing about a leader that is heard now.
+    let is_catching_up = view.old_disks.contains(me) && view.leader.is_some() && !view.leader_is_silent;
     let obvious: [(bool, &[&str]); 9] = [
         (voters.is_empty(), &["not-in-committee"]),
         (!voters.contains(me), &["catching-up"]),
-        (!has_quorum && (is_stalled || view.leader.is_none()), &["no-quorum"]),
+        (!has_quorum && !is_catching_up && (is_stalled || view.leader.is_none()), &["no-quorum"]),
         (view.leader.is_none(), &["no-quorum", "election", "link-cut"]),
         (view.old_disks.contains(me), &["vote-of-old-disk", "majority-lost"]),
         (standing(me) != "registered", &["not-registered", "leaving"]),

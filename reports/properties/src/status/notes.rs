@@ -94,7 +94,7 @@ fn of_server(
     }
     if !view.unrefused.is_empty() {
         let refused = status.refusals.get(&status.peer).copied().unwrap_or(0);
-        expected.note("refuses-too-many", refused >= view.refused_max);
+        expected.note("refuses-too-many", refused.max(view.quota_used) >= view.refused_max);
     }
 }
 

@@ -16,6 +16,9 @@ pub(super) fn causes(view: &ServerView) -> Vec<Cause> {
     }
     let mut causes = of_consensus(view);
     let has_consensus = causes.is_empty();
+    if view.is_catching_up() {
+        causes.clear();
+    }
     add_membership(view, &mut causes);
     if !view.consensus.voters.contains(&view.common.me) {
         // Its knowledge of the other nodes may be far out of date.
@@ -211,6 +214,10 @@ fn awaited(view: &ServerView, open: &OpenRound) -> Vec<Cause> {
             _ if matches!(view.round.open, Some(OpenRound { awaits: Awaits::Servers(_), .. })) => Vec::new(),
             // The aggregate may have gone to the leader alone.
             _ if silent_leader.is_some() => of_leader(),
+            // The aggregator tells only the servers that it knows from a roster when it waits for clients.
+            _ if !view.round.roster.contains(&common.me) => {
+                Vec::from_iter(too_few_clients(&view.round).is_none().then_some(Cause::NoRounds))
+            }
             _ => vec![Cause::NoAggregate { round, aggregator: common.aggregator }],
         },
         Awaits::Servers(missing) => vec![Cause::AggregateNotApplied { round, missing: missing.clone() }],

@@ -19,6 +19,12 @@ fn a_server_reports_its_consensus_and_membership() {
         (View { old_disks: peers(&[1]), ..unled() }, "election, vote-of-old-disk"),
         (View { old_disks: peers(&[1, 2]), ..unled() }, "no-quorum 1 2, majority-lost 1 2"),
         (View { old_disks: peers(&[1, 2]), ..healthy() }, "vote-of-old-disk"),
+        (View { old_disks: peers(&[1, 2]), ..waiting(Awaits::Aggregate) }, "vote-of-old-disk"),
+        (
+            View { old_disks: peers(&[1, 2]), leader_is_silent: true, ..waiting(Awaits::Aggregate) },
+            "no-quorum 1 2, majority-lost 1 2",
+        ),
+        (View { voters: peers(&[2, 4, 5]), ..waiting(Awaits::Aggregate) }, "catching-up"),
         (with(ServerState::Leaving), "leaving"),
         (with(ServerState::Departed), "not-registered"),
     ]);
@@ -79,6 +85,7 @@ fn a_server_names_what_a_late_round_waits_for() {
         (waiting(Awaits::LongerDeadline), "deadline-too-short"),
         (silent(waiting(Awaits::LongerDeadline)), "no-rounds"),
         (View { aggregator_just_linked: true, ..waiting(Awaits::Aggregate) }, ""),
+        (View { roster: vec![peer(2), peer(3)], ..waiting(Awaits::Aggregate) }, "no-rounds"),
         (unattended(), "too-few-envelopes 3"),
         (View { open: round(19, 9000, Awaits::Aggregate), ..unattended() }, "no-aggregate 9"),
     ]);
