@@ -167,7 +167,7 @@ pub trait Handshake<H: Host> {
 pub struct DialTargets {
     /// The bootstrap peers, the peers that the last process knew, and the servers in the address book.
     pub servers: bool,
-    /// Peers whose entries in the address book have expired.
+    /// Peers whose entries in the address book have expired and, if no other answers, those that have withdrawn them.
     pub expired: bool,
     /// The aggregators in the address book.
     pub aggregators: bool,

@@ -339,6 +339,13 @@ impl<H: Host> Endpoint<H> {
                 wanted.insert((entry.peer, address.clone()));
             }
         }
+        // After a shutdown of all nodes, nobody can tell this one that they are back. Servers dial each other anyway.
+        if targets.expired
+            && self.own.role != Role::Server
+            && wanted.iter().all(|(_, address)| self.is_unanswered(address))
+        {
+            wanted.extend(self.remembered.last_addresses().map(|(peer, address)| (peer, address.clone())));
+        }
         // Drop unused dial state, or a peer that keeps announcing new addresses would exhaust memory.
         let listed: BTreeSet<&Address> = wanted.iter().map(|(_, address)| address).collect();
         self.dials.retain(|address, dial| dial.is_active(now) || listed.contains(address));
