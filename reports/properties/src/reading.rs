@@ -327,7 +327,7 @@ impl Reading {
                 reader.take(now, record, confirmed, self.genuine.get(&record.previous).copied())
             }
             Read::Gap { log, rounds: (from, oldest), archived } => {
-                let is_excused = !reader.is_member || !self.history.is_complete();
+                let is_excused = !reader.is_member || !self.history.is_complete(now);
                 need(is_excused, "history", || {
                     format!("reports a gap from {from}, although the aggregator keeps a history")
                 })?;
@@ -491,7 +491,7 @@ impl Property for Reading {
             }
             return Ok(());
         }
-        self.history.see(subject, seen);
+        self.history.see(now, subject, seen);
         if let Seen::Fact(fact) = seen
             && let Some(Reader { owed: Some(owed), log, is_member, .. }) = self.readers.get_mut(&subject.node)
             && !(*is_member && matches!(fact, Fact::RecordSeen { .. }))

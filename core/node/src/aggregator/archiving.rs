@@ -14,8 +14,9 @@ use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_link::control::Archive;
 
-/// How often a gap or a provisional record is requested from the servers.
-const ATTEMPTS: u32 = 4;
+/// How often a gap or a provisional record is requested from the servers at once. Signatures can be late, so each later
+/// record allows one more request, for as long as the servers keep the record.
+const ATTEMPTS: usize = 4;
 const REQUEST_PAUSE: Duration = Duration::from_secs(1);
 /// How long a failing disk is left alone.
 const FAILURE_PAUSE: Duration = Duration::from_secs(10);
@@ -27,7 +28,7 @@ pub(super) struct Archiving {
     /// Those of the machine's records that are stored or being stored, and whether as confirmed.
     stored: BTreeMap<Digest, bool>,
     /// How often the servers were asked about each of the machine's records, or about the gap before it.
-    attempts: BTreeMap<Digest, u32>,
+    attempts: BTreeMap<Digest, usize>,
     ask_at: Time,
     /// The newest unsaved history of each operator.
     histories: BTreeMap<PeerId, History>,
@@ -98,14 +99,14 @@ impl Archiving {
     }
 
     /// The round from which to request records now, and the number of earlier attempts.
-    pub(super) fn next_request(&mut self, now: Time, records: &[&SignedRecord]) -> Option<(Round, u32)> {
+    pub(super) fn next_request(&mut self, now: Time, records: &[&SignedRecord]) -> Option<(Round, usize)> {
         if now < self.ask_at {
             return None;
         }
         self.attempts.retain(|digest, _| records.iter().any(|signed| signed.digest == *digest));
         let (digest, from) = (records.len().saturating_sub(RECORDS_KEPT)..records.len())
-            .filter_map(|at| Some((records[at].digest, self.lacks(records, at)?)))
-            .find(|(digest, _)| self.attempts.get(digest) < Some(&ATTEMPTS))?;
+            .filter(|at| self.attempts.get(&records[*at].digest) < Some(&(ATTEMPTS + records.len() - 1 - at)))
+            .find_map(|at| Some((records[at].digest, self.lacks(records, at)?)))?;
         let attempts = self.attempts.entry(digest).or_default();
         (*attempts, self.ask_at) = (*attempts + 1, now.after(REQUEST_PAUSE));
         Some((from, *attempts - 1))

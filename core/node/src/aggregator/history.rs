@@ -55,7 +55,7 @@ impl<W: Observer, C: Checks> History<W, C> {
         {
             let request = wire::encode(&Message::RecordsWanted { from });
             node.links.send_to(
-                &servers[attempts as usize % servers.len()],
+                &servers[attempts % servers.len()],
                 Channel::Protocol,
                 request.to_vec().into(),
             );
