@@ -66,9 +66,11 @@ impl Reader {
     }
 
     pub(super) fn resume(&mut self, log: LogId, round: Round, digest: Digest) {
-        self.shown.entry(log).or_default().insert(round, digest);
-        self.confirm(log, round);
-        self.start_after(log, round, digest);
+        // A position within the chain moves nothing: the reader still shows the records that it has chained.
+        if self.start_after(log, round, digest) {
+            self.shown.entry(log).or_default().insert(round, digest);
+            self.confirm(log, round);
+        }
     }
 
     pub(super) fn judge(&mut self, turn: &Turn<'_>) -> Verdict {

@@ -242,7 +242,8 @@ impl Log {
 }
 
 impl Reader {
-    pub(super) fn start_after(&mut self, id: LogId, round: Round, digest: Digest) {
+    /// Returns whether the position is beyond the chain.
+    pub(super) fn start_after(&mut self, id: LogId, round: Round, digest: Digest) -> bool {
         let (first, is_new) = (Some(Round(round.0.saturating_add(1))), !self.duties.logs.contains_key(&id));
         if is_new {
             (self.config.from, self.duties.has_position) = (first, true);
@@ -253,12 +254,14 @@ impl Reader {
         {
             while log.unchain() {}
         }
-        if log.last.is_none_or(|(last, _)| last < round) {
+        let is_beyond = log.last.is_none_or(|(last, _)| last < round);
+        if is_beyond {
             (log.first, log.last, log.last_confirmed) = (first, Some((round, digest)), Some(round));
             (log.is_unmatched, log.is_refuted) = (is_new, false);
             log.open.retain(|open, _| *open > round);
             log.accept(round, digest, Digest::default());
         }
+        is_beyond
     }
 
     /// Checks that the reader reports exactly what is due, in order, and keeps asking.
