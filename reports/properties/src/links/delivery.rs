@@ -85,13 +85,7 @@ impl Delivery {
             {
                 self.receive((*from, own), bytes, nodes)?;
             }
-            // Its requests can equal the client's own, and their arrival must not be taken for that of a later one.
-            for effect in effects.iter() {
-                let Effect::Send { to, bytes } = effect else { continue };
-                let Some(end) = self.ends.get_mut(&(own, *to)) else { continue };
-                let (digest, len) = (hash(bytes), bytes.len());
-                end.pending.push_back(Sent { at: now, digest, len, may_be_dropped: true, is_held: false });
-            }
+            self.send(now, subject, effects.iter().filter(|effect| matches!(effect, Effect::Send { .. })));
         }
         let Seen::Step(Step::Took { input, effects, .. }) = seen else { return Ok(()) };
         match common_input(input) {
@@ -103,10 +97,15 @@ impl Delivery {
             Some(Input::Received { from, bytes }) => self.receive((*from, own), bytes, nodes)?,
             _ => {}
         }
+        self.send(now, subject, effects.iter());
+        Ok(())
+    }
+
+    fn send<'a>(&mut self, now: Time, subject: &Subject, effects: impl Iterator<Item = &'a Effect>) {
         // A broadcast shares its bytes, so they are hashed once.
         let mut last: Option<(&[u8], Digest)> = None;
-        let is_client = subject.role == Role::Client;
-        for effect in effects.iter() {
+        let (own, is_client) = (subject.peer, subject.role == Role::Client);
+        for effect in effects {
             if is_client {
                 self.follow_envelopes(own, effect);
             }
@@ -117,7 +116,6 @@ impl Delivery {
             let is_held = is_client && is_envelope(bytes) && end.backlog() >= bytes.len().min(HOLDING_BYTES);
             end.pending.push_back(Sent { at: now, digest, len: bytes.len(), may_be_dropped: false, is_held });
         }
-        Ok(())
     }
 
     /// A held envelope is obsolete once its client has another one, or the record of its round.

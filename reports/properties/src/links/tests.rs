@@ -173,6 +173,33 @@ fn only_a_client_may_drop_an_envelope_and_only_a_held_one_that_is_obsolete() {
 }
 
 #[test]
+fn the_requests_of_a_client_and_of_its_reader_must_both_arrive_even_if_they_are_equal() {
+    let holds = |received: &[&'static [u8]]| {
+        let mut judge = running(&["client-1", "aggregator-1"]);
+        let to = peer("aggregator-1");
+        step(&mut judge, "client-1", Input::Linked { peer: to, role: Role::Aggregator }, &[]).unwrap();
+        let (input, mut effects) = (&step::Input::Common(Input::Tick), Outbox::default());
+        effects.push(Effect::Send { to, bytes: b"request"[..].into() });
+        let of_reader = Step::Took { now: Time::default(), input, effects: &effects, wakes: Time::NEVER };
+        judge.see("client-1", Seen::Step(Step::Shared(&of_reader))).unwrap();
+        step(
+            &mut judge,
+            "client-1",
+            Input::Tick,
+            &[("aggregator-1", b"other"), ("aggregator-1", b"request")],
+        )
+        .unwrap();
+        let arrives = |bytes: &&'static [u8]| {
+            let input = Input::Received { from: peer("client-1"), bytes: (*bytes).into() };
+            step(&mut judge, "aggregator-1", input, &[]).is_ok()
+        };
+        received.iter().all(arrives) && holds_after(&mut judge, WITHIN)
+    };
+    assert!(holds(&[b"request", b"other", b"request"]));
+    assert!(!holds(&[b"request", b"other"]) && !holds(&[b"other", b"request"]));
+}
+
+#[test]
 fn only_tampering_explains_an_overtaken_message() {
     for (fault, holds) in [(Seen::Hindered { over: false }, false), (Seen::Tampers { over: false }, true)] {
         let mut judge = running(&["server-1", "server-2"]);
