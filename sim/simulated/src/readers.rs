@@ -133,7 +133,8 @@ impl Machines {
     pub(super) fn publish_history(&mut self, operator: NodeId, next: &Statement) {
         let history = self.cast.sign_history(operator, next, self.collector.last_rounds());
         let aggregators = self.cast.of_role(self.cast.get(operator).home, Role::Aggregator);
-        for handle in aggregators.filter_map(|node| self.get(node).handle.as_ref()) {
+        let roots = aggregators.filter(|node| !self.cast.is_relay(*node));
+        for handle in roots.filter_map(|node| self.get(node).handle.as_ref()) {
             assert!(handle.offer_history(&history), "a simulated history is small");
         }
         for node in self.cast.of_role(self.cast.get(operator).home, Role::Client) {
