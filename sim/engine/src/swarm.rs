@@ -89,17 +89,15 @@ fn in_any_size(scenario: &Scenario, seed: u64) -> Scenario {
     }
     let is_crowded =
         main.params.layout == Layout::Slots && all_may_collide(main.clients, main.params.num_slots);
-    if let Some(strict) = scenario.strict.as_mut().filter(|_| is_crowded)
-        && !strict.leaves.contains(&Leftover::LostMessages)
-    {
-        strict.declare(DeclaredLeftover::optional(Leftover::LostMessages));
-    }
     for until in scenario.steps.iter_mut().flat_map(|step| &mut step.untils) {
         if let Condition::Registered { servers: counted, clients } = &mut until.condition {
             *counted = servers.map(|servers| int(servers.into())).or(*counted);
             *clients = clients
                 .map(|count| int((count.get() + u64::from(main.clients)).saturating_sub(before.into())));
         }
+    }
+    if is_crowded {
+        allow_lost_messages(&mut scenario);
     }
     scenario
 }
@@ -108,6 +106,15 @@ fn in_any_size(scenario: &Scenario, seed: u64) -> Scenario {
 /// clients share a single slot, and likely with more than two clients for each slot.
 fn all_may_collide(clients: u32, slots: u64) -> bool {
     u64::from(clients) > if slots == 1 { 1 } else { 2 * slots }
+}
+
+/// Lets a strict scenario lose all its messages, because of a setting that the seed has drawn.
+pub(crate) fn allow_lost_messages(scenario: &mut Scenario) {
+    if let Some(strict) = &mut scenario.strict
+        && strict.leftovers().iter().all(|leftover| leftover.kind != Leftover::LostMessages)
+    {
+        strict.declare(DeclaredLeftover::optional(Leftover::LostMessages));
+    }
 }
 
 /// Sets the node counts, with two spare servers, and floors that they can reach.

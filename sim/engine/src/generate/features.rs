@@ -13,6 +13,7 @@ use zipnet_sim_world::random::Random;
 use super::aggregators::{add_relay, add_standby};
 use super::maintenance::Maintenance;
 use super::{Committee, name};
+use crate::swarm::allow_lost_messages;
 
 /// The server that clients pin at first.
 const PINNED: (Role, u32) = (Role::Server, 1);
@@ -152,6 +153,9 @@ fn extend_clients(scenario: &mut Scenario, random: &mut Random) {
         *deadline = deadline.take().or_else(|| deadlines.then(wait));
         *withdraw_after = withdraw_after.take().or_else(|| withdrawals.then(wait));
         *expires_at_suspension = expires_at_suspension.or(suspensions.then_some(true));
+    }
+    if deadlines || withdrawals {
+        allow_lost_messages(scenario);
     }
 }
 
