@@ -8,7 +8,7 @@ use zipnet_scenarios_format::node::{NodeRef, Nodes, Role, Which};
 use zipnet_scenarios_format::scenario::{Expectation, Fault, Placed, Step, StepId, Until};
 use zipnet_scenarios_format::value::{Draw, Drawn, Int, Span, Spread};
 use zipnet_scenarios_format::verbs::{Check, Condition, Do, FaultDo};
-use zipnet_scenarios_format::words::{DiskFate, Word as _};
+use zipnet_scenarios_format::words::{DiskFate, Since, Word as _};
 use zipnet_scenarios_format::{Scenario, can_take_effect};
 use zipnet_sim_world::random::Random;
 
@@ -290,28 +290,45 @@ fn relax(step: &mut Step, struck: Option<Trouble>) {
     // may coincide with the fault.
     step.checks.retain(|check| match check.verb {
         Check::ExitCode { .. } => !trouble.ends() && trouble != Trouble::Frozen,
-        // A leader that is cut off or frozen does not know of its successor.
-        Check::Leaders { .. } => trouble.ends() || trouble == Trouble::SlowDisk,
-        // A process that has just restarted may not have logged every event yet.
-        Check::LogOrder { .. } => !trouble.ends(),
         Check::AnnouncedDeparture { .. }
         | Check::Metric { .. }
         | Check::Readiness { .. }
         | Check::Voters { .. } => false,
-        // A server that has just restarted must first read its log.
-        Check::Registry { servers, clients } if trouble.ends() => {
-            let condition = Condition::Registered { servers, clients };
-            step.untils.push(Until { place: check.place, condition, within: span(60_000) });
-            false
-        }
         _ => true,
     });
+    for check in &step.checks {
+        let awaited = recovery(&check.verb, trouble);
+        step.untils.extend(awaited.map(|condition| Until {
+            place: check.place,
+            condition,
+            within: span(60_000),
+        }));
+    }
     if trouble.ends() {
         // A process started in this step replays earlier events without logging them.
         let read_again = ["aggregator-registered", "goes-on"];
         step.untils.retain(|until| {
             !matches!(&until.condition, Condition::LogEvent { event, .. } if read_again.contains(&event.name()))
         });
+    }
+}
+
+/// What a check must wait for after this fault.
+fn recovery(check: &Check, trouble: Trouble) -> Option<Condition> {
+    match check {
+        // A leader that is cut off or frozen does not know of its successor.
+        Check::Leaders { exactly } if exactly.get() == 1 => Some(Condition::Leader {}),
+        // A process that has just restarted may not have logged every event yet, nor read its log.
+        Check::LogOrder { node, events } if trouble.ends() => Some(Condition::LogEvent {
+            node: node.clone(),
+            event: *events.last()?,
+            count: Int::new(1)?,
+            since: Since::Start,
+        }),
+        &Check::Registry { servers, clients } if trouble.ends() => {
+            Some(Condition::Registered { servers, clients })
+        }
+        _ => None,
     }
 }
 
