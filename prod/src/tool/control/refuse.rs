@@ -55,8 +55,13 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let answer = order(folder, &path).await??;
     let (client, is_changed) = (answer["client"].as_str().unwrap_or(client), answer["changed"] == true);
     // The list has been changed, so a server that has stopped since is no error.
-    let quota = page(folder, "/refused").await.ok().as_ref().and_then(beyond_quota).filter(|_| !withdraw);
+    let list: Option<List> = if withdraw { None } else { page(folder, "/refused").await.ok() };
+    let quota = list.as_ref().and_then(beyond_quota);
     terminal::to_stderr(&match (is_changed, withdraw) {
+        (true, false) if list.as_ref().is_some_and(|list| is_unknown(list, client)) => format!(
+            "{client} is on the list, but no such client is registered: check the id. It will be refused if it \
+             registers"
+        ),
         (true, false) if quota.is_some() => format!("{client} is on the list"),
         (true, false) => format!(
             "refused: {client} is removed from the registry once this server's refusal is in the log. \
@@ -73,6 +78,11 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         terminal::to_stderr(&warning);
     }
     Ok(0)
+}
+
+/// Whether the log knows nothing of a listed client.
+fn is_unknown(list: &List, client: &str) -> bool {
+    list.clients.iter().any(|it| it.client == client && !it.refused && !it.registered)
 }
 
 /// The warning for a list that the server cannot carry out in full.
@@ -134,6 +144,16 @@ mod tests {
             !warns([(true, false), (false, false), (false, true)]),
             "an unregistered client needs no refusal"
         );
+    }
+
+    #[test]
+    fn a_client_is_unknown_unless_it_is_registered_or_already_refused() {
+        for (refused, registered, expected) in
+            [(false, false, true), (true, false, false), (false, true, false)]
+        {
+            let list = List { clients: vec![Listed { client: "ab".into(), refused, registered }], most: 2 };
+            assert_eq!([is_unknown(&list, "ab"), is_unknown(&list, "cd")], [expected, false]);
+        }
     }
 
     #[test]
