@@ -495,8 +495,6 @@ impl<'o> Reporter<'o> {
         if task.until_saturated {
             prose.push(coverage.to_string());
         }
-        let upgrade = task.results().find_map(|result| result.upgrade.as_ref());
-        prose.extend(upgrade.map(|it| format!("upgraded from {} to {}", it.from, it.to)));
         let previous = || task.results().filter_map(|result| result.previous_release.as_ref());
         if let Some(first) = previous().next() {
             let old: u64 = previous().map(|it| it.processes).sum();

@@ -128,6 +128,7 @@ mod tests {
             assert_eq!(installed.why_no_effect(), Some("no node changed its release"));
             assert_eq!([0, 0, 1].map(|node| installed.start(node, "a", 0)), [!first, !first, first]);
             assert_eq!(installed.why_no_effect(), None);
+            assert_eq!(installed.previous_nodes(), [usize::from(first)], "only the latest process counts");
             assert!(installed.upgrade(0, false), "there is no third release");
             assert!(!installed.upgrade(0, true));
             assert_eq!(installed.start(0, "a", 0), first);
