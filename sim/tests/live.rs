@@ -325,7 +325,7 @@ fn nodes_start_on_the_earlier_release_and_the_results_name_both() {
         let is_upgraded = steps == PATCH;
         assert_eq!(fs::read_to_string(report).unwrap().contains("from 0.1.2 (9ac9bf62) to"), is_upgraded);
         has(
-            &said.out,
+            &Vec::from_iter(said.out.split_whitespace()).join(" "),
             if is_upgraded { "upgrade from 0.1.2 (9ac9bf62) to" } else { "no node ran the new binaries" },
         );
         for (node, new_starts) in [("client", usize::from(is_upgraded)), ("server", 0)] {

@@ -72,6 +72,7 @@ impl From<NodeView> for View {
                     new_log: server.new_log,
                     leader: consensus.leader,
                     leader_is_silent: consensus.leader_is_silent,
+                    voters_are_outdated: consensus.voters_are_outdated,
                     voters: consensus.voters,
                     learners: consensus.learners,
                     old_disks: consensus.old_disks,
@@ -290,6 +291,7 @@ fn server_of(view: &View, common: CommonView) -> ServerView {
         consensus: ConsensusView {
             leader: view.leader,
             leader_is_silent: view.leader_is_silent,
+            voters_are_outdated: view.voters_are_outdated,
             voters: view.voters.clone(),
             learners: view.learners.clone(),
             old_disks: view.old_disks.clone(),

@@ -77,6 +77,8 @@ pub struct ConsensusView {
     pub leader: Option<PeerId>,
     /// Whether this server is a follower that has missed several of the leader's heartbeats.
     pub leader_is_silent: bool,
+    /// Whether the leader has named other voters, from an entry that this server has not received yet.
+    pub voters_are_outdated: bool,
     /// The servers whose vote counts.
     pub voters: BTreeSet<PeerId>,
     /// The servers that receive the log without a vote.
@@ -165,10 +167,11 @@ impl ServerView {
             && !self.is_catching_up()
     }
 
-    /// Whether this server has no vote, and hears from a leader. The voters that it knows may then be long outdated.
+    /// Whether this server has no vote, and still receives the entries that name today's voters. Heartbeats alone do not
+    /// show that, because a leader that has lost its majority keeps sending them.
     pub(super) fn is_catching_up(&self) -> bool {
-        let ConsensusView { leader, leader_is_silent, voters, old_disks, .. } = &self.consensus;
+        let ConsensusView { voters_are_outdated, leader_is_silent, voters, old_disks, .. } = &self.consensus;
         let me = &self.common.me;
-        leader.is_some() && !leader_is_silent && (old_disks.contains(me) || !voters.contains(me))
+        *voters_are_outdated && !leader_is_silent && (old_disks.contains(me) || !voters.contains(me))
     }
 }

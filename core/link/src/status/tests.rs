@@ -712,6 +712,7 @@ fn the_flat_and_the_typed_form_agree_for_each_role() {
         declines_aggregator: true,
         refused_max: 16,
         quota_used: 1,
+        voters_are_outdated: true,
         refusals: [(peer(1), set(39))].into(),
         unrefused: set(40),
         unfit_clients: Some(8),

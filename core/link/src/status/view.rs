@@ -40,6 +40,8 @@ pub struct View {
     pub leader: Option<PeerId>,
     /// Whether a follower has missed several of the leader's heartbeats.
     pub leader_is_silent: bool,
+    /// Whether the leader has named other voters, from an entry that this server has not received yet.
+    pub voters_are_outdated: bool,
     /// The servers whose vote counts.
     pub voters: BTreeSet<PeerId>,
     /// The servers that receive the log without a vote.
@@ -231,6 +233,7 @@ impl View {
             members_settled: true,
             leader: None,
             leader_is_silent: false,
+            voters_are_outdated: false,
             voters: BTreeSet::new(),
             learners: BTreeSet::new(),
             old_disks: BTreeSet::new(),

@@ -146,10 +146,15 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         let old_disks = old_disks(&state.members.voters, linked.clone().chain([self.me]));
         let is_new =
             |voter: &&RaftId| self.told_voters.get(*voter).is_none_or(|since| now.since(*since) < LATE);
+        let of_leader = leader.and_then(|leader| self.servers.get(&leader)?.voters.as_ref());
         ConsensusView {
             leader,
             leader_is_silent: leader.is_some_and(|leader| leader != self.me.peer)
                 && self.leader_contact.is_lost(now),
+            voters_are_outdated: of_leader.is_some_and(|(named_at, named)| {
+                let (index, voters) = self.raft.voters();
+                Some(*named_at) > index && *named != voters
+            }),
             voters: state.members.voters.iter().map(|voter| voter.peer).collect(),
             learners: state.members.learners.iter().map(|learner| learner.peer).collect(),
             is_settled: is_agreed && !self.changing,

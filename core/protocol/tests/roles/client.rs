@@ -581,7 +581,7 @@ fn another_log_ends_what_was_under_way_and_an_old_one_does_not_come_back() {
     // Only a round after the last one that it sealed in the first log takes the client back there.
     for round in [7, 8] {
         let (_, effects) = join(&mut play, &Plan::round(round));
-        assert_eq!((bodies(&effects).len(), untrusted(&effects)), (0, vec![]));
+        assert_eq!((bodies(&effects).len(), untrusted(&effects)), (0, vec![Refused::WrongRound]));
         assert_eq!((refusals(&effects), outcomes(&effects)), (vec![Refused::WrongRound], vec![]));
     }
     assert_eq!(envelopes_for(&mut play, &Plan::round(9)), 1);

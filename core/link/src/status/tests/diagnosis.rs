@@ -4,6 +4,7 @@ use super::*;
 
 #[test]
 fn a_server_reports_its_consensus_and_membership() {
+    let behind = || View { voters_are_outdated: true, ..waiting(Awaits::Aggregate) };
     let with = |state| {
         let mut view = healthy();
         view.servers.insert(peer(1), state);
@@ -19,12 +20,16 @@ fn a_server_reports_its_consensus_and_membership() {
         (View { old_disks: peers(&[1]), ..unled() }, "election, vote-of-old-disk"),
         (View { old_disks: peers(&[1, 2]), ..unled() }, "no-quorum 1 2, majority-lost 1 2"),
         (View { old_disks: peers(&[1, 2]), ..healthy() }, "vote-of-old-disk"),
-        (View { old_disks: peers(&[1, 2]), ..waiting(Awaits::Aggregate) }, "vote-of-old-disk"),
         (
-            View { old_disks: peers(&[1, 2]), leader_is_silent: true, ..waiting(Awaits::Aggregate) },
+            View { old_disks: peers(&[1, 2]), ..waiting(Awaits::Aggregate) },
             "no-quorum 1 2, majority-lost 1 2",
         ),
-        (View { voters: peers(&[2, 4, 5]), ..waiting(Awaits::Aggregate) }, "catching-up"),
+        (View { old_disks: peers(&[1, 2]), ..behind() }, "vote-of-old-disk"),
+        (
+            View { old_disks: peers(&[1, 2]), leader_is_silent: true, ..behind() },
+            "no-quorum 1 2, majority-lost 1 2",
+        ),
+        (View { voters: peers(&[2, 4, 5]), ..behind() }, "catching-up"),
         (with(ServerState::Leaving), "leaving"),
         (with(ServerState::Departed), "not-registered"),
     ]);
