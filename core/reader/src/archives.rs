@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use zipnet_core::archive::{File, Flaw, Index};
+use zipnet_core::committee::RECORDS_KEPT;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::signatures::history::History;
 use zipnet_core::types::id::{LogId, PeerId, Round};
@@ -15,7 +16,7 @@ use crate::layout::{
     INDEX, NEWEST, PARTIAL, QUEUE, SEALED, file_name, history_name, is_foreign_log, parameters_name,
     parse_history_at, parse_parameters,
 };
-use crate::{FetchError, Io, Limits, Position, Settings};
+use crate::{Downloader, FetchError, Io, Limits, Position, Settings};
 
 /// The pause after the first failure. It doubles up to the maximum.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(30));
@@ -340,6 +341,25 @@ impl<I: Io> Archives<I> {
             }
         }
         !sources.is_empty() && !self.may_pass
+    }
+
+    /// Notes that the aggregator may yet add a record that its history lacks. It gets none that most servers have not signed,
+    /// and asks for it for as long as the servers keep it.
+    pub(crate) async fn await_signatures(&mut self, log: LogId, missing: Round) -> Option<()> {
+        let is_history = |source: &Source| source.name == Downloader::NAME;
+        let source = self.sources.iter().position(is_history).filter(|_| self.live == Some(log))?;
+        let files = self.index(source).await?.files(log)?;
+        let (first, mut later) = (self.io.file_size().file_of(missing).max(*files.start()), 0);
+        for number in first..=*files.end() {
+            let fetched = self.file(source, log, number).await?;
+            later += fetched.file.entries().iter().filter(|entry| entry.round > missing).count();
+            // An index can claim any number of files.
+            if later >= RECORDS_KEPT || number - first >= RECORDS_KEPT as u64 {
+                return None;
+            }
+        }
+        self.may_pass = true;
+        Some(())
     }
 
     /// An outdated copy of an archive may show an earlier wait, so the position matters.

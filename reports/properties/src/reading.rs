@@ -327,11 +327,12 @@ impl Reading {
                 reader.take(now, record, confirmed, self.genuine.get(&record.previous).copied())
             }
             Read::Gap { log, rounds: (from, oldest), archived } => {
-                let is_excused = !reader.is_member || !self.history.is_complete(now);
+                let (pins, has_waited) = (self.pins(reader), reader.progress.after(reader.wait) <= now);
+                let is_excused =
+                    !reader.is_member || self.history.excuses(from..oldest, has_waited.then_some(now));
                 need(is_excused, "history", || {
                     format!("reports a gap from {from}, although the aggregator keeps a history")
                 })?;
-                let (pins, has_waited) = (self.pins(reader), reader.progress.after(reader.wait) <= now);
                 let known = reader.logs.entry(log).or_default();
                 let is_usable = |it: &Record| {
                     it.previous == known.last.1 && pins.iter().all(|pin| it.servers.contains(pin))
@@ -491,7 +492,7 @@ impl Property for Reading {
             }
             return Ok(());
         }
-        self.history.see(now, subject, seen);
+        self.history.see(now, subject, seen, &self.nodes.late);
         if let Seen::Fact(fact) = seen
             && let Some(Reader { owed: Some(owed), log, is_member, .. }) = self.readers.get_mut(&subject.node)
             && !(*is_member && matches!(fact, Fact::RecordSeen { .. }))
@@ -665,6 +666,30 @@ mod tests {
                 holds,
                 "{is_faulty} {served_since:?}"
             );
+        }
+    }
+
+    #[test]
+    fn late_signatures_excuse_a_members_gap_only_if_the_servers_dropped_the_record_unsigned() {
+        for (late, records, missing, holds) in
+            [(2, 9, 2, true), (1, 9, 2, false), (2, 8, 2, false), (2, 9, 1, false)]
+        {
+            let (mut judge, pins) = (Judge::new(Reading::default()), &BTreeSet::new());
+            let begins = Read::Begins { positions: &[], pins, wait: Duration::from_secs(600) };
+            judge.see("client-1", Seen::Read(&begins)).expect("a start");
+            judge.see("client-1", Seen::Step(Step::Shared(&Step::Allows(pins)))).expect("it is a member");
+            let (servers, log) = (["server-1", "server-2", "server-3"], record(1, Digest::default()).0.log);
+            for round in 2..2 + records {
+                for server in &servers[..if round == 2 { late } else { 0 }] {
+                    judge.see(server, Seen::SignsLate).expect("a delay");
+                    judge.see(server, Seen::Hindered { over: false }).expect("a fault");
+                }
+                let mut next = record(round, Digest::default());
+                next.0.servers = servers.map(peer).into();
+                judge.fact("server-3", next.finalized()).expect("a record");
+            }
+            let gap = Read::Gap { log, rounds: (Round(1), Round(missing + 1)), archived: &[] };
+            assert_eq!(judge.see("client-1", Seen::Read(&gap)).is_ok(), holds, "{late} {records} {missing}");
         }
     }
 

@@ -42,8 +42,9 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
             }
             let anchor = beyond.anchor.unwrap_or(goal);
             let walk = self.walk(log, anchor).await;
-            if matches!(walk.progress(), Progress::Needs(_)) {
+            if let Progress::Needs(missing) = walk.progress() {
                 self.archives.lag(&beyond.lagging, log).await;
+                self.archives.await_signatures(log, missing.round).await;
                 if self.retry().await {
                     continue;
                 }

@@ -30,6 +30,8 @@ pub(super) struct Nodes {
     faulty: BTreeSet<usize>,
     /// The server whose next fault only delays its signatures.
     signs_late: Option<usize>,
+    /// The servers that delay their signatures now.
+    pub(super) late: BTreeSet<PeerId>,
     /// When a fault last began or ended, or a server or an aggregator did.
     disturbed: Time,
     /// Some node is or was Byzantine.
@@ -61,6 +63,10 @@ impl Nodes {
                 if self.signs_late.take() != Some(subject.node) {
                     self.disturbed = now;
                     self.faulty.insert(subject.node);
+                } else if over {
+                    self.late.remove(&subject.peer);
+                } else {
+                    self.late.insert(subject.peer);
                 }
                 if over {
                     self.faulty.remove(&subject.node);
