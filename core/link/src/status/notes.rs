@@ -113,7 +113,7 @@ fn of_server(view: &ServerView, notes: &mut Notes) {
     }
     let Exclusions { quota, quota_used, refusals, pending, .. } = &view.exclusions;
     let refused = refusals.get(&view.common.me).map_or(0, BTreeSet::len);
-    if !pending.is_empty() && refused.max(*quota_used) >= *quota {
+    if !pending.is_empty() && quota_used >= quota {
         let withdrawn = if *quota_used > refused {
             format!(", and a withdrawn refusal counts until it is {BARRED_ROUNDS} rounds old")
         } else {

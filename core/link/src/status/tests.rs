@@ -823,13 +823,13 @@ fn refused_clients_are_counted_and_notified() {
     let status = Status::of(&refusing);
     assert_eq!((status.ready, status.notes.len()), (true, 0));
     assert!(status.to_string().contains("\nrefused       16 by 0101010101, 1 by 0303030303\n"), "{status}");
-    let full = View { unrefused: [peer(120), peer(121)].into(), refused_max: 16, ..refusing };
+    let full = View { unrefused: [peer(120), peer(121)].into(), refused_max: 16, quota_used: 16, ..refusing };
     assert_eq!(
         notes(&full),
         ["2 of the clients that this server should refuse are still admitted: each server may refuse at \
              most 16"]
     );
-    let withdrawn = View { refusals: [].into(), quota_used: 16, ..full };
+    let withdrawn = View { refusals: [].into(), ..full };
     assert!(notes(&withdrawn)[0].ends_with("and a withdrawn refusal counts until it is 16 rounds old"));
     let client = View { barred: true, ..linked_client() };
     let [refused, unlisted] = &causes(&client)[..] else { panic!("{:?}", causes(&client)) };

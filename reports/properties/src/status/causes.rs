@@ -162,7 +162,8 @@ fn check_server(reading: &Reading<'_>, part: &ServerPart, shown: &Matters<'_>) -
         }
     }
     let is_stalled = own.progress.is_stalled(now) == Some(true);
-    // The voters that a new disk has received so far say nothing about the majority of today's voters.
+    // The voters that a new disk has received so far say nothing about the majority of today's voters. `fields` checks
+    // that they are outdated.
     let is_catching_up = view.old_disks.contains(me) && view.voters_are_outdated && !view.leader_is_silent;
     let obvious: [(bool, &[&str]); 9] = [
         (voters.is_empty(), &["not-in-committee"]),

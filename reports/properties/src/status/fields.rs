@@ -3,13 +3,14 @@
 use core::time::Duration;
 use std::collections::BTreeSet;
 
+use zipnet_core::committee::BARRED_ROUNDS;
 use zipnet_core::server::LATE;
-use zipnet_core::types::id::Role;
+use zipnet_core::types::id::{Role, Round};
 use zipnet_link::committee::members::ServerState;
 use zipnet_link::config::{Part, ServerPart};
-use zipnet_link::status::{Awaits, ServerStatus};
+use zipnet_link::status::{Awaits, ServerStatus, View};
 
-use super::process::{Opening, Stage};
+use super::process::{Opening, Process, Stage};
 use super::progress::DESPITE_ROUNDS;
 use super::{Reading, peer_of, same};
 
@@ -125,6 +126,17 @@ fn check_server(Reading { now, view, own, all, .. }: &Reading<'_>, part: &Server
     }
 }
 
+/// A refusal counts toward its server's quota while it stands, and in any case until 16 more rounds have opened.
+pub(super) fn check_quota(view: &View, own: &Process, newest: Round) -> Result<(), String> {
+    let is_recent = |round: &Round| newest.0 < round.0 + BARRED_ROUNDS;
+    let mut counted = view.refusals.get(&own.peer).cloned().unwrap_or_default();
+    let recent = own.applied.refusals.iter().filter(|((server, _), at)| *server == own.peer && is_recent(at));
+    counted.extend(recent.map(|((_, client), _)| client));
+    let knows_all = own.applied.first_round.is_some_and(|first| first == Round(1) || !is_recent(&first));
+    let truth = if knows_all { counted.len() } else { counted.len().max(view.quota_used) };
+    same("the number of clients that count toward its quota", &view.quota_used, &truth)
+}
+
 /// Checks what a server takes from its log.
 fn check_log(Reading { view, status, own, all, .. }: &Reading<'_>, part: &ServerPart) -> Result<(), String> {
     if own.applied.aggregator.is_some() {
@@ -132,6 +144,7 @@ fn check_log(Reading { view, status, own, all, .. }: &Reading<'_>, part: &Server
     }
     let Some(opening) = &own.applied.round else { return Ok(()) };
     same("its log", &view.log, &Some(opening.log))?;
+    check_quota(view, own, opening.round)?;
     if let Some(clients) = own.applied.clients.or(opening.clients) {
         same("the number of clients", &status.clients, &clients)?;
     }
@@ -218,6 +231,11 @@ pub(super) fn check_lasting(Reading { now, view, status, own, .. }: &Reading<'_>
 pub(super) fn check_consensus(Reading { now, view, own, all, .. }: &Reading<'_>) -> Result<(), String> {
     same("the leader", &view.leader, &own.leader)?;
     let Some(members) = &own.members else { return Ok(()) };
+    let heard = view.leader.filter(|leader| !view.leader_is_silent && !all.faults.affect(leader));
+    let of_leader = heard.and_then(|leader| all.process_of(&leader)?.members.as_ref());
+    if of_leader.is_some_and(|it| (&it.voters, it.is_joint) == (&members.voters, members.is_joint)) {
+        same("whether its voters are outdated", &view.voters_are_outdated, &false)?;
+    }
     let voters = BTreeSet::from_iter(members.voters.iter().map(|(voter, _)| *voter));
     if !view.members_settled {
         // Nothing keeps a complete committee that finalizes rounds from committing a change.

@@ -93,8 +93,7 @@ fn of_server(
         _ => _ = expected.undecided.insert("clients-missing"),
     }
     if !view.unrefused.is_empty() {
-        let refused = status.refusals.get(&status.peer).copied().unwrap_or(0);
-        expected.note("refuses-too-many", refused.max(view.quota_used) >= view.refused_max);
+        expected.note("refuses-too-many", view.quota_used >= view.refused_max);
     }
 }
 

@@ -89,6 +89,10 @@ pub(super) struct Applied {
     pub(super) abandoned: Vec<Opening>,
     /// How many registered clients each record that a server keeps lacks, newest first. `None` for a repeat.
     pub(super) missed: Vec<Option<u32>>,
+    /// The first round that it saw open.
+    pub(super) first_round: Option<Round>,
+    /// By server and client: the last round that had opened before the latest refusal, or 0 if it saw none.
+    pub(super) refusals: BTreeMap<(PeerId, PeerId), Round>,
     /// Whether the next opening is that of a repeat.
     opens_repeat: bool,
 }
@@ -280,7 +284,11 @@ impl Applied {
             (Fact::ServerDeparted { server }, _) => _ = self.standings.insert(*server, "departed"),
             (Fact::ServerLeaving { server }, _) => _ = self.standings.insert(*server, "leaving"),
             (Fact::ServerRetired { server, .. }, _) => _ = self.standings.insert(*server, "retired"),
-            (Fact::RoundOpened { aggregator, .. }, round) => {
+            (Fact::ClientRefused { client, server }, last) => {
+                self.refusals.insert((*server, *client), last.as_ref().map_or(Round(0), |it| it.round));
+            }
+            (Fact::RoundOpened { aggregator, round: number, .. }, round) => {
+                self.first_round.get_or_insert(*number);
                 let is_repeat = core::mem::take(&mut self.opens_repeat);
                 *round =
                     Opening::of(fact).map(|it| Opening { clients: it.clients.filter(|_| !is_repeat), ..it });

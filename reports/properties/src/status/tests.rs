@@ -66,6 +66,46 @@ fn a_leader_may_be_outdated_only_for_a_moment() {
 }
 
 #[test]
+fn voters_are_not_outdated_if_the_leader_has_the_same() {
+    for (store_at_leader, holds) in [(1, false), (3, true)] {
+        let (mut judge, view) = started("server-1", &[]);
+        start(&mut judge, "server-2");
+        let (leader, voters) = (Some(peer("server-2")), vec![peer("server-1"), peer("server-2")]);
+        judge
+            .fact("server-1", Fact::Leader { leader, store: Some(StoreId(2)), term: 1, local: false })
+            .unwrap();
+        for (name, store) in [("server-1", 1), ("server-2", store_at_leader)] {
+            let (voters, stores) = (voters.clone(), vec![StoreId(store), StoreId(2)]);
+            let members =
+                Fact::MembersChanged { index: 1, voters, stores, learners: Vec::new(), joint: false };
+            judge.fact(name, members).unwrap();
+        }
+        let view = View { leader, voters_are_outdated: true, members_settled: false, ..view };
+        let (all, now) = (&judge.property, Time::default());
+        let (node, status) = (subject("server-1").node, &Status::of(&view));
+        let reading = Reading { now, node, view: &view, status, own: &all.processes[&node], all };
+        assert_eq!(fields::check_consensus(&reading).is_ok(), holds);
+    }
+}
+
+#[test]
+fn a_withdrawn_refusal_counts_toward_the_quota_for_16_rounds() {
+    for (newest, counted) in [(16, 1), (17, 0)] {
+        let (mut judge, view) = started("server-1", &[]);
+        let (client, server) = (peer("client-1"), view.me);
+        let withdrawn = Fact::RefusalWithdrawn { client, server };
+        for fact in [opened(1, 1), Fact::ClientRefused { client, server }, withdrawn, opened(newest, 1)] {
+            judge.fact("server-1", fact).unwrap();
+        }
+        let own = &judge.property.processes[&subject("server-1").node];
+        for quota_used in [0, 1] {
+            let checked = fields::check_quota(&View { quota_used, ..view.clone() }, own, Round(newest));
+            assert_eq!(checked.is_ok(), quota_used == counted, "{checked:?}");
+        }
+    }
+}
+
+#[test]
 fn a_cause_must_apply() {
     let (mut judge, view) = started("server-1", &[]);
     judge.fact("server-1", Fact::ServerRegistered { server: view.me, epoch: Epoch(1) }).unwrap();

@@ -14,11 +14,10 @@ pub(super) fn causes(view: &ServerView) -> Vec<Cause> {
     if let Some(cause) = overriding(view) {
         return vec![cause];
     }
-    let mut causes = of_consensus(view);
-    let has_consensus = causes.is_empty();
-    if view.is_catching_up() {
-        causes.clear();
-    }
+    // Outdated voters tell neither that consensus works, nor that it does not.
+    let consensus = (!view.is_catching_up()).then(|| of_consensus(view));
+    let has_consensus = consensus.as_ref().is_some_and(Vec::is_empty);
+    let mut causes = consensus.unwrap_or_default();
     add_membership(view, &mut causes);
     if !view.consensus.voters.contains(&view.common.me) {
         // Its knowledge of the other nodes may be far out of date.
