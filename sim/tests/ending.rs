@@ -214,6 +214,24 @@ fn lost_messages_and_the_cause_of_any_client_are_left_behind() {
 }
 
 #[test]
+fn expired_messages_do_not_excuse_those_that_were_sent() {
+    let declared = "[strict]\nleaves = [{ kind = 'expired-messages', optional = true }]\n";
+    for (topology, deadline, code) in [("", ", deadline = '1ms'", 0), ("params = { num_slots = 1 }\n", "", 6)]
+    {
+        let path = scratch("ending").join(format!("expired-{code}.toml"));
+        let workload = format!(
+            "[[workload]]\nid = 'w'\nsay = 'All write.'\ndo.publish = {{ permille = 1000{deadline} }}\n"
+        );
+        let head =
+            HEAD.replace("clients = 3\n", &format!("clients = 3\n{topology}")).replace("choices = []\n", "");
+        fs::write(&path, format!("{head}until.rounds-finalized = {{ count = 10 }}\n{workload}{declared}"))
+            .unwrap();
+        let said = Said::of(simulator().arg("run").arg(path).arg("--seed=0")).exits(code);
+        assert_eq!(said.out.contains("lost-messages"), code != 0, "{}", said.out);
+    }
+}
+
+#[test]
 fn no_other_output_replaces_a_baseline() {
     let (path, text) = (scratch("ending").join("baseline.jsonl"), shipped_text("baseline.jsonl"));
     fs::write(&path, &text).unwrap();

@@ -33,6 +33,13 @@ impl Strict {
             self.qualified_leaves.push(leftover);
         }
     }
+
+    /// Declares a leftover as optional, unless `leaves` already has its kind.
+    pub fn allow(&mut self, kind: Leftover) {
+        if self.leftovers().iter().all(|leftover| leftover.kind != kind) {
+            self.declare(DeclaredLeftover::optional(kind));
+        }
+    }
 }
 
 impl DeclaredLeftover {
@@ -70,7 +77,9 @@ impl Argument for DeclaredLeftover {
         let (kind, node, optional) = (kind?, node?, optional?.unwrap_or(false));
         for node in node.iter().flat_map(|nodes| &nodes.0) {
             let expected = match (kind, node.which) {
-                (Leftover::LostMessages, _) => "no `node`, because `lost-messages` is about the whole run",
+                (Leftover::LostMessages | Leftover::ExpiredMessages, _) => {
+                    "no `node`, because this is about the whole run"
+                }
                 (_, Which::Number(_) | Which::All) => continue,
                 _ => "a node's name, or a whole role such as `client:all`",
             };

@@ -64,7 +64,7 @@ impl<S: Site> Run<'_, S> {
             return Ok(());
         }
         self.site.note("final checks");
-        let losses = self.losses();
+        let losses = self.losses(&declared);
         let mut is_stalled = false;
         for home in self.instances_in_service() {
             let Err(how) = self.deliver(home).await? else { continue };
@@ -83,11 +83,13 @@ impl<S: Site> Run<'_, S> {
     }
 
     /// The messages so far, if many were lost and none has landed.
-    fn losses(&self) -> Option<Note> {
+    fn losses(&self, declared: &Strict) -> Option<Note> {
         let totals = self.witness.totals();
+        let have_expired = totals.lost - totals.unsent < LOST_MANY
+            && declared.leftovers().iter().any(|it| it.kind == Leftover::ExpiredMessages);
         (totals.landed == 0 && totals.lost >= LOST_MANY).then(|| {
             Note::on(
-                Leftover::LostMessages,
+                if have_expired { Leftover::ExpiredMessages } else { Leftover::LostMessages },
                 Vec::new(),
                 format!("{} messages were lost, and none landed", totals.lost),
             )

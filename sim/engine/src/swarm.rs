@@ -9,7 +9,7 @@
 use zipnet_scenarios_format::env::Setting;
 use zipnet_scenarios_format::node::{NodeRef, Role, Which};
 use zipnet_scenarios_format::scenario::{
-    DeclaredLeftover, Deployment, Expectation, Fault, ForEach, Latency, Placed, Step, StepId,
+    Deployment, Expectation, Fault, ForEach, Latency, Placed, Step, StepId,
 };
 use zipnet_scenarios_format::tuning::{MESSAGE_OVERHEAD, MESSAGE_OVERHEAD_MIN};
 use zipnet_scenarios_format::value::{Draw, Drawn, Int, Span};
@@ -96,8 +96,8 @@ fn in_any_size(scenario: &Scenario, seed: u64) -> Scenario {
                 .map(|count| int((count.get() + u64::from(main.clients)).saturating_sub(before.into())));
         }
     }
-    if is_crowded {
-        allow_lost_messages(&mut scenario);
+    if let Some(strict) = scenario.strict.as_mut().filter(|_| is_crowded) {
+        strict.allow(Leftover::LostMessages);
     }
     scenario
 }
@@ -106,15 +106,6 @@ fn in_any_size(scenario: &Scenario, seed: u64) -> Scenario {
 /// clients share a single slot, and likely with more than two clients for each slot.
 fn all_may_collide(clients: u32, slots: u64) -> bool {
     u64::from(clients) > if slots == 1 { 1 } else { 2 * slots }
-}
-
-/// Lets a strict scenario lose all its messages, because of a setting that the seed has drawn.
-pub(crate) fn allow_lost_messages(scenario: &mut Scenario) {
-    if let Some(strict) = &mut scenario.strict
-        && strict.leftovers().iter().all(|leftover| leftover.kind != Leftover::LostMessages)
-    {
-        strict.declare(DeclaredLeftover::optional(Leftover::LostMessages));
-    }
 }
 
 /// Sets the node counts, with two spare servers, and floors that they can reach.

@@ -56,6 +56,8 @@ pub(super) struct Known {
     kept: VecDeque<(Time, Told)>,
     /// The outcomes of messages, by process and request ID.
     published: BTreeMap<(u64, RequestId), Outcome>,
+    /// How many of these messages ended in the queue.
+    unsent: u64,
     /// The rounds that this node has seen open but not end, with their opening times.
     open: BTreeMap<Digest, Time>,
     /// The shortest and the longest round of this node.
@@ -121,6 +123,8 @@ pub(super) struct Totals {
     pub(super) landed: u64,
     /// Messages with any other outcome.
     pub(super) lost: u64,
+    /// Those of them that ended in a client's queue.
+    pub(super) unsent: u64,
 }
 
 /// Accumulates the reports of all nodes.
@@ -180,6 +184,7 @@ impl Witness {
             last: "start",
             kept: VecDeque::new(),
             published: BTreeMap::new(),
+            unsent: 0,
             open: BTreeMap::new(),
             shortest_round: None,
             longest_round: None,
@@ -335,6 +340,7 @@ impl Witness {
         Totals {
             landed: count(landed),
             lost: count(outcomes - landed),
+            unsent: self.nodes.iter().map(|known| known.unsent).sum(),
             elections: count(self.elections.len()),
             opened: count(self.opened.len()),
             finalized: count(self.finalized.len()),
@@ -444,8 +450,9 @@ impl Witness {
                     self.last_round.iter_mut().for_each(|last| last.abandoned_since += 1);
                 }
             }
-            Fact::Published { request, outcome, .. } => {
-                known.published.insert((process, *request), *outcome);
+            Fact::Published { request, outcome, round } => {
+                let is_new = known.published.insert((process, *request), *outcome).is_none();
+                known.unsent += u64::from(is_new && *outcome == Outcome::Dropped && round.0 == 0);
             }
             Fact::Linked { peer, .. } => drop(self.unlinked.remove(&(node, *peer))),
             Fact::PeerRefused { peer, reason } => {

@@ -76,6 +76,8 @@ words! {
         DifferingLists = "differing-lists",
         /// A list of peers still names one that was removed, or lacks one that it needs.
         OutdatedList = "outdated-list",
+        /// Like `lost-messages`, but fewer than 20 of them were sent. Unless it is declared, it counts as `lost-messages`.
+        ExpiredMessages = "expired-messages",
     }
 }
 

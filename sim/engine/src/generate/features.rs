@@ -8,12 +8,12 @@ use zipnet_scenarios_format::node::{NodeRef, Role, Which};
 use zipnet_scenarios_format::scenario::{Deployment, Gated, Image};
 use zipnet_scenarios_format::value::{Drawn, Span, Spread};
 use zipnet_scenarios_format::verbs::WorkloadDo;
+use zipnet_scenarios_format::words::Leftover;
 use zipnet_sim_world::random::Random;
 
 use super::aggregators::{add_relay, add_standby};
 use super::maintenance::Maintenance;
 use super::{Committee, name};
-use crate::swarm::allow_lost_messages;
 
 /// The server that clients pin at first.
 const PINNED: (Role, u32) = (Role::Server, 1);
@@ -154,8 +154,8 @@ fn extend_clients(scenario: &mut Scenario, random: &mut Random) {
         *withdraw_after = withdraw_after.take().or_else(|| withdrawals.then(wait));
         *expires_at_suspension = expires_at_suspension.or(suspensions.then_some(true));
     }
-    if deadlines || withdrawals {
-        allow_lost_messages(scenario);
+    if let Some(strict) = scenario.strict.as_mut().filter(|_| deadlines || withdrawals) {
+        strict.allow(Leftover::ExpiredMessages);
     }
 }
 
