@@ -50,7 +50,15 @@ fn server_config(identity: &Identity) -> rustls::ServerConfig {
 /// The TLS configuration for outbound connections.
 #[must_use]
 pub fn client(identity: &Identity) -> quinn::crypto::rustls::QuicClientConfig {
-    let mut config = rustls::ClientConfig::builder_with_provider(provider())
+    quinn::crypto::rustls::QuicClientConfig::try_from(client_config(identity)).expect(SUPPORTED)
+}
+
+fn client_config(identity: &Identity) -> rustls::ClientConfig {
+    // The accepting side picks P-384 whenever it is offered, which takes many times as long. Round keys rely on X25519 in
+    // any case.
+    let kx_groups = vec![ring::kx_group::X25519, ring::kx_group::SECP256R1];
+    let provider = Arc::new(CryptoProvider { kx_groups, ..Arc::unwrap_or_clone(provider()) });
+    let mut config = rustls::ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])
         .expect(SUPPORTED)
         .dangerous()
@@ -58,7 +66,7 @@ pub fn client(identity: &Identity) -> quinn::crypto::rustls::QuicClientConfig {
         .with_client_cert_resolver(Arc::new(AlwaysResolvesClientRawPublicKeys::new(certified(identity))));
     config.alpn_protocols = protocols();
     config.resumption = Resumption::disabled();
-    quinn::crypto::rustls::QuicClientConfig::try_from(config).expect(SUPPORTED)
+    config
 }
 
 /// The authenticated peer, or `None` if it presented no ed25519 key.
@@ -227,5 +235,21 @@ mod tests {
         assert_eq!((config.send_tls13_tickets, config.max_early_data_size), (0, 0));
         assert!(!config.session_storage.can_cache());
         assert!(!config.ticketer.enabled());
+    }
+
+    /// If the accepting side asked for another key share, it would cost a round trip.
+    #[test]
+    fn the_first_answer_settles_on_x25519() {
+        let identity = Identity::from_secret(&NodeSecret::from_bytes([7; 32]));
+        let name = ServerName::try_from(SERVER_NAME).unwrap();
+        let mut dialling = rustls::ClientConnection::new(Arc::new(client_config(&identity)), name).unwrap();
+        let mut accepting = rustls::ServerConnection::new(Arc::new(server_config(&identity))).unwrap();
+        let mut hello = Vec::new();
+        dialling.write_tls(&mut hello).unwrap();
+        accepting.read_tls(&mut hello.as_slice()).unwrap();
+        accepting.process_new_packets().unwrap();
+        let group = accepting.negotiated_key_exchange_group().map(|group| group.name());
+        assert_eq!(group, Some(rustls::NamedGroup::X25519));
+        assert_eq!(accepting.handshake_kind(), Some(rustls::HandshakeKind::Full));
     }
 }

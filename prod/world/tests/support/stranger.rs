@@ -48,7 +48,7 @@ pub(crate) struct Stranger {
 impl Stranger {
     /// Dials a node.
     pub(crate) async fn dial(name: &str, shows: Shows, to: SocketAddr) -> Result<Self, String> {
-        #[expect(deprecated, reason = "nodes use this provider")]
+        #[expect(deprecated, reason = "nodes of earlier releases use this provider unchanged")]
         let provider = Arc::new(ring::default_provider());
         let builder = rustls::ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&rustls::version::TLS13])
