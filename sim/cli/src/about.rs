@@ -1,7 +1,8 @@
 //! Identifies this build, for results, `--version` and `build-info`.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::Read as _;
+use std::path::Path;
 use std::sync::OnceLock;
 
 use ring::digest::{Context, SHA256};
@@ -10,7 +11,7 @@ use zipnet_facts::formats::{self, Format};
 use zipnet_reports::Build;
 
 use crate::embedded::{self, Embedded};
-use crate::live::process::own_binary;
+use crate::live::process::{own_binary, own_path};
 use crate::releases;
 use crate::ui::streams;
 
@@ -32,10 +33,25 @@ pub(crate) fn build() -> &'static Build {
 
 /// Like [`build`], with the SHA-256 of the binary, which takes longer.
 pub(crate) fn build_with_sha256() -> Build {
+    // A dev build is so large that hashing it can take longer than a run, so its digests are kept beside it.
+    let cache = own_path().ok().filter(|_| embedded::get().is_dev).map(|path| path.with_extension("digests"));
+    Build { sha256: cache.map_or_else(sha256, |cache| cached_sha256(&cache)), ..build().clone() }
+}
+
+/// The file holds the BLAKE3 digest of a binary, and then its SHA-256.
+fn cached_sha256(cache: &Path) -> Option<String> {
+    let (key, text) = (format!("{} ", build().binary), fs::read_to_string(cache).unwrap_or_default());
+    if let Some(known) = text.strip_prefix(&key).and_then(|rest| rest.strip_suffix('\n')) {
+        return Some(known.to_owned());
+    }
+    // The folder may be read-only.
+    sha256().inspect(|digest| drop(fs::write(cache, format!("{key}{digest}\n"))))
+}
+
+fn sha256() -> Option<String> {
     // On a processor without SHA instructions, ring is about twice as fast as sha2.
     let mut hasher = Context::new(&SHA256);
-    let read = read_binary(|chunk| hasher.update(chunk));
-    Build { sha256: read.map(|()| hex::encode(hasher.finish())), ..build().clone() }
+    read_binary(|chunk| hasher.update(chunk)).map(|()| hex::encode(hasher.finish()))
 }
 
 /// What `--version` prints after the name, like `0.1.0 (8f9bb1c0a)`. Does not read the binary.
@@ -127,9 +143,24 @@ mod tests {
 
     #[test]
     fn both_digests_cover_the_whole_binary() {
-        let (bytes, build) = (std::fs::read(own_binary().unwrap()).unwrap(), build_with_sha256());
+        let (bytes, build) = (fs::read(own_binary().unwrap()).unwrap(), build_with_sha256());
         assert_eq!(build.binary, digest(&bytes));
         assert_eq!(build.sha256, Some(hex::encode(ring::digest::digest(&SHA256, &bytes))));
+    }
+
+    #[test]
+    fn a_cached_digest_is_used_only_if_it_is_whole_and_of_this_binary() {
+        let folder = tempfile::tempdir().unwrap();
+        let (cache, own, truth) = (folder.path().join("digests"), &build().binary, sha256().unwrap());
+        for (text, expected) in [
+            (format!("{own} abc\n"), "abc"),
+            (format!("{own} abc"), &truth),
+            (format!("{} abc\n", digest(b"another")), &truth),
+        ] {
+            fs::write(&cache, text).unwrap();
+            assert_eq!(cached_sha256(&cache).unwrap(), expected);
+            assert_eq!(fs::read_to_string(&cache).unwrap(), format!("{own} {expected}\n"));
+        }
     }
 
     #[test]
