@@ -28,7 +28,8 @@ fn file() -> String {
         "# of this node\nZIPNET_INSTANCE={NAME}\nZIPNET_SECRET={}\nZIPNET_COMMITTEE_SECRET={}\nZIPNET_ROUND_PERIOD=3s\n\
          ZIPNET_LISTEN=127.0.0.1:0\n",
         secret("one"),
-        secret("two")
+        // Digits need no stretching. `broken_secrets` has this secret as a text.
+        "0123456789abcdef".repeat(4)
     )
 }
 

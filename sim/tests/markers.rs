@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use aho_corasick::AhoCorasick;
 use zipnet_sim::defect::markers;
 
 /// The names and paths of the workspace's executables and libraries. This uses the same build as the tests, so nothing
@@ -43,18 +42,25 @@ fn artifacts() -> Vec<(String, PathBuf)> {
     artifacts
 }
 
+/// A line for each occurrence of a marker. The files are too large for a search in unoptimized code.
+fn search(file: &Path, markers: &[&str]) -> String {
+    let mut grep = Command::new("grep");
+    let output =
+        grep.env("LC_ALL", "C").args(["-aoF", "-e", &markers.join("\n")]).arg(file).output().unwrap();
+    assert!(matches!(output.status.code(), Some(0 | 1)), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap()
+}
+
 #[test]
 fn what_only_simulations_may_hold_is_in_nothing_that_ships() {
     let artifacts = artifacts();
     let markers: Vec<_> = markers().chain([zipnet_tdx_mock::MARKER]).collect();
-    let search = AhoCorasick::new(&markers).unwrap();
     let mut platforms = 0;
     let simulator = |name: &str| name == "zipnet-sim" || name.starts_with("zipnet_sim");
     let mut found = 0;
     for (name, path) in &artifacts {
-        let bytes = std::fs::read(path).unwrap();
-        let held: BTreeSet<_> =
-            search.find_overlapping_iter(&bytes).map(|found| markers[found.pattern()]).collect();
+        let printed = search(path, &markers);
+        let held: BTreeSet<_> = printed.lines().collect();
         let holds_platform = held.contains(zipnet_tdx_mock::MARKER);
         let of_defects: Vec<_> = held.iter().filter(|marker| **marker != zipnet_tdx_mock::MARKER).collect();
         assert!(of_defects.is_empty() || simulator(name), "{of_defects:?} stand in {}", path.display());

@@ -61,7 +61,7 @@ impl Kernel {
                         });
                     }
                 }
-                thread::sleep(Duration::from_millis(2));
+                thread::sleep(Duration::from_millis(20));
             }
         });
         Self { root, over, serving: Some(serving) }

@@ -1,6 +1,7 @@
 //! Tests of audits and extracted scenarios, on signed logs that the tests write and then damage.
 
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
 
 use zipnet_core::types::id::{Digest, LogId, Round, StoreId};
 use zipnet_facts::{ExitCode, Fact, RoundEnd};
@@ -56,7 +57,9 @@ fn whole(header: Header, entries: Vec<Entry>) -> Log {
 }
 
 fn peer(node: u8) -> PeerId {
-    identity(node).peer()
+    static PEERS: LazyLock<Vec<PeerId>> =
+        LazyLock::new(|| (0..16).map(|node| identity(node).peer()).collect());
+    PEERS[usize::from(node)]
 }
 
 fn inputs(logs: &[Log]) -> Vec<Input> {
@@ -321,8 +324,11 @@ fn a_lie_about_a_round_that_was_forgotten_is_not_verified() {
         let entries = facts.zip(0..).map(|(fact, seq)| entry(&header, seq * 1_000, seq, fact)).collect();
         whole(header, entries)
     };
-    let (first, second) = (log(1, None), log(2, None));
-    let audit = |lie| audit_of(&[first.clone(), second.clone(), log(3, lie)]);
+    let honest = inputs(&[log(1, None), log(2, None)]);
+    let audit = |lie| {
+        let all = [honest.clone(), inputs(&[log(3, lie)])].concat();
+        Audit::of(&all, Vec::new(), &Expected::default(), None).unwrap()
+    };
     assert_eq!([None, Some(3 * WINDOW - 9)].map(|lie| audit(lie).exit()), [Exit::Held, Exit::Violated]);
     assert!(matches!(check(&audit(Some(7)), "completeness"), Judgement::CannotTell { .. }));
 }

@@ -1,5 +1,6 @@
 //! Tests of the migration, on stored state folders of format 1.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::process::Command;
@@ -24,17 +25,29 @@ const SNAPSHOT: &str = "text-snapshot";
 /// An unpacked archive of `tests/fixtures/state-format-1`.
 struct Fixture {
     scratch: TempDir,
+    archive: String,
     facts: Value,
+    /// The configuration for each set of variables so far, because text secrets are slow to stretch.
+    configs: RefCell<BTreeMap<BTreeMap<String, String>, Config>>,
+}
+
+fn unpack(archive: &str, into: &Path) {
+    assert!(Command::new("tar").args(["-xJf", archive, "-C"]).arg(into).status().unwrap().success());
 }
 
 impl Fixture {
     fn new(name: &str) -> Self {
         let scratch = tempfile::tempdir().unwrap();
         let archive = format!("{}/tests/fixtures/state-format-1/{name}.tar.xz", env!("CARGO_MANIFEST_DIR"));
-        let status = Command::new("tar").args(["-xJf", &archive, "-C"]).arg(scratch.path()).status().unwrap();
-        assert!(status.success());
+        unpack(&archive, scratch.path());
         let facts = serde_json::from_slice(&fs::read(scratch.path().join("facts.json")).unwrap()).unwrap();
-        Self { scratch, facts }
+        Self { scratch, archive, facts, configs: RefCell::default() }
+    }
+
+    /// Undoes all changes to a node's folder.
+    fn restore(&self, node: &str) {
+        fs::remove_dir_all(self.path(node)).unwrap();
+        unpack(&self.archive, self.scratch.path());
     }
 
     fn path(&self, node: &str) -> PathBuf {
@@ -60,7 +73,8 @@ impl Fixture {
         let variables =
             variables.iter().chain(changes).map(|(name, value)| ((*name).into(), (*value).into()));
         let variables: BTreeMap<String, String> = variables.collect();
-        let (mut config, _) = Config::from_env(role, &variables, Build::CURRENT).unwrap();
+        let read = || Config::from_env(role, &variables, Build::CURRENT).unwrap().0;
+        let mut config = self.configs.borrow_mut().entry(variables.clone()).or_insert_with(read).clone();
         derivation::choose(&mut config, &variables);
         config
     }
@@ -145,10 +159,11 @@ fn a_log_cut_at_any_entry_founds_the_same_log_or_shares_no_founder() {
 
 #[test]
 fn the_next_start_completes_a_migration_that_crashed_after_any_step() {
+    let fixture = Fixture::new(SNAPSHOT);
+    let path = fixture.path("server-1");
+    let (before, config) = (databases(&path), fixture.config("server-1", &[]));
     for done in 0.. {
-        let fixture = Fixture::new(SNAPSHOT);
-        let path = fixture.path("server-1");
-        let (before, config) = (databases(&path), fixture.config("server-1", &[]));
+        fixture.restore("server-1");
         let (folder, plan) = (Folder::open(&path).unwrap(), fixture.plan("server-1", &config).unwrap());
         let steps = plan.steps(&folder, &config);
         steps[..done].iter().for_each(|step| step().unwrap());
