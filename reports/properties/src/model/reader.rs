@@ -126,17 +126,19 @@ impl Reader {
     fn show(&mut self, record: &Record, digest: Digest, confirmed: bool) -> Verdict {
         need(self.credible.contains(&digest), "shows a record that it has no reason to trust")?;
         need(self.signatures.suffice(record, digest, confirmed), "shows a record without enough signatures")?;
-        let shown = self.shown.entry(record.log).or_default();
+        let (shown, is_after_gap) =
+            (self.shown.entry(record.log).or_default(), self.gaps.contains(&(record.log, record.round)));
         // The duties check that only an authentic record replaces provisional ones.
         if !confirmed || shown.get(&record.round) != Some(&digest) {
             let last = self.confirmed.get(&record.log).copied();
             let parent = shown.iter().rfind(|(_, shown)| **shown == record.previous).map(|(round, _)| *round);
-            shown.retain(|round, _| Some(*round) <= last.max(parent));
+            // A provisional record before a gap is not refuted, and may still be confirmed.
+            let is_before_gap = |round: &Round| is_after_gap && *round < record.round;
+            shown.retain(|round, _| Some(*round) <= last.max(parent) || is_before_gap(round));
         }
-        let follows = shown.last_key_value().is_none_or(|(round, last)| {
-            *round < record.round
-                && (*last == record.previous || self.gaps.contains(&(record.log, record.round)))
-        });
+        let follows = shown
+            .last_key_value()
+            .is_none_or(|(round, last)| *round < record.round && (*last == record.previous || is_after_gap));
         let before = shown.insert(record.round, digest);
         if confirmed {
             self.confirm(record.log, record.round);
@@ -165,57 +167,4 @@ impl Reader {
 }
 
 #[cfg(test)]
-mod tests {
-    use core::time::Duration;
-
-    use zipnet_core::checks::Strict;
-    use zipnet_core::crypto::key::{Identity, NodeSecret, Signature};
-    use zipnet_core::layout::params::RoundParams;
-    use zipnet_core::machine::{Input, Outbox};
-    use zipnet_core::types::id::Role;
-    use zipnet_core::types::time::Time;
-    use zipnet_core::{reader, step, wire};
-
-    use super::*;
-    use crate::sample::record;
-
-    /// A server's message with its signature of the next record, and the digest of that record.
-    fn signed(server: &Identity, round: u64, previous: Digest) -> (Input, Digest) {
-        let mut record = Record { servers: vec![server.peer()], ..record(round, previous).0 };
-        record.messages = Contents::of(&RoundParams::DEFAULT, &record).expect("it is empty").tree();
-        let (Record { log, round, messages, .. }, digest) = (record.clone(), record.digest());
-        let (from, signature) = (server.peer(), Signature([0; 64]));
-        let mut own = RecordSignature { log, round, record: digest, messages, server: from, signature };
-        own.signature = own.checkpoint().sign(server);
-        let bytes = wire::encode(&Message::Record { record, signatures: vec![own] }).to_vec().into();
-        (Input::Received { from, bytes }, digest)
-    }
-
-    #[test]
-    fn a_position_within_the_chain_lets_no_record_be_shown_again() {
-        for repeated in [None, Some(0), Some(1), Some(2)] {
-            let server = Identity::from_secret(&NodeSecret::from_bytes([1; 32]));
-            let (params, resend) = (RoundParams::DEFAULT, Duration::from_secs(1));
-            let config = Config { pins: vec![server.peer()], min_servers: None, from: None, params, resend };
-            let (mut model, mut real) = (Reader::new(&config, false), reader::Reader::new(config, Strict));
-            let mut take = |model: &mut Reader, input: Input, extra: Option<&Report>| {
-                let (now, mut out) = (Time::default(), Outbox::new());
-                real.handle(now, input.clone(), &mut out);
-                extra.into_iter().for_each(|report| out.report(report.clone()));
-                let input = step::Input::Common(input);
-                let turn = Turn::new(now, &input, &out, real.deadline().at);
-                model.judge(&turn).map(|()| Vec::from_iter(turn.reports().cloned()))
-            };
-            take(&mut model, Input::Linked { peer: server.peer(), role: Role::Server }, None).unwrap();
-            let (mut shown, mut digests) = (Vec::new(), vec![Digest::default()]);
-            for round in 1..=3 {
-                let (input, digest) = signed(&server, round, digests[digests.len() - 1]);
-                shown.extend(take(&mut model, input, None).unwrap());
-                digests.push(digest);
-            }
-            model.resume(record(2, digests[1]).0.log, Round(2), digests[2]);
-            let next = take(&mut model, signed(&server, 4, digests[3]).0, repeated.map(|at| &shown[at]));
-            assert_eq!(next.is_ok(), repeated.is_none(), "{repeated:?}: {next:?}");
-        }
-    }
-}
+mod tests;
