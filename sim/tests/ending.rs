@@ -209,7 +209,7 @@ fn lost_messages_and_the_cause_of_any_client_are_left_behind() {
         .unwrap();
     let said = Said::of(simulator().arg("run").arg(path).args(["--seed=0", "--format=json"])).exits(0);
     let warnings = &json_runs(&said.out)[0]["warnings"];
-    has(warnings["lost-messages"].as_str().unwrap(), "none landed");
+    has_all(warnings["lost-messages"].as_str().unwrap(), &["none landed", "`expired-messages`"]);
     has(warnings["cover-only"].as_str().unwrap(), "client-9");
 }
 

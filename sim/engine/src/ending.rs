@@ -85,15 +85,17 @@ impl<S: Site> Run<'_, S> {
     /// The messages so far, if many were lost and none has landed.
     fn losses(&self, declared: &Strict) -> Option<Note> {
         let totals = self.witness.totals();
-        let have_expired = totals.lost - totals.unsent < LOST_MANY
-            && declared.leftovers().iter().any(|it| it.kind == Leftover::ExpiredMessages);
-        (totals.landed == 0 && totals.lost >= LOST_MANY).then(|| {
-            Note::on(
-                if have_expired { Leftover::ExpiredMessages } else { Leftover::LostMessages },
-                Vec::new(),
-                format!("{} messages were lost, and none landed", totals.lost),
-            )
-        })
+        if totals.landed > 0 || totals.lost < LOST_MANY {
+            return None;
+        }
+        let mut text = format!("{} messages were lost, and none landed", totals.lost);
+        if totals.lost - totals.unsent < LOST_MANY {
+            if declared.leftovers().iter().any(|it| it.kind == Leftover::ExpiredMessages) {
+                return Some(Note::on(Leftover::ExpiredMessages, Vec::new(), text));
+            }
+            text += &format!("; {} were never sent, which `expired-messages` can declare", totals.unsent);
+        }
+        Some(Note::on(Leftover::LostMessages, Vec::new(), text))
     }
 
     /// The instances in which a server and a publisher are running, or else the main one.

@@ -101,7 +101,7 @@ impl Tally {
             format!("{}: {passed} passed{failed}{}", counted(all, what), inconclusive.unwrap_or_default())
         };
         let (time, cpu) = (short_time(self.simulated), short_time(self.cpu));
-        let advice = if self.lacks_release { "; see --releases, --upgrade-from" } else { "" };
+        let advice = if self.lacks_release { "; try --live --upgrade-from DIR" } else { "" };
         [
             Some(split(self.scenarios, "scenario", self.scenarios_passed, self.scenarios_inconclusive)),
             Some(split(self.runs, "run", self.passed(), self.runs_inconclusive)),
