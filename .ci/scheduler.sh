@@ -58,7 +58,8 @@ plan_stages() {
 plan_remaining_stages() {
   local name remaining=()
   for name in "$@"; do
-    if [ ! -e "$logs/$name.passed" ]; then remaining+=("$name"); fi
+    # The earlier run may not have been strict.
+    if [ ! -e "$logs/$name.passed" ] || ! check_log "$name" >/dev/null; then remaining+=("$name"); fi
   done
   plan_stages "${remaining[@]}"
   for name in "$@"; do

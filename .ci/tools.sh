@@ -2,6 +2,8 @@
 # The tools and helpers that several checks share. Source it in the repository's root.
 
 python_tools=target/tools/python-lint
+# Set by `--strict`. It is an argument, because sudo or a container can drop a variable without notice.
+is_strict=false
 
 # need_packages PACKAGE...: installs those Debian packages, unless all are installed.
 need_packages() {
@@ -12,8 +14,8 @@ need_packages() {
   "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -qq install --yes --no-install-recommends --no-upgrade "$@"
 }
 
-# may_leave_out NAME: whether that stage or part passes although it has left a check out. On GitHub, the job must allow it.
-may_leave_out() { [[ -z ${GITHUB_ACTIONS:-} || " ${MAY_LEAVE_OUT:-} " == *" $1 "* ]]; }
+# may_leave_out NAME: whether that stage or part passes although it has left a check out.
+may_leave_out() { ! "$is_strict" || [[ " ${MAY_LEAVE_OUT:-} " == *" $1 "* ]]; }
 
 # has_left_out LOG
 has_left_out() { grep --quiet '^left out: ' "$1"; }

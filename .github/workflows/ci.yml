@@ -14,7 +14,7 @@ concurrency:
 
 jobs:
   run:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     # The job compiles from scratch, and a runner may have only two cores.
     timeout-minutes: 90
     # Some stages need root and Debian's packages. `--init` reaps the nodes that tests kill.
@@ -31,7 +31,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: .ci/run
+      - run: .ci/run --strict
       - uses: actions/upload-artifact@v7
         if: ${{ !cancelled() }}
         with:

@@ -13,7 +13,7 @@ concurrency:
 
 jobs:
   full:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 180
     # Some stages need root and Debian's packages. `--init` reaps the nodes that tests kill.
     container:
@@ -33,7 +33,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: .ci/run full
+      - run: .ci/run --strict full
       - uses: actions/upload-artifact@v7
         if: ${{ !cancelled() }}
         with:
@@ -46,17 +46,18 @@ jobs:
 
   # This needs the runner's own Docker engine.
   containers:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7
       - run: sudo git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup toolchain install
-      - run: sudo --preserve-env env "PATH=$PATH" .ci/run containers
+      # sudo clears the environment. rustup finds its toolchain through HOME.
+      - run: sudo env "HOME=$HOME" "PATH=$PATH" "CI=$CI" .ci/run --strict containers
 
   # The integration tests and `.ci/run` need Linux.
   macos:
-    runs-on: macos-latest
+    runs-on: macos-15
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7

@@ -14,7 +14,7 @@ permissions:
 
 jobs:
   nightly:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 360
     strategy:
       fail-fast: false
@@ -38,7 +38,7 @@ jobs:
           key: nightly-${{ matrix.parts }}-${{ github.run_id }}-${{ github.run_attempt }}
           restore-keys: nightly-${{ matrix.parts }}-
       # GitHub ends a job after 360 minutes, including the build.
-      - run: .ci/nightly 330 ${{ matrix.parts }}
+      - run: .ci/nightly --strict 330 ${{ matrix.parts }}
         env:
           SEED: ${{ inputs.seed }}
           # The job `engines` has these.
@@ -56,7 +56,7 @@ jobs:
 
   # These need the runner's own Docker engine.
   engines:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 360
     steps:
       - uses: actions/checkout@v7
@@ -64,7 +64,10 @@ jobs:
           fetch-depth: 0
       - run: sudo git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup toolchain install
-      - run: sudo --preserve-env env "PATH=$PATH" .ci/nightly 330 images cluster planted kubernetes workflow
+      # sudo clears the environment. rustup finds its toolchain through HOME.
+      - run: >-
+          sudo env "HOME=$HOME" "PATH=$PATH" "SEED=$SEED" "MAY_LEAVE_OUT=$MAY_LEAVE_OUT"
+          .ci/nightly --strict 330 images cluster planted kubernetes workflow
         env:
           SEED: ${{ inputs.seed }}
           # Kubernetes needs cgroup v1, which the runners lack, and the workflow's container has no micromamba.
