@@ -28,8 +28,7 @@ fn file() -> String {
         "# of this node\nZIPNET_INSTANCE={NAME}\nZIPNET_SECRET={}\nZIPNET_COMMITTEE_SECRET={}\nZIPNET_ROUND_PERIOD=3s\n\
          ZIPNET_LISTEN=127.0.0.1:0\n",
         secret("one"),
-        // Digits need no stretching. `broken_secrets` has this secret as a text.
-        "0123456789abcdef".repeat(4)
+        secret("two")
     )
 }
 
@@ -40,32 +39,36 @@ fn broken_files() -> Vec<Vec<u8>> {
         assert!(whole.contains(from), "{from}");
         whole.replace(from, to).into_bytes()
     };
+    // For damage that does not reach the committee secret. As digits, that needs no slow stretching.
+    let with_digits = whole.replace(&secret("two"), &"0123456789abcdef".repeat(4));
+    let before_secret = |text: &str| with_digits.replace("ZIPNET_SECRET=", text).into_bytes();
     vec![
-        swap("ZIPNET_SECRET=", "ZIPNET_SECRET "),
-        swap("ZIPNET_SECRET=", "ZIPNET_SECRET: "),
-        swap("ZIPNET_SECRET=", "ZIPNET_SECRET"),
-        swap("ZIPNET_SECRET=", "ZIPNET_SECRET==\n"),
-        swap("ZIPNET_SECRET=", "export ZIPNET_SECRET="),
-        swap("ZIPNET_SECRET=", "set ZIPNET_SECRET="),
-        swap("ZIPNET_SECRET=", "ZIPNET_SECRETS="),
-        swap("ZIPNET_SECRET=", "zipnet_secret="),
-        swap("ZIPNET_SECRET=", ""),
-        swap("ZIPNET_SECRET=", "ZIPNET_ROUND_DEADLINE="),
-        swap("ZIPNET_SECRET=", "ZIPNET_BOOTSTRAP="),
-        swap("ZIPNET_SECRET=", "ZIPNET_METRICS="),
-        swap("ZIPNET_SECRET=", "ZIPNET_SECRET_FILE="),
-        swap("ZIPNET_SECRET=", "ZIPNET_FORMAT="),
-        swap("ZIPNET_SECRET=", "ZIPNET_UNIVERSE=a "),
+        before_secret("ZIPNET_SECRET "),
+        before_secret("ZIPNET_SECRET: "),
+        before_secret("ZIPNET_SECRET"),
+        before_secret("ZIPNET_SECRET==\n"),
+        before_secret("export ZIPNET_SECRET="),
+        before_secret("set ZIPNET_SECRET="),
+        before_secret("ZIPNET_SECRETS="),
+        before_secret("zipnet_secret="),
+        before_secret(""),
+        before_secret("ZIPNET_ROUND_DEADLINE="),
+        before_secret("ZIPNET_BOOTSTRAP="),
+        before_secret("ZIPNET_METRICS="),
+        before_secret("ZIPNET_SECRET_FILE="),
+        before_secret("ZIPNET_FORMAT="),
+        before_secret("ZIPNET_UNIVERSE=a "),
+        before_secret("ZIPNET_SECRET=$"),
+        before_secret("ZIPNET_SECRET=two words "),
+        before_secret("ZIPNET_SECRET=\u{feff}"),
+        before_secret("ZIPNET_SECRET=\u{0}"),
+        before_secret("ZIPNET_ROUND_DEADLINE=9s \\\nZIPNET_SECRET="),
+        before_secret("ZIPNET_ROUND_DEADLINE=9s ZIPNET_SECRET="),
+        before_secret("# \\\n"),
+        // A quote can extend over the following lines.
         swap("ZIPNET_SECRET=", "ZIPNET_SECRET=\""),
         swap("ZIPNET_SECRET=", "ZIPNET_SECRET='"),
-        swap("ZIPNET_SECRET=", "ZIPNET_SECRET=$"),
-        swap("ZIPNET_SECRET=", "ZIPNET_SECRET=two words "),
-        swap("ZIPNET_SECRET=", "ZIPNET_SECRET=\u{feff}"),
-        swap("ZIPNET_SECRET=", "ZIPNET_SECRET=\u{0}"),
         swap("ZIPNET_SECRET=", "ZIPNET_ROUND_DEADLINE=\"9s\nZIPNET_SECRET=\""),
-        swap("ZIPNET_SECRET=", "ZIPNET_ROUND_DEADLINE=9s \\\nZIPNET_SECRET="),
-        swap("ZIPNET_SECRET=", "ZIPNET_ROUND_DEADLINE=9s ZIPNET_SECRET="),
-        swap("ZIPNET_SECRET=", "# \\\n"),
         swap("ZIPNET_INSTANCE=", "ZIPNET_INSTANCE=\n"),
         swap("=3s", "=three"),
         swap("# of this node", "\u{feff}# of this node"),
