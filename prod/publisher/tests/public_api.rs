@@ -540,6 +540,23 @@ const _: fn(&Reader) -> bool = Reader::is_behind;
 // Release 9ac9bf62.
 const _: fn(&Publisher) = |publisher| resolves_to::<()>(publisher.linger());
 
+// The rest of release 4881d415.
+use zipnet::{Settled, Withdrawer};
+
+implement!(Settled, Withdrawer => Clone + Debug + Send + Sync + Unpin + 'static);
+implement!(Settled => Copy + Eq + UnwindSafe + RefUnwindSafe);
+const_fn!(Config::drop_at_suspension: fn(config: Config, drops: bool) -> Config);
+const _: fn(Round) -> Option<Round> = Round::checked_next;
+const _: fn(&Receipt) -> Withdrawer = Receipt::withdrawer;
+const _: fn(&Withdrawer) = Withdrawer::withdraw;
+const _: fn(Receipt) = |receipt| spawnable::<Settled>(receipt.settled());
+const _: fn(Settled) -> (Delivery, bool) = |settled| (settled.delivery, settled.by_suspension);
+
+#[test]
+fn the_aggregators_history_keeps_its_location() {
+    assert_eq!(Config::HISTORY, "zipnet:history");
+}
+
 #[test]
 fn verdicts_keep_their_names() {
     let all: [Verdict; 4] = Verdict::ALL;

@@ -89,6 +89,7 @@ class Publisher(Connection):
 
 class Receipt:
     def __await__(self) -> Generator[object, None, zipnet.Delivery]: ...
+    def withdraw(self) -> None: ...
 
 
 class Reader(Connection):
