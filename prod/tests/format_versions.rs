@@ -106,6 +106,21 @@ const FIXTURES: &[(Format<'_>, u32, &str)] = &[
     (formats::DEPLOYMENT, 1, "prod/tests/fixtures/member-folders"),
     (formats::RESULTS, 1, "sim/tests/fixtures/optional-fields"),
     (formats::RESULTS, 1, "sim/tests/fixtures/two-releases"),
+    (formats::DEPLOYMENT, 2, "prod/tests/fixtures/4881d415/members"),
+    (formats::DESCRIPTOR, 3, "prod/tests/fixtures/4881d415/members/descriptor.json"),
+    (formats::STATE, 2, "prod/tests/fixtures/4881d415/members/state"),
+    (formats::ARCHIVE, 1, "prod/tests/fixtures/4881d415/members/state/aggregator/history"),
+    (formats::CONVERSATION, 1, "prod/tests/fixtures/4881d415/members/frank/conversation"),
+    (formats::DEPLOYMENT, 2, "prod/tests/fixtures/4881d415/schemas/deployment.v2.json.gz"),
+    (formats::LOG_LINES, 1, "prod/tests/fixtures/4881d415/schemas/log_lines.v1.json.gz"),
+    (formats::SCENARIO, 1, "prod/tests/fixtures/4881d415/schemas/scenario.v1.json.gz"),
+    (formats::RESULTS, 1, "prod/tests/fixtures/4881d415/schemas/results.v1.json.gz"),
+    (formats::SCENARIO, 1, "sim/tests/fixtures/4881d415/scenarios"),
+    (formats::TRACE, 2, "sim/tests/fixtures/4881d415/short-coded.trace"),
+    (formats::RESULTS, 1, "sim/tests/fixtures/4881d415/results.jsonl"),
+    (formats::RESULTS, 1, "sim/tests/fixtures/4881d415/shard-1.jsonl"),
+    (formats::RESULTS, 1, "sim/tests/fixtures/4881d415/shard-2.jsonl"),
+    (formats::BASELINE, 3, "sim/tests/fixtures/4881d415/baseline.jsonl"),
 ];
 
 /// The format that a top-level key of a file of test vectors belongs to.

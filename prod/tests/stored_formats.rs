@@ -15,8 +15,10 @@ use crate::support::{Instance, Node, run, until};
 mod changed;
 mod deployments;
 mod descriptors;
+mod folders;
 mod independent;
 mod interface;
+mod members;
 
 fn fixture(path: &str) -> String {
     format!("{}/tests/fixtures/{path}", env!("CARGO_MANIFEST_DIR"))

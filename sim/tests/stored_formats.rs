@@ -37,7 +37,7 @@ fn assert_contains(actual: &Value, expected: &Value, path: &str) {
 #[test]
 fn scenarios_of_every_release_run_and_mean_the_same() {
     for (release, count) in
-        [("d345382", 3), ("8f9bb1c", 3), ("07d5a64b", 3), ("3998179a", 2), ("9ac9bf62", 2)]
+        [("d345382", 3), ("8f9bb1c", 3), ("07d5a64b", 3), ("3998179a", 2), ("9ac9bf62", 2), ("4881d415", 3)]
     {
         let out = Folder::empty(&format!("stored-formats-{release}")).0;
         let mut run =
@@ -68,6 +68,7 @@ fn a_trace_has_all_its_events_and_its_result() {
         ("07d5a64b", "short-coded", "scenarios/short-coded.toml", "held after 15.100 s and 4746 events"),
         ("3998179a", "short-coded", "scenarios/short-coded.toml", "held after 16.000 s and 3817 events"),
         ("9ac9bf62", "short-coded", "scenarios/short-coded.toml", "held after 19.400 s and 4458 events"),
+        ("4881d415", "short-coded", "scenarios/short-coded.toml", "held after 19.300 s and 4425 events"),
     ] {
         let folder = fixtures(release);
         let shown = folder.exits(&format!("show {name}.trace"), 0).out;
@@ -135,7 +136,7 @@ fn the_trace_of_a_release_is_replayed_with_its_choices() {
 
 #[test]
 fn baselines_with_titles_and_with_activity_read_back() {
-    for text in ["baseline-2.jsonl", "baseline-3.jsonl", "9ac9bf62/baseline.jsonl"]
+    for text in ["baseline-2.jsonl", "baseline-3.jsonl", "9ac9bf62/baseline.jsonl", "4881d415/baseline.jsonl"]
         .map(|name| fixtures(".").read(name))
     {
         assert_eq!(zipnet_reports::baseline::Baselines::read(&text).unwrap().to_text(), text);
@@ -144,7 +145,7 @@ fn baselines_with_titles_and_with_activity_read_back() {
 
 #[test]
 fn result_lines_are_merged_to_the_same_totals() {
-    for release in ["8f9bb1c", "07d5a64b", "3998179a", "9ac9bf62"] {
+    for release in ["8f9bb1c", "07d5a64b", "3998179a", "9ac9bf62", "4881d415"] {
         let read = |name: &str| fixtures(release).read(name);
         let merged = fixtures(release).exits("merge shard-1.jsonl shard-2.jsonl --format json", 0).out;
         let mut expected = json_lines(&read("expected/merged.jsonl"));
@@ -199,7 +200,9 @@ fn the_optional_fields_of_results_read_back() {
 #[test]
 fn a_baseline_keeps_every_rate_when_another_scenario_is_added() {
     // Lines are sorted by scenario.
-    for (release, line) in [("8f9bb1c", 0), ("07d5a64b", 1), ("3998179a", 1), ("9ac9bf62", 1)] {
+    for (release, line) in
+        [("8f9bb1c", 0), ("07d5a64b", 1), ("3998179a", 1), ("9ac9bf62", 1), ("4881d415", 1)]
+    {
         let (saved, before) =
             (Folder::empty("stored-formats-baseline"), fixtures(release).read("baseline.jsonl"));
         saved.write("baseline.jsonl", &before);
@@ -241,7 +244,7 @@ fn a_sweep_is_compared_with_the_activity_in_a_baseline_of_format_3() {
 
 #[test]
 fn a_sweep_repeats_and_keeps_the_failures_of_saved_results() {
-    for release in ["3998179a", "9ac9bf62"] {
+    for release in ["3998179a", "9ac9bf62", "4881d415"] {
         let (stored, folder) = (fixtures(release), Folder::empty("stored-formats-results"));
         for name in ["results.jsonl", "scenarios/short-coded.toml"] {
             folder.write(name, stored.read(name));

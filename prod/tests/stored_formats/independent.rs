@@ -1,36 +1,23 @@
 //! What independent operators and their members stored: descriptions, requests, histories and installed nodes.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use tempfile::TempDir;
+use super::folders::Folders;
+use super::{assert_contains, entries, fixture, json, json_lines, text};
+use crate::support::until_fits;
 
-use super::{assert_contains, entries, fixture, json, json_lines, text, unpack};
-use crate::support::{Ended, Process, command, until_fits, variables};
+const STORED: &str = "9ac9bf62/independent";
 
 #[test]
 fn every_node_keeps_its_identity_and_settings() {
-    let folders = Folders::unpack();
-    let mut count = 0;
-    for owner in ["alice", "bob", "carol", "dave"] {
-        let files = entries(fixture(&format!("9ac9bf62/expected/independent/{owner}")));
-        for node in files.iter().filter_map(|path| name(path).strip_suffix(".id")) {
-            let (role, folder) = (node.split('-').next().unwrap(), format!("{owner}/{node}"));
-            let id = folders.run(&folder, role, "keys id --config node.env");
-            assert_eq!(id.assert_code(0).stdout, expected(&format!("{folder}.id")));
-            let shown = folders.run(&folder, role, "config show --config node.env").stdout;
-            for setting in expected(&format!("{folder}.env")).lines() {
-                assert!(shown.lines().any(|line| line == setting), "{folder}: lost {setting}");
-            }
-            count += 1;
-        }
-    }
-    assert_eq!(count, 5);
+    let folders = Folders::unpack(STORED);
+    folders.assert_nodes("9ac9bf62/expected/independent", 5);
 }
 
 #[test]
 fn a_pending_request_is_admitted_and_every_description_keeps_its_content() {
-    let folders = Folders::unpack();
+    let folders = Folders::unpack(STORED);
     folders
         .zipnet("deployment request heidi client --instance acme.fixtures")
         .assert_stdout(&member("heidi"));
@@ -66,7 +53,7 @@ fn a_pending_request_is_admitted_and_every_description_keeps_its_content() {
 
 #[test]
 fn the_founding_requests_give_the_same_descriptor() {
-    let folders = Folders::unpack();
+    let folders = Folders::unpack(STORED);
     let requests = ["alice", "bob", "carol", "aggregator", "dave", "erin", "grace"];
     let requests = requests.map(|name| format!("requests/{name}.request")).join(" ");
     let flags = "--min-operators 2 --min-participants 2 --max-absent 2 --num-slots 8 --slot-bytes 64";
@@ -81,7 +68,7 @@ fn the_founding_requests_give_the_same_descriptor() {
 
 #[test]
 fn histories_confirm_the_earlier_rounds_and_are_signed_the_same() {
-    let folders = Folders::unpack();
+    let folders = Folders::unpack(STORED);
     let read =
         folders.zipnet("tail --offline --descriptor alice/descriptor.json --archive archive --format json");
     let confirmed = json_lines(&read.assert_code(0).stdout);
@@ -104,7 +91,7 @@ fn histories_confirm_the_earlier_rounds_and_are_signed_the_same() {
 
 #[test]
 fn installed_nodes_keep_their_files_and_their_pending_restart() {
-    let folders = Folders::unpack();
+    let folders = Folders::unpack(STORED);
     folders
         .zipnet("deployment install alice/server")
         .assert_code(0)
@@ -114,7 +101,7 @@ fn installed_nodes_keep_their_files_and_their_pending_restart() {
         .assert_code(0)
         .assert_stdout("zipnet-client@dave is up to date");
     for folder in ["zipnet", "zipnet-public/acme", "zipnet-public/dave"] {
-        for file in entries(fixture(&format!("9ac9bf62/independent/machine/etc/{folder}"))) {
+        for file in entries(fixture(&format!("{STORED}/machine/etc/{folder}"))) {
             let path = format!("machine/etc/{folder}/{}", name(&file));
             if path.ends_with(".history") {
                 assert_contains(&json(&folders.read(&path)), &json(&stored(&path)));
@@ -127,7 +114,7 @@ fn installed_nodes_keep_their_files_and_their_pending_restart() {
 
 #[test]
 fn an_installed_node_refuses_an_older_folder_and_takes_an_update() {
-    let folders = Folders::unpack();
+    let folders = Folders::unpack(STORED);
     folders
         .zipnet("deployment install outdated-server")
         .assert_code(1)
@@ -139,7 +126,7 @@ fn an_installed_node_refuses_an_older_folder_and_takes_an_update() {
 
 #[test]
 fn a_member_joins_again_with_its_identity_and_its_newer_pins() {
-    let folders = Folders::unpack();
+    let folders = Folders::unpack(STORED);
     fs::copy(fixture("07d5a64b/slots/deployment/descriptor.json"), folders.path("other.json")).unwrap();
     // The descriptor is from before the rotations. A client rewrites this file from the statements that it has
     // loaded, which removes the empty line.
@@ -159,14 +146,14 @@ fn a_member_joins_again_with_its_identity_and_its_newer_pins() {
 
 #[test]
 fn a_member_joins_with_the_secret_of_its_request() {
-    let folders = Folders::unpack();
+    let folders = Folders::unpack(STORED);
     folders.join("alice/descriptor.json", "heidi/client").stop_after("http://127.0.0.1").assert_code(0);
     assert_eq!(folders.requester("heidi/client/member.request"), member("heidi"));
 }
 
 #[test]
 fn a_member_gets_a_second_identity_only_on_purpose() {
-    let folders = Folders::unpack();
+    let folders = Folders::unpack(STORED);
     let join = |flags: &str| folders.zipnet(&format!("join --instance acme.fixtures {flags}"));
     folders.zipnet("join dave/descriptor.json --request-to copy").assert_code(1).assert_stderr("dave/client");
     join("--state-dir heidi").assert_code(1).assert_stderr("heidi/client");
@@ -182,7 +169,7 @@ fn a_member_gets_a_second_identity_only_on_purpose() {
 
 #[test]
 fn a_member_sees_other_operators_and_consents_with_their_fingerprint() {
-    let folders = Folders::unpack();
+    let folders = Folders::unpack(STORED);
     fs::copy(fixture("07d5a64b/slots/deployment/descriptor.json"), folders.path("other.json")).unwrap();
     let shown = folders.zipnet("descriptor show other.json --format json").json();
     let (join, fingerprint) =
@@ -201,7 +188,7 @@ fn a_member_sees_other_operators_and_consents_with_their_fingerprint() {
 
 #[test]
 fn a_renamed_request_corrects_a_members_name() {
-    let folders = Folders::unpack();
+    let folders = Folders::unpack(STORED);
     for (file, note) in [("erin.request", "has the same name"), ("desk7.request.txt", "is named desk7 ")] {
         fs::write(folders.path(file), stored("requests/heidi.request")).unwrap();
         folders
@@ -215,7 +202,7 @@ fn a_renamed_request_corrects_a_members_name() {
 
 #[test]
 fn a_stored_own_key_outlasts_the_signed_request() {
-    let folders = Folders::unpack();
+    let folders = Folders::unpack(STORED);
     for folder in ["bob/server", "bob/statements"] {
         fs::remove_dir_all(folders.path(folder)).unwrap();
     }
@@ -226,7 +213,7 @@ fn a_stored_own_key_outlasts_the_signed_request() {
 
 #[test]
 fn a_stored_list_of_member_folders_leads_to_the_identity() {
-    let folders = Folders::unpack();
+    let folders = Folders::unpack(STORED);
     let list = "home/.local/state/zipnet/acme.fixtures/member-folders";
     let root = folders.path(".").canonicalize().unwrap();
     let listed = text("member-folders").replace("/home/frank", root.to_str().unwrap());
@@ -242,7 +229,7 @@ fn a_stored_list_of_member_folders_leads_to_the_identity() {
 
 #[test]
 fn stored_extents_reveal_lost_records() {
-    let folders = Folders::unpack();
+    let folders = Folders::unpack(STORED);
     let verify = || folders.zipnet("archive archive --verify --descriptor alice/descriptor.json");
     fs::copy(fixture("extents"), folders.path("archive/extents")).unwrap();
     verify().assert_code(0);
@@ -253,59 +240,13 @@ fn stored_extents_reveal_lost_records() {
     verify().assert_code(1).assert_stderr("has lost");
 }
 
-/// A writable copy of all stored folders. Nodes are installed below its `machine`.
-struct Folders(TempDir);
-
-impl Folders {
-    fn unpack() -> Self {
-        let scratch = tempfile::tempdir().unwrap();
-        unpack(fixture("9ac9bf62/independent"), &scratch.path().join("copy"));
-        Self(scratch)
-    }
-
-    fn zipnet(&self, arguments: &str) -> Ended {
-        self.run(".", "zipnet", arguments)
-    }
-
-    fn run(&self, folder: &str, binary: &str, arguments: &str) -> Ended {
-        let environment = variables([
-            ("DESTDIR", self.path("machine").to_str().unwrap()),
-            ("HOME", self.path("home").to_str().unwrap()),
-        ]);
-        let mut command = command(binary, &environment);
-        let ended =
-            command.args(arguments.split_whitespace()).current_dir(self.path(folder)).output().unwrap();
-        let code = ended.status.code().unwrap();
-        let [stdout, stderr] = [ended.stdout, ended.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
-        Ended { code, stdout, stderr }
-    }
-
-    fn join(&self, descriptor: &str, folder: &str) -> Process {
-        let [descriptor, folder] = [descriptor, folder].map(|it| self.path(it).display().to_string());
-        Process::of("zipnet", &["join", &descriptor, "--state-dir", &folder], &variables([]))
-    }
-
-    /// The peer id in a request.
-    fn requester(&self, path: &str) -> String {
-        self.read(path).lines().last().unwrap().to_owned()
-    }
-
-    fn read(&self, path: &str) -> String {
-        fs::read_to_string(self.path(path)).unwrap()
-    }
-
-    fn path(&self, path: &str) -> PathBuf {
-        self.0.path().join("copy").join(path)
-    }
-}
-
 /// The peer id in a member's request.
 fn member(name: &str) -> String {
     stored(&format!("requests/{name}.request")).lines().last().unwrap().to_owned()
 }
 
 fn stored(path: &str) -> String {
-    text(&format!("9ac9bf62/independent/{path}"))
+    text(&format!("{STORED}/{path}"))
 }
 
 fn expected(path: &str) -> String {
