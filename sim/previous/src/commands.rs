@@ -5,6 +5,8 @@ use core::future::poll_fn;
 use old_core::client::PublishError as OldError;
 use old_core::crypto::tree::Tree;
 use old_core::signatures::checkpoint as old_checkpoint;
+use old_link::config::ClientList;
+use old_link::config::descriptor::parse_history;
 use old_node::event::{Event, Observer as _};
 use old_node::node as old;
 use zipnet_core::client::PublishError;
@@ -18,9 +20,9 @@ use crate::{attestation, by_wire};
 pub(crate) async fn forward(request: Control, node: &old::Handle, world: &World) -> Option<()> {
     match request {
         Control::Stop => node.stop(),
-        // The simulator withdraws an old client's message at its deadline.
-        Control::Submit { request, payload, reply, expiry: _ } => {
-            return answer(node.submit(by_wire(&request), payload).await?, reply).await;
+        Control::Submit { request, payload, reply, expiry } => {
+            let expiry = old::Expiry { within: expiry.within, at_suspension: expiry.at_suspension };
+            return answer(node.submit_with(by_wire(&request), payload, expiry).await?, reply).await;
         }
         Control::Expire(request) => node.expire(by_wire(&request)),
         Control::Transfer { to, reply } => {
@@ -33,8 +35,12 @@ pub(crate) async fn forward(request: Control, node: &old::Handle, world: &World)
         }
         Control::Approve(aggregator) => node.approve(by_wire(&aggregator)),
         Control::Refuse(clients) => node.refuse(by_wire(&clients)),
-        // It reads the lines of pending clients as comments.
-        Control::ListClients(list) => node.allow_clients(by_wire(&list.counted)),
+        Control::ListClients(list) => {
+            node.list_clients(ClientList {
+                counted: by_wire(&list.counted),
+                pending: by_wire(&list.pending),
+            });
+        }
         Control::AllowServers(servers) => node.allow_servers(by_wire(&servers)),
         Control::ShowCheckpoint(
             Checkpoint { origin: Origin::Audit { node: peer, process, file }, tree },
@@ -55,8 +61,13 @@ pub(crate) async fn forward(request: Control, node: &old::Handle, world: &World)
             }
             reply.send(Ok(())).ok()?;
         }
-        // It keeps no history, and its view is of another type.
-        Control::History(_) | Control::View(_) => {}
+        Control::History(text) => {
+            let history = parse_history(&text).expect("both releases read a history");
+            let fits = node.offer_history(&history);
+            assert!(fits, "the previous release sends only shorter histories");
+        }
+        // Its view is of another type.
+        Control::View(_) => {}
         other => panic!("an old node cannot be sent {other:?}"),
     }
     Some(())
@@ -70,7 +81,8 @@ async fn answer(submitted: Result<old::Receipt, OldError>, reply: Replies) -> Op
     });
     reply.accepted.send(accepted).ok()?;
     let mut receipt = submitted.ok()?;
-    let (fate, participants) = poll_fn(|context| receipt.poll_with_participants(context)).await?;
+    let old_link::control::Settled { fate, participants, by_suspension } =
+        poll_fn(|context| receipt.poll_settled(context)).await?;
     let fate = Fate { outcome: by_wire(&fate.outcome), round: by_wire(&fate.round) };
-    reply.fate.send(Settled { fate, participants, by_suspension: false }).ok()
+    reply.fate.send(Settled { fate, participants, by_suspension }).ok()
 }

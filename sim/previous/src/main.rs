@@ -6,11 +6,13 @@
 //! - `process`: an old node's settings, life and queries; `commands`: the requests of today's handle
 //! - `observations`: its events and its keyring's work
 //! - `attestation`: its platform and verifier
+//! - `history`: an old aggregator's archive
 //! - `known`: what that release lacks, and its faults
 #![forbid(unsafe_code)]
 
 mod attestation;
 mod commands;
+mod history;
 mod known;
 mod observations;
 mod process;

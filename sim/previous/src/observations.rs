@@ -73,7 +73,7 @@ fn with_supplement(event: &Event, take: impl FnOnce(Option<Supplement<'_>>)) {
             take(Some(Supplement::RecordSeen {
                 record: &by_wire(record),
                 confirmed: *confirmed,
-                is_past: false,
+                is_past: matches!(event, Event::Past(_)),
             }));
         }
         _ => take(None),

@@ -49,9 +49,12 @@ pub(crate) fn launch(Launch { peer, env, config, observer }: Launch<'_>) -> (Arc
     };
     let metrics = Metrics::new(Time(now().0), config.instance.name(), by_wire(&peer), &info, floor);
     let events = Events { metrics: Arc::new(Mutex::new(metrics)), observer };
-    let (handle, old_controls) = node::control();
+    let (handle, mut old_controls) = node::control();
     let process = Arc::new(Node { handle: handle.clone(), metrics: Arc::clone(&events.metrics) });
-    let program = move |machine, checks, controls| {
+    let program = move |machine, checks, controls: Controls| {
+        if let Some(archive) = controls.archive() {
+            old_controls.archive_in(Arc::new(Old(archive)));
+        }
         let world = World::new(machine, events);
         let run = async move {
             let (config, warnings) = match configured {

@@ -3,19 +3,22 @@
 use std::io;
 
 use bytes::Bytes;
+use old_core::step::Step as OldStep;
 use old_core::types::id::PeerId;
 use old_core::types::time::Time;
 use old_node::event::{Event, Observer};
 use old_node::world as old;
 use redb::StorageBackend as _;
+use zipnet_core::step::Step;
+use zipnet_node::event::Observer as _;
 use zipnet_node::world::{self as new, Connection as _, Disk as _, Link as _, World as _};
 use zipnet_sim_world::SimWorld;
 use zipnet_sim_world::disk::{SimBackend, SimDisk};
 use zipnet_sim_world::network::{SimConnection, SimLink};
 use zipnet_sim_world::runtime::SimRuntime;
 
-use crate::Old;
 use crate::observations::Events;
+use crate::{Old, by_wire};
 
 /// Converts between the two releases' versions of an enum without fields.
 macro_rules! convert {
@@ -51,8 +54,11 @@ impl old::World for World {
         &self.disk
     }
 
-    /// The previous release's clock stops during a suspension.
     fn now(&self) -> Time {
+        Time(self.machine.now().0)
+    }
+
+    fn awake(&self) -> Time {
         Time(self.machine.awake().0)
     }
 
@@ -68,6 +74,13 @@ impl old::World for World {
 impl Observer for World {
     fn observe(&self, event: Event) {
         self.events.observe(&self.machine, &event);
+    }
+
+    /// Only this step is passed on. It tells the property `blame` why a server may withhold its partial.
+    fn follow(&self, step: OldStep<'_>) {
+        if let OldStep::Pending(clients) = step {
+            self.machine.follow(Step::Pending(&by_wire(clients)));
+        }
     }
 }
 
@@ -129,6 +142,10 @@ impl old::Connection for Old<SimConnection> {
     fn send(&self, channel: old::Channel, message: Bytes) -> Result<(), old::LinkError> {
         let channel = convert!(channel, old => new, Channel: Control, Consensus, Bulk, Protocol, Datagram);
         self.0.send(channel, message).map_err(link_error)
+    }
+
+    fn is_backlogged(&self, bytes: usize) -> bool {
+        self.0.is_backlogged(bytes)
     }
 
     async fn receive(&self) -> Result<(old::Channel, Bytes), old::LinkError> {

@@ -162,13 +162,13 @@ impl Machines {
                 if let Some(checkpoints) = checkpoints {
                     madsim::task::spawn(checkpoints);
                 }
+                history(&world, &config).into_iter().for_each(|archive| controls.archive_in(archive));
                 if let Some(old_program) = old_program {
                     return old_program(world, checks, controls).await;
                 }
                 for warning in warnings {
                     world.observe(Event::Warned(warning.to_string()));
                 }
-                history(&world, &config).into_iter().for_each(|archive| controls.archive_in(archive));
                 match application {
                     // Unboxed, its state would count toward the memory of every node.
                     Some(application) => Box::pin(application.run(world, checks, config, controls)).await,

@@ -43,11 +43,9 @@ impl Machines {
             message.payload
         };
         if self.get(node).previous.is_some() {
-            // In the previous release, the publisher times the deadline.
-            message
-                .deadline
-                .into_iter()
-                .for_each(|wait| self.withdraw_after(node, handle.clone(), request, wait));
+            if let Some(wait) = message.deadline {
+                self.announce_expiry(node, request, wait);
+            }
         } else if self.simulation.recorder().view() == View::Whole {
             self.collector.look(node, now(), Seen::Submits { request, expiry });
         } else if let Some(wait) = message.deadline {
@@ -68,6 +66,15 @@ impl Machines {
             if machine.told_to_stop {
                 ledger.interrupt(node);
             }
+        });
+    }
+
+    /// The properties do not see the step in which an old client expires a message, so this tells them just before.
+    fn announce_expiry(&self, node: NodeId, request: RequestId, wait: Duration) {
+        let collector = self.collector.clone();
+        madsim::task::spawn(async move {
+            SimRuntime::sleep(wait.saturating_sub(Duration::from_millis(1))).await;
+            collector.look(node, now(), Seen::Expires(request));
         });
     }
 
