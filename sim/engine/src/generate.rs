@@ -76,15 +76,13 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
     let mut random = Random::new(seed).fork("generated");
     let actions = generated.actions.0.draw(&mut |bound| random.below(bound)).get();
     let mut whole = scenario.clone();
-    let is_pinned = scenario.seeds.contains(&seed);
-    if generated.recommended && !is_pinned {
+    if generated.recommended {
         recommended::draw(&mut whole, random.fork("recommended"));
     }
     let turns =
         if generated.attacks { attacks::draw(&mut whole, random.fork("attacks")) } else { Vec::new() };
-    let features =
-        if generated.features { Features::draw(&mut whole, seed, &random) } else { Features::default() };
-    let mut committee = Committee { features, turns, is_pinned, ..Committee::new(&whole, random) };
+    let features = if generated.features { Features::draw(&mut whole, &random) } else { Features::default() };
+    let mut committee = Committee { features, turns, ..Committee::new(&whole, random) };
     if generated.attacks && committee.random.permille(100) {
         committee.step(
             "renew",
@@ -96,13 +94,13 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
         // The last action is always a mistake, so that every procedure has one.
         if generated.mistakes && (left == 0 || committee.random.permille(400)) {
             committee.mistake();
-        } else if committee.dares(110) {
+        } else if committee.random.permille(110) {
             committee.change_and_recover();
-        } else if committee.dares(170) {
+        } else if committee.random.permille(170) {
             committee.act_on_set();
-        } else if committee.dares(200) {
+        } else if committee.random.permille(200) {
             committee.overlap();
-        } else if committee.dares(120) {
+        } else if committee.random.permille(120) {
             committee.restart_within_process();
         } else if !(generated.features && committee.random.permille(400) && committee.use_feature()) {
             committee.act();
@@ -114,13 +112,13 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
         committee.disturb_readers(left == 0);
     }
     committee.perhaps_readmit();
-    if !is_pinned {
-        committee.pardon();
-    }
+    committee.pardon();
     committee.settle();
     // The attack needs frequent snapshots, so it is left out if the file sets their interval.
     let is_tuned = scenario.tuning.as_ref().is_some_and(|values| values.0.contains_key("snapshot_every"));
-    if !is_tuned && (generated.attacks && committee.dares(400) || generated.features && committee.dares(120))
+    if !is_tuned
+        && (generated.attacks && committee.random.permille(400)
+            || generated.features && committee.random.permille(120))
     {
         committee.sign_extremes(&mut whole, seed);
     }
@@ -252,8 +250,6 @@ struct Committee {
     settled_servers: Vec<(Role, u32)>,
     /// Actions neither wait for a settled committee, nor for their own effect.
     is_hurried: bool,
-    /// The file names the seed, which must therefore keep the procedure that it had when it was named.
-    is_pinned: bool,
     /// The steps so far, as TOML.
     text: String,
     steps: usize,
@@ -296,17 +292,11 @@ impl Committee {
             is_settled: false,
             settled_servers: Vec::new(),
             is_hurried: false,
-            is_pinned: false,
             text: String::new(),
             steps: 0,
             last_step: String::new(),
             taken: scenario.ids().map(str::to_owned).collect(),
         }
-    }
-
-    /// Draws whether to do something that pinned seeds never do.
-    fn dares(&mut self, permille: u32) -> bool {
-        !self.is_pinned && self.random.permille(permille)
     }
 
     /// Appends a random action that is allowed.
@@ -634,7 +624,7 @@ impl Committee {
 
     fn join(&mut self, node: (Role, u32)) -> bool {
         self.prepare();
-        if self.operators.is_some() && self.is_client(node) && self.dares(700) {
+        if self.operators.is_some() && self.is_client(node) && self.random.permille(700) {
             self.admit(node);
             return true;
         }
@@ -655,7 +645,7 @@ impl Committee {
         if !down.is_empty() {
             acts.push(self.staggered(&down, Self::start_each));
         }
-        if !self.is_pinned && self.refusal_stalls(self.clients().len()) {
+        if self.refusal_stalls(self.clients().len()) {
             acts.extend(self.refused.take().map(|(client, server)| refusal(&[server], client, true)));
         }
         for node in down {
@@ -676,13 +666,12 @@ impl Committee {
         self.start_all();
         let (servers, clients) = (self.servers().len(), self.clients().len());
         // A client whose refusal was withdrawn without waiting stays barred for some rounds.
-        let within = if self.is_pinned { 120 } else { 300 };
         self.step(
             "whole",
             "Every server has a vote, and every node is registered.",
             &format!(
                 "until = [\n  {{ voters = {{ count = {servers}, within = \"120s\" }} }},\n  \
-                 {{ registered = {{ servers = {servers}, clients = {clients}, within = \"{within}s\" }} }},\n]\ncheck.same-log = {{}}"
+                 {{ registered = {{ servers = {servers}, clients = {clients}, within = \"300s\" }} }},\n]\ncheck.same-log = {{}}"
             ),
         );
         self.is_settled = true;
@@ -692,7 +681,7 @@ impl Committee {
     /// Appends a step, usually followed by a random pause.
     fn pausing(&mut self, id: &str, say: &str, act: &str) {
         let pause = if self.random.permille(300) { 0 } else { self.random.range(0, 30_000) };
-        let pause = if self.is_hurried || self.dares(400) { pause / 20 } else { pause };
+        let pause = if self.is_hurried || self.random.permille(400) { pause / 20 } else { pause };
         let acts = if pause == 0 {
             format!("do = [{act}]")
         } else {

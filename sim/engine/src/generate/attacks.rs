@@ -172,7 +172,7 @@ impl Committee {
     /// A client fails, and is taken off the lists. Then it comes back, and is listed again.
     fn shorten_list(&mut self) {
         let left = self.clients().len() - 1;
-        if left <= CLIENTS_MIN || left < self.floor.fixed || !self.is_pinned && self.refusal_stalls(left) {
+        if left <= CLIENTS_MIN || left < self.floor.fixed || self.refusal_stalls(left) {
             return;
         }
         let client = self.a_client();

@@ -36,10 +36,7 @@ const DEVIATIONS: [(Role, &str); 11] = [
     (Role::Server, "forge-group-proof"),
 ];
 
-/// How many of them pinned seeds draw from.
-const PINNED_DEVIATIONS: usize = 8;
-
-/// Pinned seeds do not draw the last one.
+/// The same for a relay.
 pub(super) const RELAY_DEVIATIONS: [&str; 6] = [
     "exclude-client",
     "single-participant",
@@ -64,10 +61,9 @@ pub(super) struct Features {
 
 impl Features {
     /// Draws them, and sets up the topology for them.
-    pub(super) fn draw(scenario: &mut Scenario, seed: u64, random: &Random) -> Self {
-        // A pinned seed keeps its run, and written actions may depend on the topology as it is written.
-        let is_extended =
-            !scenario.seeds.contains(&seed) && scenario.steps.iter().all(|step| step.acts.is_empty());
+    pub(super) fn draw(scenario: &mut Scenario, random: &Random) -> Self {
+        // Written actions may depend on the topology as it is written.
+        let is_extended = scenario.steps.iter().all(|step| step.acts.is_empty());
         if is_extended {
             extend_topology(scenario, &mut random.fork("topology"));
             extend_clients(scenario, &mut random.fork("clients"));
@@ -226,15 +222,11 @@ impl Committee {
     /// One node is Byzantine for a while, and is then replaced by an honest process.
     fn deviate(&mut self) {
         self.settle();
-        let known = if self.is_pinned { &DEVIATIONS[..PINNED_DEVIATIONS] } else { &DEVIATIONS };
-        let (role, mut deviation) = *self.random.pick(known).expect("there are some");
+        let (role, mut deviation) = *self.random.pick(&DEVIATIONS).expect("there are some");
         let mut nodes: Vec<_> =
             self.participants().filter(|node| node.0 == role && !self.relays.contains(node)).collect();
         if !self.relays.is_empty() && self.random.permille(400) {
-            deviation = self
-                .random
-                .pick(&RELAY_DEVIATIONS[..RELAY_DEVIATIONS.len() - usize::from(self.is_pinned)])
-                .expect("there are some");
+            deviation = self.random.pick(&RELAY_DEVIATIONS).expect("there are some");
             nodes.clone_from(&self.relays);
         }
         let (node, seconds) =
@@ -266,6 +258,19 @@ mod tests {
             zipnet_scenarios_format::read("mixed", text).unwrap_or_else(|wrong| panic!("{}", wrong[0]));
         (0..200).map(|seed| super::super::whole(&scenario, seed).to_toml()).collect()
     });
+
+    #[test]
+    fn naming_a_seed_does_not_change_its_procedure() {
+        let text = include_str!("../../../../scenarios/faults/mixed-features.toml");
+        let mut scenario = zipnet_scenarios_format::read("mixed", text).unwrap();
+        scenario.seeds = (0..20).collect();
+
+        for (seed, unnamed) in scenario.seeds.iter().zip(PROCEDURES.iter()) {
+            let mut named = super::super::whole(&scenario, *seed).into_owned();
+            named.seeds.clear();
+            assert_eq!(named.to_toml(), *unnamed, "seed {seed}");
+        }
+    }
 
     #[test]
     fn every_pair_of_features_meets() {

@@ -57,7 +57,7 @@ impl Operators {
 impl Committee {
     /// The operator with the fewest servers, or the one with the most, names one that was added.
     pub(super) fn name_in_statement(&mut self, server: (Role, u32)) {
-        let grows_largest = self.operators.is_some() && self.dares(500);
+        let grows_largest = self.operators.is_some() && self.random.permille(500);
         let Some(operators) = &mut self.operators else { return };
         let (all, size) = (operators.0.iter_mut(), |(_, servers): &(_, &mut BTreeSet<_>)| servers.len());
         let chosen = if grows_largest { all.max_by_key(size) } else { all.min_by_key(size) };
@@ -170,7 +170,7 @@ impl Committee {
     /// Few procedures have a spare client to admit, so others make a member pending for a while.
     pub(super) fn perhaps_readmit(&mut self) {
         let (mut random, clients) = (self.random.fork("readmission"), self.clients());
-        let is_possible = self.operators.is_some() && !self.is_pinned && clients.len() > self.floor.fixed;
+        let is_possible = self.operators.is_some() && clients.len() > self.floor.fixed;
         if is_possible
             && random.permille(250)
             && let Some(&client) = random.pick(&clients)

@@ -12,11 +12,8 @@ use crate::swarm::needs_its_params;
 
 /// Makes a third of the runs coded, and overloads half of all coded runs so that rounds are repeated.
 ///
-/// It has its own random stream, so the seed's other draws stay the same. Pinned seeds keep their run.
+/// It has its own random stream, so the seed's other draws stay the same.
 pub(super) fn drawn(mut scenario: Scenario, seed: u64) -> Scenario {
-    if scenario.seeds.contains(&seed) {
-        return scenario;
-    }
     let mut random = Random::new(seed).fork("layout");
     let (is_coded, is_overloaded, row_bytes) =
         (random.permille(333), random.permille(500), random.range(1, 2));

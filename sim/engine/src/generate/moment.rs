@@ -11,7 +11,7 @@ const PHASES: [&str; 4] = ["round-opened", "header-signed", "round-live", "aggre
 impl Committee {
     /// Usually waits for a phase of the next round. All servers must be up, and rounds must be going on.
     pub(super) fn await_moment(&mut self) {
-        if !self.dares(600) {
+        if !self.random.permille(600) {
             return;
         }
         let phase = self.random.pick(&PHASES).expect("there are some");

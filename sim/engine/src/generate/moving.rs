@@ -9,7 +9,7 @@ impl Committee {
     /// its descriptor still lead to the instance.
     pub(super) fn perhaps_move(&mut self, left: u64) {
         let mut random = self.random.fork("move");
-        if self.is_pinned || random.below(12) != left {
+        if random.below(12) != left {
             return;
         }
         // A relay has the addresses of its aggregators in its settings, and a client those of its relays.

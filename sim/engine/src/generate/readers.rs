@@ -49,8 +49,7 @@ impl Committee {
             }
             self.pausing("resume", &format!("{} resumes.", name(node)), &acts);
         }
-        if is_last && self.operators.is_some() && !self.is_pinned && self.random.fork("forgery").permille(300)
-        {
+        if is_last && self.operators.is_some() && self.random.fork("forgery").permille(300) {
             self.forge_records();
         }
     }
@@ -79,15 +78,15 @@ impl Committee {
         self.settle();
         let (seconds, records) = (self.random.range(13, 20), if self.random.permille(500) { 1 } else { 8 });
         // A server keeps eight records, so a signature that is this late never arrives.
-        let seconds = if records == 1 && self.dares(500) { 30 } else { seconds };
+        let seconds = if records == 1 && self.random.permille(500) { 30 } else { seconds };
         // Each action draws its own follower.
-        let followers = if self.dares(400) { self.servers().len() - 1 } else { 1 };
+        let followers = if self.random.permille(400) { self.servers().len() - 1 } else { 1 };
         let delay = format!(
             "{{ delay-signatures = {{ node = \"server:follower\", for = \"{seconds}s\", records = {records} }} }}, "
         );
         let mut acts = delay.repeat(followers) + "{ wait = { for = \"9s\" } }";
         let reader = self.random.pick(&self.readers).copied().filter(|node| self.away != Some(*node));
-        if let Some(node) = reader.filter(|_| records > 1 || !self.is_pinned) {
+        if let Some(node) = reader {
             acts = format!("{acts}, {}, {{ {} }}", self.power_failure(node), self.starts(node, ""));
         }
         self.pausing("late", &format!("A server's signatures are up to {seconds} s late."), &acts);
@@ -154,7 +153,8 @@ impl Committee {
         let archive = self.archives.iter().copied().find(|node| self.away != Some(*node));
         if let Some(archive) = archive.filter(|_| self.operators.is_some() && self.random.permille(700)) {
             let all = self.operators.as_ref().map(Operators::all).unwrap_or_default();
-            let only = self.dares(500).then(|| format!(", operators = {}", names(&self.split(&all)[0])));
+            let only =
+                self.random.permille(500).then(|| format!(", operators = {}", names(&self.split(&all)[0])));
             let only = only.unwrap_or_default();
             let body = format!(
                 "do = [{{ wait = {{ for = \"5s\" }} }}, {{ end-logs = {{ from = \"{}\"{only} }} }}]",

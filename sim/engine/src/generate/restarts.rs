@@ -7,7 +7,8 @@ use super::{Committee, SERVERS_MIN, name, names};
 impl Committee {
     /// Follows some changes with a restart of nodes that have taken them. Returns whether it did.
     pub(super) fn perhaps_restart(&mut self, nodes: &[(Role, u32)]) -> bool {
-        let restarts = !self.is_hurried && self.dares(500) && nodes.iter().any(|node| self.up[node]);
+        let restarts =
+            !self.is_hurried && self.random.permille(500) && nodes.iter().any(|node| self.up[node]);
         if restarts {
             self.restart_one_of(nodes);
         }

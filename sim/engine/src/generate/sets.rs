@@ -26,7 +26,7 @@ impl Committee {
         nodes: &[(Role, u32)],
         act: impl Fn(&Self, &[(Role, u32)]) -> String,
     ) -> String {
-        if nodes.len() < 2 || self.is_hurried || !self.dares(400) {
+        if nodes.len() < 2 || self.is_hurried || !self.random.permille(400) {
             return act(self, nodes);
         }
         let ([some, others], millis) = (self.split(nodes), self.random.range(100, 10_000));
@@ -106,7 +106,7 @@ impl Committee {
     /// Other servers may refuse a refused client too, and then withdraw. The first server's refusal must still count.
     pub(super) fn perhaps_share_refusal(&mut self, client: (Role, u32), first: (Role, u32)) {
         let others = Vec::from_iter(self.servers().into_iter().filter(|server| *server != first));
-        if others.is_empty() || self.is_hurried || !self.dares(500) {
+        if others.is_empty() || self.is_hurried || !self.random.permille(500) {
             return;
         }
         let [some, _] = self.split(&others);

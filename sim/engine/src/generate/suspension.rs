@@ -11,7 +11,7 @@ impl Committee {
     /// May follow the action that has `left` actions after it.
     pub(super) fn perhaps_suspend(&mut self, left: u64) {
         let mut random = self.random.fork(&format!("suspension {left}"));
-        if self.is_pinned || !random.permille(150) {
+        if !random.permille(150) {
             return;
         }
         let only_clients = random.permille(500);
