@@ -5,6 +5,7 @@
 //!
 //! - `server`, `aggregator`, `relay`, `client`, `reader`: the state of each role; `common`, `round`: what they share
 //! - `node_view`: the conversions; `view`: the flat form
+//! - `readiness`: what a node must have seen in order to be ready
 //! - `cause`: why rounds do not finish; `notes`, `damage`: other warnings; `anonymity`: what protects a message
 //! - `standing`: a client's status in one word, for a member's page
 //! - `table`: the text rendering; `nodes`: the table of all nodes
@@ -21,6 +22,7 @@ mod nodes;
 mod notes;
 pub mod own_rounds;
 mod reader;
+mod readiness;
 mod relay;
 mod round;
 mod server;
@@ -103,9 +105,10 @@ pub struct Status {
     pub peer: String,
     /// `server`, `aggregator`, `relay`, `client` or `reader`.
     pub role: Name,
-    /// Whether rounds finish and hide their participants, as far as this node knows.
+    /// Whether this node has seen a recent round, and finds no stall cause. For a client, that round's confirmed record
+    /// must list it.
     pub ready: bool,
-    /// Why the node is not ready. The names are [`Cause::NAMES`].
+    /// Why the node is not ready. The names are [`Cause::ALL_NAMES`].
     pub causes: Vec<Diagnostic>,
     /// What an operator should know although rounds may finish.
     pub notes: Vec<Diagnostic>,
@@ -141,7 +144,7 @@ pub struct Status {
     pub max_absent: Option<u32>,
     /// A server's pending clients by their peer id, and whether each took part in the last round.
     pub pending_clients: BTreeMap<String, bool>,
-    /// In how many consecutive first rounds a client has taken part. It is 0 after any absence.
+    /// How many consecutive first rounds have a confirmed record that lists a client. It is 0 after any absence.
     pub rounds_in_a_row: Option<u64>,
     /// A client's `ZIPNET_SEND_DELAY`.
     pub send_delay: Option<u32>,
@@ -254,7 +257,7 @@ impl Status {
     #[must_use]
     pub fn of(view: &View) -> Self {
         let node = NodeView::from(view);
-        let causes: Vec<_> = diagnose(&node).iter().map(Diagnostic::of).collect();
+        let causes: Vec<_> = readiness::causes(&node).iter().map(Diagnostic::of).collect();
         let is_client = matches!(node, NodeView::Client(_));
         Self {
             instance: view.instance.clone(),
@@ -313,12 +316,12 @@ impl Status {
         (self.role == Role::Server.name() || has_header).then_some(self.min_participants)
     }
 
-    /// Whether rounds finish and hide their participants, as far as this node knows.
+    /// Whether the node is [ready](Self::ready).
     ///
     /// # Errors
     /// The causes, each a sentence.
     pub fn readiness(&self) -> Result<(), Vec<String>> {
-        if self.causes.is_empty() {
+        if self.ready && self.causes.is_empty() {
             Ok(())
         } else {
             Err(self.causes.iter().map(Diagnostic::to_string).collect())

@@ -208,13 +208,12 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
         if let (Some(version), Some(_)) = (before, self.runner.machine.stands_by_for()) {
             self.runner.outbox.report(Report::Applied(Transition::ClientsChanged { version, count: 0 }));
         }
+
+        if let Some(round) = self.runner.machine.standby_round() {
+            self.runner.rounds.saw_open(round);
+        }
         if let Some(record) = self.runner.machine.newest() {
-            // A standby takes part in no round, so every record counts as progress.
-            if self.runner.machine.stands_by_for().is_some() {
-                self.runner.rounds.count_record(now, record);
-            } else {
-                self.runner.rounds.saw_record(now, record);
-            }
+            self.runner.rounds.saw_record(now, record);
         }
     }
 
@@ -349,7 +348,9 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
                 "the quote of {owner} is kept although it is neither a registered client nor a server"
             );
         }
-        if let (Some(record), Some(_)) = (aggregator.newest(), aggregator.stands_by_for()) {
+        if let Some(record) = aggregator.newest()
+            && aggregator.standby_round() == Some(record.round)
+        {
             assert_eq!(
                 self.runner.rounds.last_round(),
                 Some(record.round),

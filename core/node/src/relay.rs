@@ -123,11 +123,12 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for RelayDriver<W, C> {
     fn step(&mut self, host: &NodeHost<W, C>, input: Input) {
         self.runner.step(host, input);
         self.serves = self.runner.machine.serves(host.now());
-        // A relay may have no client in a round, so every record counts as progress.
-        if let Some((record, ..)) = self.runner.machine.records().next_back()
-            && self.runner.rounds.last_round() != Some(record.round)
-        {
-            self.runner.rounds.count_record(host.now(), record);
+
+        if let Some(header) = self.runner.machine.header() {
+            self.runner.rounds.saw_open(header.round);
+        }
+        if let Some((record, ..)) = self.runner.machine.records().next_back() {
+            self.runner.rounds.saw_record(host.now(), record);
         }
     }
 
@@ -206,7 +207,9 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for RelayDriver<W, C> {
             relay.serves(now),
             "the driver and the relay disagree on whether it can serve clients"
         );
-        if let Some((record, ..)) = relay.records().next_back() {
+        if let Some((record, ..)) = relay.records().next_back()
+            && relay.header().is_some_and(|header| header.round == record.round)
+        {
             assert_eq!(
                 self.runner.rounds.last_round(),
                 Some(record.round),

@@ -26,6 +26,7 @@ use zeroize::Zeroize;
 use self::attestation::Attestations;
 use self::baseline::Baseline;
 use self::countersignatures::Requirement;
+use self::inclusion::{Inclusions, Sealing};
 use self::keys::Keys;
 use self::relays::Relays;
 pub use self::send_queue::Overdue;
@@ -53,6 +54,7 @@ mod attestation;
 mod baseline;
 mod countersignatures;
 mod header_policy;
+mod inclusion;
 mod invariants;
 mod keys;
 mod records;
@@ -254,8 +256,8 @@ pub struct Client<C> {
     delay: Delay,
     /// `None` after an absence.
     streak: Option<Streak>,
-    /// See [`Client::was_included`] and [`Client::left_out`].
-    was_included: bool,
+    inclusions: Inclusions,
+    /// See [`Client::left_out`].
     left_out: u32,
     /// Envelopes of `log` whose rounds have no confirmed record yet, by round and header.
     awaited: BTreeMap<(Round, Digest), Awaited>,
@@ -292,6 +294,7 @@ pub struct Untrusted {
 /// envelope's content would show the aggregator which clients write.
 #[derive(Clone)]
 struct Awaited {
+    sealing: Sealing,
     /// The header's roster.
     roster: Vec<PeerId>,
     /// The client's place in the header's client set.
@@ -376,7 +379,7 @@ impl<C: Checks> Client<C> {
             queue: SendQueue::default(),
             delay: Delay::default(),
             streak: None,
-            was_included: false,
+            inclusions: Inclusions::default(),
             left_out: 0,
             awaited: BTreeMap::new(),
             current: None,
@@ -445,6 +448,7 @@ impl<C: Checks> Client<C> {
             // This has no effects, so that the driver can put it before any input.
             Input::Resumed => {
                 self.queue.resumed();
+                self.inclusions.resume(self.now);
                 self.streak = None;
                 return self.check();
             }
@@ -629,7 +633,13 @@ impl<C: Checks> Client<C> {
     /// Whether any confirmed record has had this process among its participants.
     #[must_use]
     pub const fn was_included(&self) -> bool {
-        self.was_included
+        !self.inclusions.is_empty()
+    }
+
+    /// Whether a confirmed record lists this client, for a round that it has sealed recently and since any suspension.
+    #[must_use]
+    pub fn is_recently_included(&self, now: Time) -> bool {
+        self.inclusions.has_recent(now)
     }
 
     /// How many confirmed records in a row lack this client, although it sealed an envelope for their rounds.

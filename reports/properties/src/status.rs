@@ -5,6 +5,7 @@
 //!
 //! - `process`: what has happened to a process, according to its settings and its facts
 //! - `progress`: when it must report a stall, and when it must not
+//! - `readiness`: a ready node's evidence is real and recent
 //! - `fields`: the status agrees with what has happened
 //! - `causes`, `notes`: each cause and each note means what the manual says
 //! - `diagnosis`: the causes agree with the true state of the other nodes
@@ -16,6 +17,7 @@ mod fields;
 mod notes;
 mod process;
 mod progress;
+mod readiness;
 mod standing;
 #[cfg(test)]
 mod tests;
@@ -31,6 +33,7 @@ use zipnet_link::config::Part;
 use zipnet_link::status::{Diagnostic, Status, View};
 
 use self::process::{Opening, Process};
+use self::readiness::FinishedRounds;
 use self::standing::Truth;
 use super::faults::Faults;
 use super::{Property, Seen, Subject};
@@ -56,6 +59,7 @@ pub struct Statuses {
     has_roster_floor: bool,
     faults: Faults,
     truth: Truth,
+    finished: FinishedRounds,
     checked_at: Time,
     rule: &'static str,
     cases: u64,
@@ -86,6 +90,7 @@ impl Statuses {
         let reading = Reading { now, node, view, status: &Status::of(view), own, all: self };
         fields::check(&reading).map_err(|text| ("fields", text))?;
         causes::check(&reading).map_err(|text| ("causes", text))?;
+        readiness::check(&reading).map_err(|text| ("readiness", text))?;
         diagnosis::check(&reading).map_err(|text| ("diagnosis", text))?;
         notes::check(&reading).map_err(|text| ("notes", text))?;
         standing::check(&reading).map_err(|text| ("standing", text))?;
@@ -162,6 +167,7 @@ impl Property for Statuses {
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         self.faults.see(now, subject, seen);
         self.truth.see(now, subject, seen);
+        self.finished.see(now, subject, seen, &self.faults);
         if let Err((rule, text)) = self.follow(now, subject, seen) {
             self.rule = rule;
             return Err(format!("{} {text}", subject.name));

@@ -2,10 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use litemap::LiteMap;
 use zipnet_core::types::id::PeerId;
+use zipnet_core::wire;
+use zipnet_core::wire::message::Message;
+use zipnet_node::world::Channel;
 use zipnet_sim_world::random::Random;
 
+use super::parts::protocol;
 use super::replayer::kind;
 
 /// Decides which messages are dropped.
@@ -26,5 +31,17 @@ impl Censor {
         let (kind, random) = (kind(message), &mut self.random);
         let share = self.kinds.entry(kind).or_insert_with(|| [0, 0, 0, 0, 400, 1_000][random.index(6)]);
         *self.lost.entry((kind, peer)).or_insert_with(|| random.permille(*share))
+    }
+}
+
+/// What is sent instead of a protocol message, so that no record is confirmed. `None` if it is sent unchanged.
+pub(super) fn strip_signature(message: &[u8]) -> Option<Vec<(Channel, Bytes)>> {
+    match wire::decode(message).ok()? {
+        Message::Record { record, mut signatures } => {
+            signatures.retain(|signature| record.servers.last() != Some(&signature.server));
+            Some(vec![protocol(&Message::Record { record, signatures })])
+        }
+        Message::RecordSigned { .. } => Some(Vec::new()),
+        _ => None,
     }
 }

@@ -382,7 +382,9 @@ impl Tap for Liar {
             (Deviation::SingleParticipant | Deviation::ForgeParticipants, Channel::Protocol) => {
                 shared.lets_in(from, message)
             }
-            (Deviation::ExcludeClient, Channel::Protocol) => !shared.excludes(from, message),
+            (Deviation::ExcludeClient | Deviation::StripSignatures, Channel::Protocol) => {
+                !shared.excludes(from, message)
+            }
             (deviation, _) if stranger::is_one(deviation) => {
                 shared.stranger.hears(deviation, from, channel, message)
             }
@@ -562,6 +564,9 @@ impl Shared {
             Deviation::LeadUninvited if channel == Channel::Datagram || log => {
                 self.byzantine_leader.lead(to, now(), overheard);
                 None
+            }
+            Deviation::StripSignatures if channel == Channel::Protocol && self.excluded == Some(to) => {
+                censor::strip_signature(message)
             }
             Deviation::ForkLog if log => Some(vec![(channel, self.byzantine_leader.fork(to, message)?)]),
             deviation

@@ -516,7 +516,7 @@ mod tests {
 
     #[test]
     fn every_cause_of_a_node_can_be_asked_for() {
-        for name in status::Cause::NAMES {
+        for &name in status::Cause::ALL_NAMES {
             assert!(Cause::ALL.iter().any(|(_, word, _)| *word == name), "no scenario can ask for {name}");
         }
     }
@@ -527,7 +527,7 @@ mod tests {
         let notes = [&crate::story::NOTES[..], &others].concat();
         for (cause, word, _) in Cause::ALL {
             for name in cause.names() {
-                assert!(status::Cause::NAMES.contains(&name) || notes.contains(&name), "{word}: {name}");
+                assert!(status::Cause::ALL_NAMES.contains(&name) || notes.contains(&name), "{word}: {name}");
             }
         }
     }
@@ -565,7 +565,7 @@ mod tests {
             }
         }
         let missing: Vec<_> =
-            status::Cause::NAMES.into_iter().filter(|name| !waited_for.contains(name)).collect();
+            status::Cause::ALL_NAMES.iter().copied().filter(|name| !waited_for.contains(name)).collect();
         assert!(missing.is_empty(), "no scenario brings about {missing:?}");
     }
 }

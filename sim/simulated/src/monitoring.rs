@@ -28,8 +28,8 @@ const EVERY: Duration = Duration::from_secs(5);
 const SURVEY_WAIT: Duration = Duration::from_millis(500);
 
 impl Machines {
-    /// Reads every server's gauges if that is due, and the status or the plans of one node, in turn. The operators of a
-    /// hardened instance ask that node more.
+    /// Reads every node's status and every server's gauges if that is due, and the plans of one node, in turn. The
+    /// operators of a hardened instance ask that node more.
     pub(super) fn monitor(&mut self) {
         if self.simulation.now() < self.gauged_at.after(EVERY) {
             return;
@@ -38,9 +38,6 @@ impl Machines {
         self.queried = (self.queried + 1) % self.cast.len();
         for (node, member) in self.cast.all() {
             let (is_server, has_turn) = (member.role == Role::Server, node == self.queried);
-            if !is_server && (!has_turn || self.is_hardened) {
-                continue;
-            }
             let (Some(handle), collector) = (self.get(node).handle.clone(), self.collector.clone()) else {
                 continue;
             };
@@ -70,7 +67,6 @@ impl Machines {
         let (collector, platter) = (self.collector.clone(), self.get(node).host.platter().clone());
         madsim::task::spawn(async move {
             let view = handle.view().await?;
-            collector.shows(node, now(), &view);
             // The round before the open one is usually the newest record.
             let round = Round(view.open.map_or(0, |open| open.round.0.saturating_sub(1)));
             let flaws = [

@@ -601,6 +601,7 @@ impl<H: Host> Status<H> for ClientDriver<H> {
             rounds_in_a_row: client.rounds_in_a_row(now),
             attendance: Attendance {
                 was_included: client.was_included(),
+                is_recently_included: client.is_recently_included(now),
                 left_out: client.left_out(),
                 gets_no_headers: self.omissions.go_on(now, self.patience()),
                 refusals: endpoint.refusal_reasons(),

@@ -69,8 +69,11 @@ impl<H: Host> Endpoint<H> {
         let stalled = driver.is_stalled(self, now);
         let view = || driver.node_view(self, now).unwrap_or_else(|| (&self.flat_view(driver, now)).into());
         let causes = if stalled { diagnose(&view()) } else { Vec::new() };
-        let explains = |cause: &Cause| !matches!(cause, Cause::NoRounds | Cause::NoAnonymity);
-        if !stalled || causes.iter().any(explains) {
+
+        // Some causes appear only beside `no-rounds`. If they counted as explanations, they would remove it and themselves.
+        let is_explained =
+            !causes.contains(&Cause::NoRounds) && causes.iter().any(|cause| *cause != Cause::NoAnonymity);
+        if !stalled || is_explained {
             self.stalls.explained_at = now;
         }
         if causes.iter().any(Cause::lacks_consensus) {

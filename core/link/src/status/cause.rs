@@ -11,6 +11,7 @@ mod server;
 mod shared;
 pub(super) mod text;
 
+use core::time::Duration;
 use std::collections::BTreeMap;
 
 use zipnet_core::server::Shortfall;
@@ -19,16 +20,17 @@ use zipnet_core::types::refused::Refused;
 use zipnet_core::wire::message::Turnout;
 
 use super::node_view::NodeView;
+use super::readiness;
 use super::view::View;
 use crate::committee::founding::Step;
 
-/// Why rounds do not finish, as far as this node can see. Empty if it is ready.
+/// Why a node is not ready. Empty if it is.
 #[must_use]
 pub fn causes(view: &View) -> Vec<Cause> {
-    diagnose(&view.into())
+    readiness::causes(&view.into())
 }
 
-/// Like [`causes`], for the typed form.
+/// The faults that this node can see. Finding none does not make it ready.
 pub(crate) fn diagnose(view: &NodeView) -> Vec<Cause> {
     let mut causes = match view {
         NodeView::Server(view) => server::causes(view),
@@ -219,11 +221,24 @@ pub enum Cause {
         /// Whether it has sealed envelopes for them. Otherwise it was shown no header.
         has_sealed: bool,
     },
+    /// A node other than a client has seen no recent round, and finds no fault yet.
+    AwaitingRound {
+        /// The age of the last round, if this process has seen one.
+        age: Option<Duration>,
+    },
+    /// No recent confirmed record lists this client, and it finds no fault yet.
+    AwaitingInclusion,
+    /// The records that reach this client lack signatures, so it cannot tell whether it takes part.
+    Unconfirmed,
 }
 
 impl Cause {
-    /// All names, in the order of the documentation.
-    pub const NAMES: [&'static str; 52] = [
+    /// The first 52 of [`Self::ALL_NAMES`].
+    #[deprecated = "use `ALL_NAMES`, whose type does not depend on their number"]
+    pub const NAMES: [&'static str; 52] = *Self::ALL_NAMES.first_chunk().expect("no name is removed");
+
+    /// All names, in the order of the variants.
+    pub const ALL_NAMES: &'static [&'static str] = &[
         "not-in-committee",
         "no-quorum",
         "election",
@@ -276,6 +291,9 @@ impl Cause {
         "lists-differ",
         "restored-server",
         "left-out",
+        "awaiting-round",
+        "awaiting-inclusion",
+        "unconfirmed",
     ];
 
     /// The stable name used in metrics, scripts and scenarios.
@@ -334,6 +352,9 @@ impl Cause {
             Self::ListsDiffer { .. } => "lists-differ",
             Self::RestoredServer(_) => "restored-server",
             Self::LeftOut { .. } => "left-out",
+            Self::AwaitingRound { .. } => "awaiting-round",
+            Self::AwaitingInclusion => "awaiting-inclusion",
+            Self::Unconfirmed => "unconfirmed",
         }
     }
 
@@ -407,6 +428,9 @@ impl Cause {
             | Self::NoBroadcast
             | Self::CoverOnly { .. }
             | Self::LeftOut { .. }
+            | Self::AwaitingRound { .. }
+            | Self::AwaitingInclusion
+            | Self::Unconfirmed
             | Self::NobodyLinked => Vec::new(),
         }
     }
@@ -476,6 +500,9 @@ mod tests {
             Cause::ListsDiffer { excluding: vec![peer(2)], floor: 5, other_floors: vec![(peer(2), 4)] },
             Cause::RestoredServer(vec![peer(2)]),
             Cause::LeftOut { has_sealed: true },
+            Cause::AwaitingRound { age: None },
+            Cause::AwaitingInclusion,
+            Cause::Unconfirmed,
         ]
     }
 
@@ -483,7 +510,7 @@ mod tests {
     fn each_cause_has_one_name_one_sentence_and_a_row_on_the_page() {
         let (names, sentences): (Vec<_>, Vec<_>) =
             every().iter().map(|cause| (cause.name(), cause.to_string())).unzip();
-        assert_eq!(names, Cause::NAMES);
+        assert_eq!(names, Cause::ALL_NAMES);
         let page = include_str!("../../../../docs/reference/stall-causes.md");
         for (name, sentence) in names.iter().zip(&sentences) {
             assert!(page.contains(&format!("`{name}`")), "{name} is not documented");

@@ -50,6 +50,8 @@ pub struct ClientView {
 pub struct Attendance {
     /// Whether any record has had this process among its participants.
     pub was_included: bool,
+    /// Whether one of them is of a round that the client has sealed recently. Readiness rests on this.
+    pub is_recently_included: bool,
     /// How many records in a row lack the client, although it sealed an envelope for their rounds.
     pub left_out: u32,
     /// Whether records keep arriving for rounds in which the client sealed nothing.

@@ -36,7 +36,7 @@ const _: () =
 pub struct OwnRounds {
     /// Needed to decode records.
     pub(crate) params: RoundParams,
-    /// Rounds that it contributed to.
+    /// Rounds that it contributed to, or saw open.
     taken: VecDeque<Round>,
     /// Rounds that it declined. Kept separately, because any self-declared aggregator can name arbitrary rounds.
     declined: VecDeque<Round>,
@@ -65,12 +65,19 @@ impl OwnRounds {
         remember(&mut self.sizes, (round, None), SIZES_KEPT);
     }
 
+    /// Notes that a round is open, on a standby or a relay, which need not contribute to it. Harmless if repeated.
+    pub fn saw_open(&mut self, round: Round) {
+        if self.taken.back() != Some(&round) {
+            remember(&mut self.taken, round, KEPT);
+        }
+    }
+
     /// Notes that the process declined a round's header.
     pub(crate) fn declines(&mut self, round: Round) {
         remember(&mut self.declined, round, KEPT);
     }
 
-    /// Counts a record as progress if this process contributed to its round or declined it.
+    /// Counts a record as progress if this process contributed to its round, declined it or saw it open.
     pub fn saw_record(&mut self, now: Time, record: &Record) {
         if self.has(record.round) {
             self.count_record(now, record);

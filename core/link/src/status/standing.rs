@@ -19,11 +19,11 @@ pub enum Standing {
     NotAdmitted,
     /// It has been in rounds, and is excluded now.
     Excluded,
-    /// No record has had it among its participants yet, or the newest header omits it.
+    /// It waits for a confirmed record that lists it, or the newest header omits it.
     Registering,
     /// According to its aggregator, too few clients are online.
     WaitingForMembers(Shortage),
-    /// No round finishes, for a reason that it does not know.
+    /// No round finishes or is confirmed, for a reason that it does not know.
     Stalled,
     /// The offered rounds do not meet its conditions, which is how the absence of a pinned server shows.
     Declining,
@@ -31,7 +31,7 @@ pub enum Standing {
     LeftOut,
     /// It takes no part, or sends only cover traffic, for another reason.
     Unable,
-    /// The newest records have it among their participants.
+    /// A recent confirmed record has it among their participants.
     TakingPart,
 }
 
@@ -50,7 +50,7 @@ impl Standing {
             if attendance.was_included { Self::Excluded } else { Self::NotAdmitted }
         } else if has(&["left-out"]) {
             Self::LeftOut
-        } else if causes.is_empty() && attendance.was_included {
+        } else if causes.is_empty() {
             Self::TakingPart
         } else if let Some(shortage) = attendance.shortage {
             Self::WaitingForMembers(shortage)
@@ -58,7 +58,7 @@ impl Standing {
             Self::Declining
         } else if has(&["cover-only", "not-countersigned", "evidence-refused"]) {
             Self::Unable
-        } else if has(&["no-broadcast"]) && attendance.was_included {
+        } else if has(&["no-broadcast", "unconfirmed"]) && attendance.was_included {
             Self::Stalled
         } else {
             Self::Registering

@@ -8,7 +8,7 @@ use alloc::collections::BTreeSet;
 use super::{Absences, Aggregator, Replicas, listeners};
 use crate::checks::Checks;
 use crate::machine::Outbox;
-use crate::types::id::PeerId;
+use crate::types::id::{PeerId, Round};
 use crate::types::refused::Refused;
 use crate::wire::message::Bundle;
 
@@ -29,6 +29,13 @@ impl<C: Checks> Aggregator<C> {
     #[must_use]
     pub fn stands_by_for(&self) -> Option<PeerId> {
         self.standby.active.filter(|_| self.is_standby())
+    }
+
+    /// The round of the newest live header, if this aggregator is a standby.
+    #[must_use]
+    pub fn standby_round(&self) -> Option<Round> {
+        self.stands_by_for()?;
+        self.headers.back().map(|known| known.round)
     }
 
     pub(super) fn is_standby(&self) -> bool {

@@ -4,6 +4,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::hint::black_box;
 
+use super::inclusion::Sealing;
 use super::send_queue::Attempt;
 use super::{Awaited, Client, DISCLAIM_PATIENCE, ROUNDS_KEPT};
 use crate::checks::{Check, Checks};
@@ -177,7 +178,9 @@ impl<C: Checks> Client<C> {
         // An earlier envelope exists only if `Check::SealOnce` is disabled.
         let earlier = self.awaited.remove(&place).and_then(|awaited| awaited.written);
         let written = written.or(earlier);
-        let awaited = Awaited { roster, index, slot, written, part, disclaimed_until: None };
+        let sealing =
+            Sealing { at: self.now, previous: header.previous.round, is_repeat: header.repeat.is_some() };
+        let awaited = Awaited { sealing, roster, index, slot, written, part, disclaimed_until: None };
         self.awaited.insert(place, awaited);
         let bytes = wire::encode(&Message::Envelope(envelope));
         if is_sent && self.aggregators.contains(&to) {
@@ -199,9 +202,15 @@ impl<C: Checks> Client<C> {
     /// aggregator chooses when this runs, and could otherwise identify writers by the delay until their next envelope.
     pub(super) fn decide(&mut self, awaited: &Awaited, record: &Record, out: &mut Outbox) {
         let is_included = record.participants.get(awaited.index);
-        self.streak.take_if(|_| !is_included);
-        self.was_included |= is_included;
-        self.left_out = if is_included { 0 } else { self.left_out.saturating_add(1) };
+        if is_included {
+            self.inclusions.add(record, awaited.sealing);
+            self.count_confirmed(record.round, awaited.sealing);
+            self.left_out = 0;
+        } else {
+            self.streak = None;
+            self.left_out = self.left_out.saturating_add(1);
+        }
+
         if let Some(part) = awaited.part {
             return self.tally_record(part, awaited.index, record, out);
         }

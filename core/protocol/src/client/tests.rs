@@ -43,7 +43,15 @@ fn sealing() -> Client<Strict> {
 
 /// An envelope without a message.
 fn cover() -> Awaited {
-    Awaited { roster: vec![], index: 0, slot: 0, written: None, part: None, disclaimed_until: None }
+    Awaited {
+        sealing: Sealing::default(),
+        roster: vec![],
+        index: 0,
+        slot: 0,
+        written: None,
+        part: None,
+        disclaimed_until: None,
+    }
 }
 
 #[test]

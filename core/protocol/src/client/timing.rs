@@ -4,6 +4,7 @@
 use core::time::Duration;
 
 use super::Client;
+use super::inclusion::Sealing;
 use crate::checks::{Check, Checks};
 use crate::machine::{Effect, Job, Outbox};
 use crate::types::id::{LogId, PeerId, Round};
@@ -38,7 +39,10 @@ impl Delay {
 
 /// The rounds that a client has sealed without an absence between them.
 pub(super) struct Streak {
-    first_rounds: u64,
+    /// The earliest of them.
+    start: Round,
+    /// How many first rounds among them have a confirmed record.
+    confirmed: u64,
     /// The last of them, which may be a repeat, and when it was sealed.
     last: (LogId, Round),
     sealed_at: Time,
@@ -50,30 +54,56 @@ pub(super) struct Streak {
 }
 
 impl<C: Checks> Client<C> {
-    /// In how many consecutive first rounds this client has taken part. It is 0 after a lost link, a missed round or a
-    /// record without this client. It is also 0 while no header has come for twice the last gap between rounds, because
-    /// a process that was frozen does not know yet what it has missed.
+    /// How many consecutive first rounds have a confirmed record that lists this client. It is 0 unless the newest is
+    /// [recent](Self::is_recently_included), and after a lost link, a missed round or a record without this client. It is
+    /// also 0 while no header has come for twice the last gap between rounds, because a process that was frozen does not
+    /// know yet what it has missed.
     #[must_use]
     pub fn rounds_in_a_row(&self, now: Time) -> u64 {
+        let Some(streak) = &self.streak else { return 0 };
+
         let newest = self.log.zip(self.headers.keys().next_back().copied());
-        let is_unbroken = |streak: &&Streak| {
-            newest == Some(streak.last)
-                && now.since(streak.sealed_at) <= streak.gap.max(self.config.resend).saturating_mul(2)
-        };
-        self.streak.as_ref().filter(is_unbroken).map_or(0, |streak| streak.first_rounds)
+        let silence_max = streak.gap.max(self.config.resend).saturating_mul(2);
+        let is_unbroken = newest == Some(streak.last) && now.since(streak.sealed_at) <= silence_max;
+        if !is_unbroken || !self.is_recently_included(now) {
+            return 0;
+        }
+        streak.confirmed.min(self.inclusions.in_a_row())
     }
 
-    /// Counts a round that this client seals. It has missed none if it sealed the last one that has a record.
+    /// Adds a round that this client seals. It has missed none if it sealed the last one that has a record.
     pub(super) fn count_round(&mut self, header: &Header, recipient: PeerId) {
-        let (now, last) = (self.now, (header.log, header.round));
+        let now = self.now;
+        let last = (header.log, header.round);
         let before =
             self.streak.take().filter(|it| it.last.0 == header.log && header.previous.round <= it.last.1);
-        let (first_rounds, first_at, gap) = match (before, header.repeat) {
-            (Some(it), None) => (it.first_rounds.saturating_add(1), now, now.since(it.first_at)),
-            (Some(it), Some(_)) => (it.first_rounds, it.first_at, it.gap),
-            (None, None) => (1, now, Duration::ZERO),
-            (None, Some(_)) => return,
+
+        self.streak = match (before, header.repeat) {
+            (Some(before), None) => {
+                let gap = now.since(before.first_at);
+                Some(Streak { last, sealed_at: now, first_at: now, gap, recipient, ..before })
+            }
+            (Some(before), Some(_)) => Some(Streak { last, sealed_at: now, recipient, ..before }),
+            (None, None) => Some(Streak {
+                start: header.round,
+                confirmed: 0,
+                last,
+                sealed_at: now,
+                first_at: now,
+                gap: Duration::ZERO,
+                recipient,
+            }),
+            (None, Some(_)) => None,
         };
-        self.streak = Some(Streak { first_rounds, last, sealed_at: now, first_at, gap, recipient });
+    }
+
+    /// Counts a round whose confirmed record lists this client.
+    pub(super) fn count_confirmed(&mut self, round: Round, sealing: Sealing) {
+        if let Some(streak) = &mut self.streak
+            && streak.start <= round
+            && !sealing.is_repeat
+        {
+            streak.confirmed = streak.confirmed.saturating_add(1);
+        }
     }
 }

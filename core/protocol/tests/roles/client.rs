@@ -1,5 +1,7 @@
 //! The client against a scripted aggregator: its header policy, its keys, and the outcomes of its messages.
 
+mod inclusion;
+
 use std::time::{Duration, Instant};
 
 use zipnet_core::checks::{Check, Checks, Strict};
@@ -918,36 +920,6 @@ fn each_round_has_a_coin_of_its_own_whatever_the_client_has_missed() {
     assert_eq!(tosses.len(), rounds + 1, "a resend tosses nothing");
     // A quarter of 200, within four standard deviations.
     assert!((26..=74).contains(&written), "{written}");
-}
-
-#[test]
-fn any_absence_ends_the_rounds_in_a_row() {
-    type Absence = fn(&mut Play<Client<Strict>>);
-    let table: [(&str, Absence, u64); 5] = [
-        ("none", |_| (), 3),
-        ("a lost link", |play| drop(play.feed(machine::Input::Unlinked { peer: aggregator(play) })), 0),
-        ("a frozen process", |play| play.now = play.now.after(RESEND * 7), 0),
-        ("a declined round", |play| drop(join(play, &Plan { clients: vec![1, 2], ..Plan::round(4) })), 0),
-        (
-            "a missed round",
-            |play| drop(join(play, &Plan { previous: (4, Digest::default()), ..Plan::round(5) })),
-            1,
-        ),
-    ];
-    for (what, absence, left) in table {
-        let mut play = plain();
-        for round in 1..=3 {
-            play.wait(RESEND * 3);
-            join(&mut play, &Plan { previous: (round - 1, Digest::default()), ..Plan::round(round) });
-        }
-        absence(&mut play);
-        assert_eq!(play.machine.rounds_in_a_row(play.now), left, "{what}");
-    }
-    let (mut play, plan) = (plain(), Plan::round(1));
-    let (live, _) = join(&mut play, &plan);
-    let without = play.cast.record(&plan, &live, &[]);
-    hear_record(&mut play, &without, &[0, 1, 2]);
-    assert_eq!(play.machine.rounds_in_a_row(play.now), 0, "a record without the client");
 }
 
 #[test]

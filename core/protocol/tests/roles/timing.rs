@@ -78,7 +78,7 @@ fn observe(delay: u32, patterns: &[Pattern], rounds: u64, is_forced: fn(&Chance)
     play.feed(Input::ParticipantFloor(2));
     let mut plan = Plan { roster: vec![0], ..Plan::round(0) };
     let place = play.cast.registry(plan.version, &plan.clients).proof(&play.cast.client(0));
-    let (mut chances, mut waited, mut written_in, mut in_a_row) = (Vec::new(), 0, 0, 0);
+    let (mut chances, mut waited, mut written_in) = (Vec::new(), 0, 0);
     for (pattern, count) in patterns.iter().flat_map(|pattern| (0..rounds).map(|count| (*pattern, count))) {
         let follows_absence = count % 3 == 0 && interrupt(&mut play, pattern, &mut plan);
         if pattern != Pattern::Disclaimed {
@@ -107,8 +107,7 @@ fn observe(delay: u32, patterns: &[Pattern], rounds: u64, is_forced: fn(&Chance)
             play.hear(aggregator(&play), &Message::Disclaimed { disclaimers });
         }
 
-        in_a_row = if follows_absence { 1 } else { in_a_row + 1 };
-        assert_eq!(play.machine.rounds_in_a_row(play.now), in_a_row, "round {count} of {pattern:?}");
+        assert_eq!(play.machine.rounds_in_a_row(play.now), 0, "no round of {pattern:?} has a record");
         if may_write {
             chances.push(Chance { is_used, ..chance });
             (waited, written_in) = if is_used { (0, plan.round) } else { (waited + 1, written_in) };

@@ -47,9 +47,6 @@ pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
     }
     match &own.part {
         Part::Server(part) => check_server(reading, part, &shown),
-        _ if status.ready && is_stalled == Some(true) => {
-            Err(format!("is ready, but {}", own.progress.age(now)))
-        }
         _ if now.since(own.relinked_at) >= RELINKED => check_links(own, &shown),
         _ => Ok(()),
     }

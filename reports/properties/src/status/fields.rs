@@ -3,7 +3,6 @@
 use core::time::Duration;
 use std::collections::BTreeSet;
 
-use zipnet_core::committee::BARRED_ROUNDS;
 use zipnet_core::server::LATE;
 use zipnet_core::types::id::{Role, Round};
 use zipnet_link::committee::members::ServerState;
@@ -16,6 +15,9 @@ use super::{Reading, peer_of, same};
 
 /// How long after a change of its links a node may still act on the earlier ones.
 pub(super) const RELINKED: Duration = Duration::from_secs(2);
+
+/// For how many rounds a refusal counts at least, according to the manual.
+const BARRED_ROUNDS: u64 = 16;
 
 /// Checks what a node knows as soon as it logs it.
 pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
@@ -142,6 +144,13 @@ fn check_log(Reading { view, status, own, all, .. }: &Reading<'_>, part: &Server
     if own.applied.aggregator.is_some() {
         same("the aggregator", &view.aggregator, &own.applied.aggregator)?;
     }
+    let refused = view.refusals.get(&own.peer).map_or(0, BTreeSet::len);
+    same(
+        "the number of clients that count toward its quota",
+        &view.quota_used,
+        &view.quota_used.max(refused),
+    )?;
+
     let Some(opening) = &own.applied.round else { return Ok(()) };
     same("its log", &view.log, &Some(opening.log))?;
     check_quota(view, own, opening.round)?;

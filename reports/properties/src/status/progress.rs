@@ -12,14 +12,14 @@ use zipnet_link::status::own_rounds::series_status;
 use crate::Seen;
 
 /// How long a node waits at least if it does not know the round period: the default period and deadline.
-const PATIENCE_MIN: Duration = Duration::from_secs(18);
-const PATIENCE_MAX: Duration = Duration::from_secs(600);
+pub(super) const PATIENCE_MIN: Duration = Duration::from_secs(18);
+pub(super) const PATIENCE_MAX: Duration = Duration::from_secs(600);
 /// How long a node may take to log a change. A server first gives the open round time, and then looks for a cause.
 const LOGGED_WITHIN: Duration = Duration::from_secs(10);
 /// How long after `up` a node may still load its statements and wait for its first quote.
 const STARTING: Duration = Duration::from_secs(5);
 /// A node reads its clock a moment before it reports an event.
-const SLACK: Duration = Duration::from_millis(100);
+pub(super) const SLACK: Duration = Duration::from_millis(100);
 /// By how many of its own rounds a client's record may be late, and still count.
 const OWN_ROUNDS: usize = 16;
 /// The causes that a node logs even while rounds are finalized.

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use zipnet_core::checks::{Mixed, Mixture};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::step::Step;
-use zipnet_core::types::id::{LogId, PeerId, Role, Round, UniqueId};
+use zipnet_core::types::id::{Digest, LogId, PeerId, Role, Round, UniqueId};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 use zipnet_link::config::Part;
@@ -25,7 +25,12 @@ const ROUNDS_KEPT: usize = 128;
 pub(super) struct Truth {
     /// The clients whose pads the servers have removed from each round.
     participants: BTreeMap<(Round, LogId), BTreeSet<PeerId>>,
-    clients: BTreeMap<usize, Envelopes>,
+    /// The envelopes of each client's process, oldest first.
+    envelopes: BTreeMap<usize, Vec<Envelope>>,
+    /// Whether each of them was in its round, in the order in which the client got the confirmed records.
+    outcomes: BTreeMap<usize, Vec<bool>>,
+    /// The clients whose last vector was for a repeat.
+    repeating: BTreeSet<usize>,
     /// The instances and round parameters of all processes so far.
     settings: BTreeSet<(UniqueId, UniqueId, RoundParams)>,
     /// The nodes on which each identity has run.
@@ -35,18 +40,41 @@ pub(super) struct Truth {
     /// When a node last started or ended, or had a fault or another list.
     changed_at: Time,
     is_tampered: bool,
+    /// The records that the adversary has made up.
+    forged: BTreeSet<Digest>,
 }
 
-/// A client's envelopes without a confirmed record, and whether each of the others was in its round.
-type Envelopes = (BTreeSet<(Round, LogId)>, Vec<bool>);
+/// An envelope that a client has sealed.
+#[derive(Debug)]
+pub(super) struct Envelope {
+    round: (Round, LogId),
+    pub(super) sealed_at: Time,
+    pub(super) is_repeat: bool,
+    /// Whether the client has got a confirmed record of the round.
+    is_confirmed: bool,
+    /// Whether the servers have removed the client's pads. `None` until then, and if the record is a forgery.
+    pub(super) is_included: Option<bool>,
+}
+
+impl Envelope {
+    /// Whether the client has a confirmed record of the round, and the servers' partials do not rule out that it is listed.
+    pub(super) fn is_in_record(&self) -> bool {
+        self.is_confirmed && self.is_included != Some(false)
+    }
+}
 
 impl Truth {
+    pub(super) fn envelopes(&self, client: usize) -> &[Envelope] {
+        self.envelopes.get(&client).map_or(&[], Vec::as_slice)
+    }
+
     pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) {
         match seen {
             Seen::Configured(config) => {
                 self.settings.insert((config.universe, config.instance.id(), config.build.params));
                 self.homes.entry(subject.peer).or_default().insert(subject.node);
-                self.clients.remove(&subject.node);
+                self.envelopes.remove(&subject.node);
+                self.outcomes.remove(&subject.node);
                 self.changed_at = now;
             }
             Seen::Killed | Seen::Exited { .. } => {
@@ -68,19 +96,37 @@ impl Truth {
                         .retain(|(round, log), _| *log == header.log && round.0 + 64 > header.round.0);
                 }
             }
+            Seen::Mixed(mixed) if mixed.header.repeat.is_some() => _ = self.repeating.insert(subject.node),
+            Seen::Mixed(_) => _ = self.repeating.remove(&subject.node),
+            Seen::ForgesRecord(digest) => _ = self.forged.insert(digest),
             Seen::Fact(Fact::Sealed { log, round, .. }) => {
-                self.clients.entry(subject.node).or_default().0.insert((*round, *log));
+                self.envelopes.entry(subject.node).or_default().push(Envelope {
+                    round: (*round, *log),
+                    sealed_at: now,
+                    is_repeat: self.repeating.contains(&subject.node),
+                    is_confirmed: false,
+                    is_included: None,
+                });
             }
-            Seen::Fact(Fact::RecordSeen { log, round, confirmed: true, .. }) => {
-                if let Some((sealed, outcomes)) = self.clients.get_mut(&subject.node)
-                    && sealed.remove(&(*round, *log))
-                {
-                    outcomes.extend(
-                        self.participants.get(&(*round, *log)).map(|all| all.contains(&subject.peer)),
-                    );
-                }
+            Seen::Fact(Fact::RecordSeen { log, round, record, confirmed: true, .. }) => {
+                self.confirm(subject, (*round, *log), record);
             }
             _ => {}
+        }
+    }
+
+    fn confirm(&mut self, client: &Subject, round: (Round, LogId), record: &Digest) {
+        let mut envelopes = self.envelopes.get_mut(&client.node).into_iter().flatten();
+        let Some(envelope) = envelopes.rfind(|envelope| envelope.round == round && !envelope.is_confirmed)
+        else {
+            return;
+        };
+
+        let is_included = self.participants.get(&round).map(|all| all.contains(&client.peer));
+        self.outcomes.entry(client.node).or_default().extend(is_included);
+        envelope.is_confirmed = true;
+        if !self.forged.contains(record) {
+            envelope.is_included = is_included;
         }
     }
 }
@@ -91,7 +137,7 @@ pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
     if all.faults.byzantine_server {
         return Ok(());
     }
-    let outcomes = truth.clients.get(&node).map_or(&[][..], |(_, outcomes)| outcomes);
+    let outcomes = truth.outcomes.get(&node).map_or(&[][..], Vec::as_slice);
     let is_in_recent = outcomes.iter().rev().take(2).any(|is_included| *is_included);
     let may_be_deceived = all.faults.byzantine || truth.is_tampered;
     let is_settled = !may_be_deceived
@@ -106,6 +152,7 @@ pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
     }
     let standing = Standing::of(view);
     let flaw = match standing {
+        Standing::TakingPart if !status.ready => "it is not ready",
         Standing::TakingPart if !is_in_recent => "the last records of its envelopes lack it",
         Standing::LeftOut
             if outcomes.last() == Some(&true) && own.progress.is_stalled(now) == Some(false) =>

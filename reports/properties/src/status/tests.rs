@@ -4,7 +4,7 @@ use zipnet_facts::Stall;
 use zipnet_facts::variable::{COMMITTEE_SECRET, INSTANCE, RELAY_OF, SECRET};
 use zipnet_link::committee::members::ServerState;
 use zipnet_link::config::{Build, Config};
-use zipnet_link::status::{Attendance, Relaying};
+use zipnet_link::status::{Attendance, Finalized, Relaying};
 
 use super::*;
 use crate::sample::{Judge, opened, peer, record, sealed, subject};
@@ -149,7 +149,8 @@ fn a_member_takes_part_only_if_the_servers_have_removed_its_pads() {
         judge.fact("client-1", sealed(1)).unwrap();
         judge.partial("server-1", 1, &[participant]).unwrap();
         judge.fact("client-1", record(1, Digest::default()).seen()).unwrap();
-        let attendance = Attendance { was_included: true, ..Attendance::default() };
+        let attendance =
+            Attendance { was_included: true, is_recently_included: true, ..Attendance::default() };
         let view = View { aggregator: Some(peer("aggregator")), enrolled: true, attendance, ..view };
         let (all, now) = (&judge.property, Time::default());
         let (node, status) = (subject("client-1").node, &Status::of(&view));
@@ -157,6 +158,46 @@ fn a_member_takes_part_only_if_the_servers_have_removed_its_pads() {
             standing::check(&Reading { now, node, view: &view, status, own: &all.processes[&node], all });
         assert_eq!(result.is_ok(), is_true, "{result:?}");
     }
+}
+
+/// Checks the readiness of a node that claims to be ready this long after the start of the run.
+fn claims_readiness(
+    judge: &mut Judge<Statuses>,
+    name: &str,
+    view: &View,
+    seconds: u32,
+) -> Result<(), String> {
+    let now = Time::default().after(seconds * SECOND);
+    let all = &mut judge.property;
+    all.finished.see(now, &subject(name), Seen::Status(view), &all.faults);
+
+    let node = subject(name).node;
+    let status = &Status { ready: true, ..Status::default() };
+    readiness::check(&Reading { now, node, view, status, own: &all.processes[&node], all })
+}
+
+#[test]
+fn a_ready_client_has_sealed_a_confirmed_round_recently() {
+    let (mut judge, view) = started("client-1", &["aggregator"]);
+    judge.fact("client-1", sealed(1)).unwrap();
+    judge.partial("server-1", 1, &["client-1"]).unwrap();
+    assert_violates(claims_readiness(&mut judge, "client-1", &view, 3), "no confirmed record");
+
+    judge.pass(15 * SECOND);
+    judge.fact("client-1", record(1, Digest::default()).seen()).unwrap();
+    claims_readiness(&mut judge, "client-1", &view, 19).unwrap();
+    assert_violates(claims_readiness(&mut judge, "client-1", &view, 22), "its last confirmed round");
+}
+
+#[test]
+fn an_old_record_does_not_make_a_relay_ready() {
+    let (mut judge, mut view) = started(RELAY, &["aggregator"]);
+    assert_violates(claims_readiness(&mut judge, RELAY, &view, 2), "has seen no round");
+
+    judge.fact("server-1", record(1, Digest::default()).finalized()).unwrap();
+    view.finalized = Some(Finalized { round: Round(1), participants: 2, age: Duration::ZERO });
+    claims_readiness(&mut judge, RELAY, &view, 10).unwrap();
+    assert_violates(claims_readiness(&mut judge, RELAY, &view, 60), "the last round finished");
 }
 
 #[test]

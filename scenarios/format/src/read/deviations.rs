@@ -69,7 +69,7 @@ pub(super) fn lacks(
         D::ExcludeClient | D::InventCommittee | D::WithholdRecords | D::WithholdRepeats => {
             (is_aggregator, "an aggregator")
         }
-        D::ReplayBundles | D::SendJunkHeaders => (is_aggregator, "an aggregator"),
+        D::ReplayBundles | D::SendJunkHeaders | D::StripSignatures => (is_aggregator, "an aggregator"),
         // A server accepts what such an aggregator sends.
         D::SingleParticipant | D::ForgeParticipants | D::DropFromRepeats => {
             (is_aggregator || is_server && has(Role::Aggregator, &[deviation]), "an aggregator")

@@ -272,6 +272,12 @@ words! {
         /// A client is told by its aggregator that too few clients are online. The status lists this as a note, not as a
         /// stall cause.
         MembersMissing = "members-missing",
+        /// A node other than a client has seen no recent round, and finds no other cause yet.
+        AwaitingRound = "awaiting-round",
+        /// No recent confirmed record lists a client, and it finds no other cause yet.
+        AwaitingInclusion = "awaiting-inclusion",
+        /// The records that reach a client lack signatures, so it cannot tell whether it takes part.
+        Unconfirmed = "unconfirmed",
     }
 }
 

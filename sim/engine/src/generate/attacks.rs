@@ -15,8 +15,14 @@ use super::{CLIENTS_MIN, Committee, ROUNDS_CONTINUE, name, names};
 /// The deviations of each party. Each lets the procedure go on once the node is honest again.
 const FOLLOWER: [&str; 4] = ["replay-approvals", "say-nothing", "stale-partial", "forge-signatures"];
 const LEADER: [&str; 3] = ["sign-anything", "say-nothing", "forge-signatures"];
-const AGGREGATOR: [&str; 5] =
-    ["exclude-client", "single-participant", "forge-participants", "invent-committee", "withhold-records"];
+const AGGREGATOR: [&str; 6] = [
+    "exclude-client",
+    "single-participant",
+    "forge-participants",
+    "invent-committee",
+    "withhold-records",
+    "strip-signatures",
+];
 const SECOND_AGGREGATOR: [&str; 2] = ["replay-bundles", "send-junk-headers"];
 const CLIENT: [&str; 3] = ["sign-anything", "write-noise", "say-nothing"];
 

@@ -22,7 +22,7 @@ const PINNED: (Role, u32) = (Role::Server, 1);
 const DEADLINE_MAX_MS: u64 = 15_000;
 
 /// What a Byzantine node does for a while. Each of these lets the procedure go on once the node is honest again.
-const DEVIATIONS: [(Role, &str); 11] = [
+const DEVIATIONS: [(Role, &str); 12] = [
     (Role::Aggregator, "exclude-client"),
     (Role::Aggregator, "single-participant"),
     (Role::Aggregator, "forge-participants"),
@@ -34,16 +34,18 @@ const DEVIATIONS: [(Role, &str); 11] = [
     (Role::Aggregator, "forge-signatures"),
     (Role::Server, "forge-signatures"),
     (Role::Server, "forge-group-proof"),
+    (Role::Aggregator, "strip-signatures"),
 ];
 
 /// The same for a relay.
-pub(super) const RELAY_DEVIATIONS: [&str; 6] = [
+pub(super) const RELAY_DEVIATIONS: [&str; 7] = [
     "exclude-client",
     "single-participant",
     "forge-participants",
     "write-noise",
     "sign-anything",
     "forge-signatures",
+    "strip-signatures",
 ];
 
 /// The features that are enabled for a procedure.

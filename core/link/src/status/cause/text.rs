@@ -262,6 +262,23 @@ impl fmt::Display for Cause {
                 "rounds finish without this client, because it is shown none of their headers: see the \
                  aggregator's status",
             ),
+            Self::AwaitingRound { age: None } => {
+                f.write_str("this node has seen no round finish since it started")
+            }
+            Self::AwaitingRound { age: Some(age) } => write!(
+                f,
+                "the last round finished {} s ago, and it is too early to tell what the next one lacks: ask \
+                 again in a few seconds",
+                age.as_secs()
+            ),
+            Self::AwaitingInclusion => {
+                f.write_str("this client is waiting for a confirmed round that has it as a participant")
+            }
+            Self::Unconfirmed => f.write_str(
+                "this client cannot tell whether it takes part, because recent rounds lack a server's \
+                 signature: that server is late, or the aggregator or a relay withholds it; withdraw \
+                 waiting messages, and tell the operators",
+            ),
             Self::Diverged(round) => write!(
                 f,
                 "this server's state has diverged from the leader's since round {round}: a server is \

@@ -1,0 +1,180 @@
+//! Checks, for the `status` property, that a node is ready only if a round has really finished a moment ago, and a client
+//! only if it was in that round.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, VecDeque};
+
+use zipnet_core::types::id::{LogId, Role, Round};
+use zipnet_core::types::time::Time;
+use zipnet_facts::Fact;
+use zipnet_link::config::Part;
+
+use super::progress::{PATIENCE_MAX, PATIENCE_MIN, SLACK};
+use super::standing::Envelope;
+use super::{Reading, matters};
+use crate::faults::Faults;
+use crate::{Seen, Subject};
+
+/// The time that the manual gives a round, on a node that does not know the servers' deadline.
+const DEFAULT_DEADLINE: Duration = Duration::from_secs(15);
+/// How long the news of a round may take to reach a node without any fault.
+const DELIVERY_MAX: Duration = Duration::from_secs(5);
+const ROUNDS_KEPT: usize = 256;
+
+/// The rounds that have really finished.
+#[derive(Debug, Default)]
+pub(super) struct FinishedRounds {
+    /// Oldest first.
+    rounds: VecDeque<FinishedRound>,
+    /// The last time at which a fault was active, a server started or ended, or a Byzantine node acted.
+    disturbed_at: Time,
+    /// The last round in each node's status, and when the status first had it.
+    shown: BTreeMap<usize, (Round, Time)>,
+}
+
+#[derive(Debug)]
+struct FinishedRound {
+    log: LogId,
+    round: Round,
+    /// When the first server applied it.
+    at: Time,
+}
+
+impl FinishedRounds {
+    pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, faults: &Faults) {
+        let is_disturbance = match seen {
+            Seen::Hindered { .. } | Seen::Tampers { .. } => true,
+            // A record leaves the committee only once a leader has collected most of its signatures.
+            Seen::Killed | Seen::Exited { .. } | Seen::Started(_) => subject.role == Role::Server,
+            _ => false,
+        };
+        if is_disturbance || faults.any() || subject.liar {
+            self.disturbed_at = now;
+        }
+
+        if let Some(Fact::RoundFinalized { end } | Fact::RoundApplied { end }) = seen.fact() {
+            let newest = self.rounds.iter().rfind(|known| known.log == end.log);
+            if newest.is_none_or(|newest| newest.round < end.round) {
+                self.rounds.push_back(FinishedRound { log: end.log, round: end.round, at: now });
+            }
+            if self.rounds.len() > ROUNDS_KEPT {
+                self.rounds.pop_front();
+            }
+        }
+
+        if let Seen::Configured(_) = seen {
+            self.shown.remove(&subject.node);
+        } else if let Seen::Status(view) = seen
+            && let Some(last) = view.finalized
+            && self.shown.get(&subject.node).is_none_or(|(round, _)| *round != last.round)
+        {
+            self.shown.insert(subject.node, (last.round, now));
+        }
+    }
+}
+
+pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
+    let Reading { now, status, own, .. } = *reading;
+    if status.ready && own.progress.is_stalled(now) == Some(true) {
+        return Err(format!("is ready, but {}", own.progress.age(now)));
+    }
+    if let Part::Client(_) = own.part {
+        return check_client(reading);
+    }
+    if status.ready {
+        return check_round(reading);
+    }
+
+    let has_round = own.progress.last.is_some() && own.progress.is_stalled(now) == Some(false);
+    if has_round && matters(&status.causes).contains_key("awaiting-round") {
+        return Err(format!("awaits a round, but {}", own.progress.age(now)));
+    }
+    Ok(())
+}
+
+/// Checks the round on which the readiness of a node other than a client rests.
+fn check_round(reading: &Reading<'_>) -> Result<(), String> {
+    let Reading { now, node, view, own, all, .. } = *reading;
+    let finished = &all.finished;
+    let Some(&(round, shown_at)) = finished.shown.get(&node) else {
+        return Err("is ready, but has seen no round".to_owned());
+    };
+
+    let age_max = match &own.part {
+        Part::Server(part) => part.round_period + part.round_deadline,
+        // A reader is shown no header, so it knows only when a record has arrived.
+        Part::Reader(_) => return Ok(()),
+        Part::Aggregator(_) | Part::Client(_) => view.patience.min(PATIENCE_MAX),
+    };
+    let Some(newest) = finished.rounds.back() else {
+        return Err(format!("is ready because of {round}, but no round has finished"));
+    };
+
+    // A fault can delay the news of a round, but the node must then count from when it got the news.
+    let mut known_at = newest.at.after(DELIVERY_MAX);
+    if finished.disturbed_at >= newest.at {
+        known_at = known_at.max(shown_at);
+    }
+    if measured_age(reading, known_at) > age_max + SLACK {
+        return Err(format!(
+            "is ready, but the last round finished {} s ago",
+            now.since(newest.at).as_secs()
+        ));
+    }
+    Ok(())
+}
+
+fn check_client(reading: &Reading<'_>) -> Result<(), String> {
+    let Reading { now, node, status, all, .. } = *reading;
+    let envelopes = all.truth.envelopes(node);
+    let newest = envelopes.iter().rposition(Envelope::is_in_record);
+    let evidence = &envelopes[..newest.map_or(0, |index| index + 1)];
+
+    let in_a_row = status.rounds_in_a_row.unwrap_or_default();
+    if status.ready || in_a_row > 0 {
+        let Some(newest) = evidence.last() else {
+            return Err("says that it takes part, but no confirmed record has had it".to_owned());
+        };
+        if measured_age(reading, newest.sealed_at) > recent_for(evidence) + SLACK {
+            let age = now.since(newest.sealed_at).as_secs();
+            return Err(format!("says that it takes part, but sealed its last confirmed round {age} s ago"));
+        }
+    }
+
+    let since_left_out = evidence.iter().rev().take_while(|envelope| envelope.is_included != Some(false));
+    let confirmed = since_left_out.filter(|envelope| envelope.is_in_record()).count();
+    if in_a_row > confirmed as u64 {
+        return Err(format!("counts {in_a_row} rounds in a row, but only {confirmed} are confirmed"));
+    }
+
+    let causes = matters(&status.causes);
+    let lacks_evidence = causes.contains_key("awaiting-inclusion") || causes.contains_key("unconfirmed");
+    // A fault at the client may have looked like a suspension to it.
+    let has_evidence = evidence.last().is_some_and(|newest| {
+        let age = now.since(newest.sealed_at) + SLACK;
+        newest.is_included == Some(true) && age < PATIENCE_MIN && !all.faults.affected_within(node, age, now)
+    });
+    if lacks_evidence && has_evidence {
+        return Err("waits for a confirmed record that lists it, but has a recent one".to_owned());
+    }
+    Ok(())
+}
+
+/// How long the last of these envelopes may count as recent: for a round period and a deadline, or for two periods.
+fn recent_for(envelopes: &[Envelope]) -> Duration {
+    let confirmed = envelopes.iter().filter(|envelope| envelope.is_in_record() && !envelope.is_repeat);
+    let times = Vec::from_iter(confirmed.map(|envelope| envelope.sealed_at));
+
+    // One long interval is a stall. Only a second one suggests that rounds are that rare.
+    let mut intervals = Vec::from_iter(times.windows(2).map(|pair| pair[1].since(pair[0])));
+    intervals.sort_unstable();
+    let period = intervals.iter().nth_back(1).copied().unwrap_or_default();
+
+    (period + period.max(DEFAULT_DEADLINE)).clamp(PATIENCE_MIN, PATIENCE_MAX)
+}
+
+/// The time since an event that the node's clock has certainly counted.
+fn measured_age(reading: &Reading<'_>, event: Time) -> Duration {
+    let drifted_until = reading.all.faults.drifted_until(reading.node).unwrap_or_default();
+    reading.now.since(event.max(drifted_until))
+}
