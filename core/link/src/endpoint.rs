@@ -254,7 +254,7 @@ impl<H: Host> Endpoint<H> {
     }
 
     /// The endpoint's own next deadline.
-    fn due(&self) -> Time {
+    pub(crate) fn due(&self) -> Time {
         self.housekeeping_at.min(self.duplicates.deadline())
     }
 

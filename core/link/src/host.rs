@@ -14,6 +14,8 @@ use crate::event::Event;
 
 /// The machine counts as suspended if [`Host::now`] gains this much on [`Host::awake`] between two inputs.
 pub const SUSPENSION_MIN: Duration = Duration::from_secs(1);
+/// It also counts as suspended if a wake-up is later than this by any clock, which load does not explain.
+pub const LATENESS_MAX: Duration = Duration::from_secs(10);
 
 /// The environment of one node. Clones are cheap and share their state.
 pub trait Host: Clone + Send + Sync + 'static {

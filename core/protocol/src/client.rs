@@ -158,6 +158,8 @@ pub enum Input {
         /// Whether the evidence is acceptable. A later result replaces an earlier one.
         admitted: bool,
     },
+    /// This much time has passed without the client's clock counting it. Only the deadlines of messages come closer.
+    UncountedTime(Duration),
 }
 
 impl From<machine::Input> for Input {
@@ -175,6 +177,7 @@ impl fmt::Debug for Input {
                 write!(f, "Limit({request:?}, {deadline:?}, {at_suspension})")
             }
             Self::Resumed => f.write_str("Resumed"),
+            Self::UncountedTime(time) => write!(f, "UncountedTime({time:?})"),
             Self::Expire { request } => write!(f, "Expire({request:?})"),
             Self::ParticipantFloor(floor) => write!(f, "ParticipantFloor({floor})"),
             Self::SendDelay(rounds) => write!(f, "SendDelay({rounds})"),
@@ -445,7 +448,11 @@ impl<C: Checks> Client<C> {
                 self.queue.limit(request, deadline, at_suspension);
                 return self.check();
             }
-            // This has no effects, so that the driver can put it before any input.
+            // These two have no effects, so that the driver can put them before any input.
+            Input::UncountedTime(time) => {
+                self.queue.advance_deadlines(time);
+                return self.check();
+            }
             Input::Resumed => {
                 self.queue.resumed();
                 self.inclusions.resume(self.now);

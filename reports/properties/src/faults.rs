@@ -47,6 +47,11 @@ impl Faults {
                 self.drifted.insert(subject.node, (subject.peer, if over { now } else { Time::NEVER }));
                 false
             }
+            Seen::ClocksStood { .. } => {
+                let until = self.drifted_until(subject.node).unwrap_or_default().max(now);
+                self.drifted.insert(subject.node, (subject.peer, until));
+                false
+            }
             // A restarted node may have another identity.
             Seen::Started(_) => {
                 self.drifted.entry(subject.node).and_modify(|known| known.0 = subject.peer);

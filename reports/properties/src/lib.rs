@@ -271,6 +271,13 @@ pub enum Seen<'a> {
         /// How long it lasted.
         slept: Duration,
     },
+    /// The pause that is about to end was a suspension of a virtual machine, whose monotonic clocks have stood still.
+    ClocksStood {
+        /// How long it lasted.
+        slept: Duration,
+    },
+    /// The node's wall clock is set forward by this much.
+    WallClockJumps(Duration),
     /// A fault that drops, changes or adds messages at the node begins or ends. Several may overlap.
     Tampers {
         /// Whether this one ends.
@@ -323,6 +330,11 @@ pub enum Seen<'a> {
         /// Whether the node itself is free of faults from here on.
         over: bool,
     },
+}
+
+/// The time that long before `time`, but not before the start.
+fn earlier_by(time: Time, span: Duration) -> Time {
+    Time(time.0.saturating_sub(Time::default().after(span).0))
 }
 
 /// The settings with which a process starts.
@@ -384,6 +396,8 @@ impl<'a> Seen<'a> {
             | Self::Submits { .. }
             | Self::Expires(_)
             | Self::Wakes { .. }
+            | Self::ClocksStood { .. }
+            | Self::WallClockJumps(_)
             | Self::Step(_)
             | Self::Traffic(_)
             | Self::Acknowledges { .. }

@@ -141,7 +141,7 @@ impl Statuses {
         let Some(own) = self.processes.get_mut(&subject.node) else { return Ok(()) };
         own.see(now, seen);
         own.noise.see(seen, self.faults.byzantine);
-        if matches!(seen, Seen::Configured(_) | Seen::Drifts { .. }) {
+        if matches!(seen, Seen::Configured(_) | Seen::Drifts { .. } | Seen::ClocksStood { .. }) {
             own.progress.drifted_until = self.faults.drifted_until(subject.node);
         }
         own.progress.see(now, seen).map_err(|text| ("progress", text))?;

@@ -92,7 +92,7 @@ impl<S: Site> Run<'_, S> {
                 self.pass_for(r#for.get().duration()).await?;
                 Ok(Effect::had_if(r#for.get().millis() > 0, "it lasted no time").precautionary())
             }
-            Do::Pause { node, r#for } | Do::Suspend { node, r#for } => {
+            Do::Pause { node, r#for } | Do::Suspend { node, r#for, .. } => {
                 let nodes = self.choose(node, Purpose::Act).await?;
                 let effect = self.effect_if_up(&nodes);
                 for node in &nodes {
@@ -107,7 +107,12 @@ impl<S: Site> Run<'_, S> {
                     }
                 }
                 self.pass_for(r#for.get().duration()).await?;
-                nodes.into_iter().for_each(|node| self.site.resume(node));
+                for node in nodes {
+                    if matches!(act, Do::Suspend { virtual_machine: Some(true), .. }) {
+                        self.site.hide_suspension(node);
+                    }
+                    self.site.resume(node);
+                }
                 Ok(effect)
             }
             Do::SetEnv { node, env } => {

@@ -147,6 +147,9 @@ pub trait Site {
         Err(Refusal("these machines cannot be suspended".to_owned()))
     }
 
+    /// Keeps the monotonic clocks of a suspended machine from counting that time. Call it just before [`Site::resume`].
+    fn hide_suspension(&mut self, _: NodeId) {}
+
     /// Lets a frozen process go on.
     fn resume(&mut self, node: NodeId);
 

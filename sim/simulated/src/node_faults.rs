@@ -57,6 +57,18 @@ impl Machines {
         }
     }
 
+    /// Sets a node's wall clock forward, or back if `seconds` is negative.
+    pub(super) fn move_wall_clock(&self, node: NodeId, seconds: i64) {
+        self.get(node).host.clock().jump(seconds);
+        if let Ok(forward) = u64::try_from(seconds) {
+            self.collector.look(
+                node,
+                self.simulation.now(),
+                Seen::WallClockJumps(Duration::from_secs(forward)),
+            );
+        }
+    }
+
     /// Resets the connections of a node, which also affects the nodes at their other ends.
     pub(super) fn break_connections(&self, node: NodeId) {
         for other in 0..self.machines.len() {

@@ -56,7 +56,7 @@ impl Machines {
     ) -> Result<(), Refusal> {
         if let PlatformChange::SkipDays(days) = change {
             let seconds = i64::try_from(days * DAY).expect("a scenario skips a thousand days at most");
-            self.machines.iter().for_each(|machine| machine.host.clock().jump(seconds));
+            (0..self.machines.len()).for_each(|node| self.move_wall_clock(node, seconds));
         }
         let now = self.simulation.now();
         let Some(platforms) = &mut self.platforms else { return Ok(()) };

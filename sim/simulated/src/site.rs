@@ -195,6 +195,12 @@ impl Site for Machines {
         Ok(())
     }
 
+    fn hide_suspension(&mut self, node: NodeId) {
+        if let Some(slept) = self.get(node).host.processor().hide_suspension(self.now()) {
+            self.collector.look(node, self.now(), Seen::ClocksStood { slept });
+        }
+    }
+
     fn resume(&mut self, node: NodeId) {
         if let Some(slept) = self.get(node).host.processor().suspended_for(self.now()) {
             self.collector.look(node, self.now(), Seen::Wakes { slept });
@@ -236,7 +242,7 @@ impl Site for Machines {
 
     fn set_clock(&mut self, node: NodeId, seconds: i64) -> bool {
         self.collector.hindered(node, self.simulation.now(), "another time", true);
-        self.get(node).host.clock().jump(seconds);
+        self.move_wall_clock(node, seconds);
         true
     }
 

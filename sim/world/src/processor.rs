@@ -85,6 +85,17 @@ impl Processor {
         self.state().suspended_at.get_or_insert(shown);
     }
 
+    /// Ends the current suspension such that neither monotonic clock has counted it, as in some virtual machines. Returns
+    /// how long it has lasted.
+    pub fn hide_suspension(&self, now: Time) -> Option<Duration> {
+        let slept = self.suspended_for(now);
+        let mut state = self.state();
+        let showed = state.suspended_at.take()?;
+        let speed = state.drift.map_or(RIGHT, |drift| drift.speed);
+        state.drift = Some(Drift { since: now, showed, speed });
+        slept
+    }
+
     pub(crate) fn wake(&self, now: Time) {
         let mut state = self.state();
         if let Some(since) = state.suspended_at.take() {

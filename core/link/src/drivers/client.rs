@@ -27,7 +27,7 @@ use self::inquiry::{Inquiry, PAUSE};
 use self::omissions::Omissions;
 use self::reading::Reading;
 use self::relays::{Reach, Routing, SILENCE, by_preference};
-use self::suspension::Clocks;
+use self::suspension::{Clocks, SuspensionDetector};
 use crate::config::tuning::{ROUND_DEADLINE, count};
 use crate::config::{ClientPart, Config, Part};
 use crate::connection::admit::ConnectionId;
@@ -84,7 +84,7 @@ pub async fn run<H: Host>(
         warnings: Warnings::new(endpoint.started),
         output,
         routing: None,
-        clocks: Clocks::read(host),
+        suspensions: SuspensionDetector::new(Clocks::read(host)),
         dropped_by_suspension: None,
         inquiry: Inquiry::new(endpoint.started, &endpoint.own.peer),
         envelopes: Envelopes::default(),
@@ -141,8 +141,7 @@ struct ClientDriver<H: Host> {
     envelopes: Envelopes,
     omissions: Omissions,
     reading: Option<Reading<H>>,
-    /// The clocks before the last input.
-    clocks: Clocks,
+    suspensions: SuspensionDetector,
     /// The message that is being expired because of a suspension.
     dropped_by_suspension: Option<RequestId>,
 }
@@ -155,10 +154,11 @@ impl<H: Host> ClientDriver<H> {
     }
 
     fn check_clocks(&mut self, host: &H) {
-        let earlier = std::mem::replace(&mut self.clocks, Clocks::read(host));
-        if self.clocks.show_suspension_since(earlier) {
-            self.runner.step(host, client::Input::Resumed);
+        let Some(suspension) = self.suspensions.check(Clocks::read(host)) else { return };
+        if !suspension.uncounted.is_zero() {
+            self.runner.step(host, client::Input::UncountedTime(suspension.uncounted));
         }
+        self.runner.step(host, client::Input::Resumed);
     }
 
     fn publish(
@@ -265,6 +265,8 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
     fn expire(&mut self, endpoint: &mut Endpoint<H>) {
         let now = endpoint.host.now();
         self.check_clocks(&endpoint.host);
+        self.suspensions.expect_wake_up(self.deadline().min(endpoint.due()));
+
         while let Some((request, cause)) = self.runner.machine.overdue(now) {
             self.dropped_by_suspension = (cause == Overdue::Suspension).then_some(request);
             self.feed(&endpoint.host, client::Input::Expire { request });
@@ -333,6 +335,9 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
     }
 
     fn control(&mut self, endpoint: &mut Endpoint<H>, control: Control) -> Option<Control> {
+        // A request for the status can be the first event after a suspension.
+        self.check_clocks(&endpoint.host);
+
         match control {
             Control::Publish { request, payload, reply } => {
                 self.submit(&endpoint.host, request, payload, Expiry::default(), reply);

@@ -5,6 +5,7 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::hint::black_box;
+use core::time::Duration;
 
 use super::ATTEMPTS_MAX;
 use crate::layout::slot::Payload;
@@ -22,11 +23,13 @@ pub(super) struct SendQueue {
     sealed: BTreeSet<u64>,
     next_number: u64,
     /// The deadlines of the entries that have not expired.
-    deadlines: BTreeSet<(Time, u64)>,
+    deadlines: BTreeSet<(Duration, u64)>,
     /// The entries that a suspension makes overdue.
     until_suspension: BTreeSet<u64>,
     /// The entries with lower numbers were published before the last suspension.
     awake_from: u64,
+    /// The time that the client's clock has missed. See [`Self::elapsed_at`].
+    uncounted: Duration,
 }
 
 struct Entry {
@@ -34,7 +37,7 @@ struct Entry {
     payload: Payload,
     /// How many of its envelopes have counted towards [`ATTEMPTS_MAX`].
     attempts: u32,
-    deadline: Option<Time>,
+    deadline: Option<Duration>,
     /// It was withdrawn or overdue, and its outcome was reported.
     expired: bool,
 }
@@ -75,6 +78,7 @@ impl SendQueue {
 
     /// Sets the limits of the newest message, unless `request` was refused or already has a deadline.
     pub(super) fn limit(&mut self, request: RequestId, deadline: Option<Time>, at_suspension: bool) {
+        let deadline = deadline.map(|deadline| self.elapsed_at(deadline));
         let Some((&number, entry)) = self.entries.iter_mut().next_back() else { return };
         if entry.request == request && entry.deadline.is_none() && !entry.expired {
             entry.deadline = deadline;
@@ -87,12 +91,23 @@ impl SendQueue {
         self.awake_from = self.next_number;
     }
 
+    pub(super) const fn advance_deadlines(&mut self, uncounted: Duration) {
+        self.uncounted = self.uncounted.saturating_add(uncounted);
+    }
+
+    /// Converts a reading of the client's clock into the time that has really passed, in which deadlines are kept.
+    fn elapsed_at(&self, time: Time) -> Duration {
+        time.since(Time::default()).saturating_add(self.uncounted)
+    }
+
     pub(super) fn next_expiry(&self) -> Option<Time> {
-        self.deadlines.first().map(|(deadline, _)| *deadline)
+        let (deadline, _) = self.deadlines.first()?;
+        Some(Time::default().after(deadline.saturating_sub(self.uncounted)))
     }
 
     /// A suspension takes precedence over a deadline that has passed during it.
     pub(super) fn overdue(&self, now: Time) -> Option<(RequestId, Overdue)> {
+        let now = self.elapsed_at(now);
         let mut suspended = self.until_suspension.range(..self.awake_from);
         let (number, cause) = match suspended.find(|number| self.phase(**number) == Phase::Queued) {
             Some(number) => (*number, Overdue::Suspension),
@@ -144,9 +159,10 @@ impl SendQueue {
     /// Selects the oldest queued message for the current round, unless it is overdue. The round then gets cover traffic,
     /// because the time to skip overdue messages would reveal them. An empty queue takes the same lookups.
     pub(super) fn start_sealing(&mut self, now: Time) -> Option<&Payload> {
+        let now = self.elapsed_at(now);
         let oldest = self.oldest_queued();
         let number = oldest.unwrap_or(self.next_number);
-        let deadline = self.entries.get(&number).and_then(|entry| entry.deadline).unwrap_or(Time::NEVER);
+        let deadline = self.entries.get(&number).and_then(|entry| entry.deadline).unwrap_or(Duration::MAX);
         let was_suspended = self.until_suspension.contains(&number) & (number < self.awake_from);
         if black_box(oldest.is_none() | (deadline <= now) | was_suspended) {
             return None;

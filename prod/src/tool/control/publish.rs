@@ -5,13 +5,14 @@ use std::ffi::OsString;
 use std::io::Read as _;
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use clap::{Arg, ArgMatches, Command};
 use zipnet_core::layout::params::{Layout, RoundParams};
 use zipnet_core::machine::Outcome as Fate;
 use zipnet_core::types::id::Role;
-use zipnet_link::host::SUSPENSION_MIN;
+use zipnet_core::types::time::Time;
+use zipnet_link::host::{LATENESS_MAX, SUSPENSION_MIN};
 use zipnet_node::status::Status;
 use zipnet_transport::clock::Clock;
 use zipnet_transport::presence::just_joined;
@@ -86,12 +87,15 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         number += 1;
         let line = line.with_context(|| format!("failed to read line {number} of standard input"))?;
         let message = line.ok_or_else(|| format!("stopped at line {number}: {too_long}"))?;
+
         let clock = Clock::start();
+        let started = SystemTime::now();
         all_landed &= publish(&folder, &params, message, matches).await?;
+
         // A waiting line would get a fresh deadline, and appear just as its author returns.
-        if clock.now().since(clock.awake()) > within(matches, &status).max(SUSPENSION_MIN)
-            && !input.is_empty()
-        {
+        let asleep = clock.now().since(clock.awake());
+        let elapsed = clock.now().since(Time::default()).max(started.elapsed().unwrap_or_default());
+        if has_overslept(asleep, elapsed, within(matches, &status)) && !input.is_empty() {
             bail!("stopped at line {}: the machine slept for longer than a message may wait", number + 1);
         }
     }
@@ -99,6 +103,12 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         bail!("nothing to publish: standard input is empty");
     }
     Ok(u8::from(!all_landed))
+}
+
+/// Whether the machine has slept beyond a message's deadline. On a virtual machine, that shows only in an outcome that
+/// comes long after the deadline.
+fn has_overslept(asleep: Duration, elapsed: Duration, within: Duration) -> bool {
+    asleep > within.max(SUSPENSION_MIN) || elapsed > within.saturating_add(LATENESS_MAX)
 }
 
 /// Warns if the command runs in an SSH session. It cannot detect other kinds of remote use.
@@ -187,4 +197,19 @@ async fn publish(
         }
     }
     Ok(outcome == Some(Fate::Landed))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_clock_can_show_a_long_sleep() {
+        for (asleep, elapsed, expected) in
+            [(0, 125, false), (60, 70, false), (121, 122, true), (0, 131, true)]
+        {
+            let found = has_overslept(Duration::from_secs(asleep), Duration::from_secs(elapsed), WITHIN);
+            assert_eq!(found, expected, "{asleep} s of {elapsed} s");
+        }
+    }
 }

@@ -104,6 +104,11 @@ impl Writer {
             ClientInput::Limit { request, deadline, at_suspension } => {
                 self.limits.insert(*request, (deadline.unwrap_or(Time::NEVER), *at_suspension));
             }
+            ClientInput::UncountedTime(time) => {
+                for (overdue_at, _) in self.limits.values_mut() {
+                    *overdue_at = crate::earlier_by(*overdue_at, *time);
+                }
+            }
             ClientInput::Resumed => {
                 let ended = self.limits.values_mut().filter(|(_, at_suspension)| *at_suspension);
                 ended.for_each(|(overdue_at, _)| *overdue_at = now);

@@ -205,7 +205,7 @@ impl Client {
                 "acts when it is given a message",
             );
         }
-        if let Input::Limit { .. } | Input::Resumed = input {
+        if let Input::Limit { .. } | Input::Resumed | Input::UncountedTime(_) = input {
             return need(turn.effects.is_empty(), "acts when it learns of a deadline or a suspension");
         }
         if let Input::Expire { request } = input {
@@ -280,6 +280,11 @@ impl Client {
             Input::Limit { request, deadline, at_suspension } => {
                 if let Some(letter) = self.letters.last_mut().filter(|letter| letter.request == *request) {
                     (letter.deadline, letter.expires_at_suspension) = (*deadline, *at_suspension);
+                }
+            }
+            Input::UncountedTime(time) => {
+                for deadline in self.letters.iter_mut().filter_map(|letter| letter.deadline.as_mut()) {
+                    *deadline = crate::earlier_by(*deadline, *time);
                 }
             }
             Input::Resumed => self.letters.iter_mut().for_each(|letter| letter.was_suspended = true),

@@ -16,6 +16,15 @@ use crate::{Seen, Subject};
 /// A client must notice a suspension of this length.
 const NOTICEABLE: Duration = Duration::from_secs(1);
 
+/// A client takes a wake-up that is later than this for a suspension.
+const LATENESS_MAX: Duration = Duration::from_secs(10);
+
+/// The longest time between two wake-ups of an idle client.
+const IDLE_MAX: Duration = Duration::from_secs(8);
+
+/// The resolution of the wall clock.
+const WALL_TICK: Duration = Duration::from_secs(1);
+
 /// How long a client without a fault may take to handle a timer or a withdrawal.
 const REACTION: Duration = Duration::from_millis(5);
 
@@ -26,6 +35,8 @@ const RECOVERY: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub(super) struct Expiries {
     messages: BTreeMap<(usize, RequestId), Message>,
+    /// Since when each frozen node is frozen.
+    paused_at: BTreeMap<usize, Time>,
     faults: Faults,
 }
 
@@ -34,23 +45,45 @@ struct Message {
     expiry: Expiry,
     accepted: Option<Time>,
     withdrawn: Option<Time>,
-    /// The longest suspension since it was accepted, if it is to expire at one.
-    slept: Option<Duration>,
+    /// Whether the client must have noticed a suspension since then, and whether it may have.
+    has_slept: bool,
+    may_have_slept: bool,
+    /// The sum of the freezes and of the wall clock's jumps since then.
+    gaps: Duration,
+    /// By how much the client's clocks may make the deadline early, and late.
+    early_max: Duration,
+    late_max: Duration,
 }
 
 impl Message {
     fn deadline(&self) -> Option<Time> {
         Some(self.accepted?.after(self.expiry.within?))
     }
+
+    fn latest_deadline(&self) -> Option<Time> {
+        Some(self.deadline()?.after(self.late_max))
+    }
+
+    fn add_gap(&mut self, gap: Duration) {
+        self.gaps += gap;
+        self.may_have_slept |= self.gaps + WALL_TICK > LATENESS_MAX;
+    }
 }
 
 impl Expiries {
     /// Fails if a message expires early or late. The error completes a sentence about the client.
     pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        self.faults.see(now, subject, seen);
+        // The wall clock shows a virtual machine's suspension, so that is no excuse here, unlike a drift.
+        if !matches!(seen, Seen::ClocksStood { .. }) {
+            self.faults.see(now, subject, seen);
+        }
+
         let node = subject.node;
         match seen {
-            Seen::Exited { .. } | Seen::Killed => self.messages.retain(|(owner, _), _| *owner != node),
+            Seen::Exited { .. } | Seen::Killed => {
+                self.messages.retain(|(owner, _), _| *owner != node);
+                self.paused_at.remove(&node);
+            }
             Seen::Submits { request, expiry } => {
                 self.messages.insert((node, request), Message { expiry, ..Message::default() });
             }
@@ -58,10 +91,31 @@ impl Expiries {
                 self.messages.entry((node, request)).and_modify(|message| message.withdrawn = Some(now));
             }
             Seen::Wakes { slept } => {
-                for ((owner, _), message) in &mut self.messages {
-                    if *owner == node && message.accepted.is_some() && message.expiry.at_suspension {
-                        message.slept = message.slept.max(Some(slept));
-                    }
+                for message in self.accepted_by(node) {
+                    message.has_slept |= slept >= NOTICEABLE;
+                    message.may_have_slept = true;
+                }
+            }
+            Seen::ClocksStood { slept } => {
+                let is_noticeable = slept > LATENESS_MAX + WALL_TICK;
+                for message in self.accepted_by(node) {
+                    message.has_slept |= is_noticeable;
+                    message.early_max += WALL_TICK;
+                    message.late_max += if is_noticeable { WALL_TICK } else { slept };
+                }
+            }
+            Seen::WallClockJumps(jump) => {
+                for message in self.accepted_by(node) {
+                    message.add_gap(jump);
+                    message.early_max += jump + WALL_TICK;
+                }
+            }
+            Seen::Paused { over: false } => _ = self.paused_at.insert(node, now),
+            Seen::Paused { over: true } => {
+                let frozen = now.since(self.paused_at.remove(&node).unwrap_or(now));
+                for message in self.accepted_by(node) {
+                    message.add_gap(frozen);
+                    message.has_slept |= frozen > LATENESS_MAX + IDLE_MAX;
                 }
             }
             Seen::Step(Step::Took { input: Input::Client(input), .. }) => match *input {
@@ -77,12 +131,19 @@ impl Expiries {
         Ok(())
     }
 
+    fn accepted_by(&mut self, node: usize) -> impl Iterator<Item = &mut Message> {
+        let own = self.messages.range_mut((node, RequestId(0))..=(node, RequestId(u64::MAX)));
+        own.map(|(_, message)| message).filter(|message| message.accepted.is_some())
+    }
+
     /// The event after which the client must not seal this message for a first round, if there was one.
     pub(super) fn ended_by(&self, now: Time, node: usize, request: RequestId) -> Option<&'static str> {
         let message = self.messages.get(&(node, request))?;
-        if message.deadline().is_some_and(|deadline| deadline < now) && !self.has_drifted(node, message) {
+        if message.latest_deadline().is_some_and(|deadline| deadline < now)
+            && !self.has_drifted(node, message)
+        {
             Some("its deadline")
-        } else if message.slept >= Some(NOTICEABLE) {
+        } else if message.expiry.at_suspension && message.has_slept {
             Some("a suspension")
         } else {
             message.withdrawn.filter(|time| self.is_late(now, node, *time)).map(|_| "its withdrawal")
@@ -91,9 +152,11 @@ impl Expiries {
 
     fn expires(&self, now: Time, node: usize, request: RequestId) -> Result<(), String> {
         let Some(message) = self.messages.get(&(node, request)) else { return Ok(()) };
-        let is_due =
-            message.deadline().is_some_and(|deadline| deadline <= now || self.has_drifted(node, message));
-        if is_due || message.withdrawn.is_some() || message.slept.is_some() {
+        let is_due = message.deadline().is_some_and(|deadline| {
+            deadline <= now.after(message.early_max) || self.has_drifted(node, message)
+        });
+        let is_suspended = message.expiry.at_suspension && message.may_have_slept;
+        if is_due || is_suspended || message.withdrawn.is_some() {
             return Ok(());
         }
         Err(format!("let message {} expire before any deadline, withdrawal or suspension", request.0))
@@ -101,7 +164,7 @@ impl Expiries {
 
     fn reports(&mut self, now: Time, node: usize, request: RequestId) -> Result<(), String> {
         let Some(message) = self.messages.remove(&(node, request)) else { return Ok(()) };
-        let deadline = message.deadline().filter(|_| !self.has_drifted(node, &message));
+        let deadline = message.latest_deadline().filter(|_| !self.has_drifted(node, &message));
         match deadline.into_iter().chain(message.withdrawn).find(|end| self.is_late(now, node, *end)) {
             Some(end) => Err(format!(
                 "reported the outcome of message {} only {} ms after it had expired",
@@ -151,6 +214,21 @@ mod tests {
             assert_eq!(seal(&mut judge).is_err(), has_expired, "{event:?}");
             let expires = judge.step("client-1", client::Input::Expire { request: REQUEST }, &Outbox::new());
             assert_eq!(expires.is_ok(), has_expired, "{event:?}");
+        }
+    }
+
+    #[test]
+    fn clocks_that_stand_still_excuse_no_late_message() {
+        for (at_suspension, slept, has_expired) in [
+            (true, MINUTE / 12, false),
+            (true, MINUTE / 4, true),
+            (false, MINUTE / 4, false),
+            (false, 2 * MINUTE, true),
+        ] {
+            let mut judge = accepted(Expiry { within: Some(MINUTE), at_suspension });
+            judge.pass(slept);
+            judge.see("client-1", Seen::ClocksStood { slept }).unwrap();
+            assert_eq!(seal(&mut judge).is_err(), has_expired, "{slept:?}");
         }
     }
 

@@ -30,6 +30,8 @@ pub(super) struct Process {
     pub(super) reported_at: Time,
     /// Whether a fault has affected it.
     pub(super) was_hindered: bool,
+    /// When its wall clock was last set forward.
+    pub(super) clock_jumped_at: Time,
     /// The role of each linked peer.
     pub(super) links: BTreeMap<PeerId, Role>,
     /// When it last made or lost a link with a server or an aggregator.
@@ -157,6 +159,7 @@ impl Process {
             listed_clients: config.allowed_clients.as_ref().map(|list| list.len()),
             reported_at: Time::default(),
             was_hindered: false,
+            clock_jumped_at: Time::default(),
             links: BTreeMap::new(),
             relinked_at: Time::default(),
             link_changes: BTreeMap::new(),
@@ -185,6 +188,7 @@ impl Process {
     pub(super) fn see(&mut self, now: Time, seen: Seen<'_>) {
         match seen {
             Seen::Hindered { .. } => self.was_hindered = true,
+            Seen::WallClockJumps(_) => self.clock_jumped_at = now,
             Seen::Fact(Fact::ServerRegistered { server, .. }) => self.has_registered |= *server == self.peer,
             Seen::Step(Step::Allows(list)) => {
                 (self.listed_clients, self.reported_at) = (Some(list.len()), now)

@@ -136,7 +136,7 @@ impl Progress {
 
     /// Checks that the log does not lack a line.
     pub(super) fn check(&self, now: Time) -> Result<(), String> {
-        let earlier = Time(now.0.saturating_sub(Time::default().after(LOGGED_WITHIN).0));
+        let earlier = crate::earlier_by(now, LOGGED_WITHIN);
         if self.timely_since > earlier {
             return Ok(());
         }

@@ -125,7 +125,7 @@ fn check_round(reading: &Reading<'_>) -> Result<(), String> {
 }
 
 fn check_client(reading: &Reading<'_>) -> Result<(), String> {
-    let Reading { now, node, status, all, .. } = *reading;
+    let Reading { now, node, status, own, all, .. } = *reading;
     let envelopes = all.truth.envelopes(node);
     let newest = envelopes.iter().rposition(Envelope::is_in_record);
     let evidence = &envelopes[..newest.map_or(0, |index| index + 1)];
@@ -149,10 +149,11 @@ fn check_client(reading: &Reading<'_>) -> Result<(), String> {
 
     let causes = matters(&status.causes);
     let lacks_evidence = causes.contains_key("awaiting-inclusion") || causes.contains_key("unconfirmed");
-    // A fault at the client may have looked like a suspension to it.
     let has_evidence = evidence.last().is_some_and(|newest| {
         let age = now.since(newest.sealed_at) + SLACK;
-        newest.is_included == Some(true) && age < PATIENCE_MIN && !all.faults.affected_within(node, age, now)
+        let may_have_slept =
+            own.clock_jumped_at >= newest.sealed_at || all.faults.affected_within(node, age, now);
+        newest.is_included == Some(true) && age < PATIENCE_MIN && !may_have_slept
     });
     if lacks_evidence && has_evidence {
         return Err("waits for a confirmed record that lists it, but has a recent one".to_owned());

@@ -142,6 +142,8 @@ verbs! {
             node: Nodes,
             /// How long they are suspended.
             r#for: Draw<Span>,
+            /// Whether both monotonic clocks stand still, as under WSL 2, so that only the wall clock shows it.
+            virtual_machine: Option<bool>,
         }
         /// Changes the variables that nodes read at their next start.
         ///

@@ -19,7 +19,10 @@ impl Committee {
         let nodes = Vec::from_iter(running.filter(|(role, _)| !only_clients || *role == Role::Client));
         let Some(name) = random.pick(&nodes).copied().map(name) else { return };
         let millis = if random.permille(100) { LONG_MS } else { random.range(100, 20_000) };
-        let act = format!("do.suspend = {{ node = \"{name}\", for = \"{millis}ms\" }}");
+        let is_virtual = random.permille(400);
+        let act = format!(
+            "do.suspend = {{ node = \"{name}\", for = \"{millis}ms\", virtual_machine = {is_virtual} }}"
+        );
         self.step("suspend", &format!("The machine of {name} is suspended."), &act);
     }
 }

@@ -24,6 +24,8 @@ const HOUR: Duration = Duration::from_secs(3600);
 struct Laptop {
     started: Instant,
     slept: Arc<Mutex<Duration>>,
+    /// In a virtual machine, only the wall clock shows a suspension.
+    is_virtual: bool,
 }
 
 impl Host for Laptop {
@@ -45,7 +47,7 @@ impl Host for Laptop {
     }
 
     fn now(&self) -> Time {
-        self.awake().after(*lock(&self.slept))
+        if self.is_virtual { self.awake() } else { self.awake().after(*lock(&self.slept)) }
     }
 
     fn awake(&self) -> Time {
@@ -53,7 +55,7 @@ impl Host for Laptop {
     }
 
     fn wall_clock(&self) -> u64 {
-        0
+        (self.started.elapsed() + *lock(&self.slept)).as_secs()
     }
 
     fn entropy(&self) -> [u8; 32] {
@@ -65,11 +67,20 @@ impl Host for Laptop {
 
 #[test]
 fn receipts_tell_a_suspension_from_a_deadline() {
+    sleep_for_eight_hours(false);
+}
+
+#[test]
+fn messages_expire_while_a_virtual_machine_sleeps() {
+    sleep_for_eight_hours(true);
+}
+
+fn sleep_for_eight_hours(is_virtual: bool) {
     let env = [("ZIPNET_INSTANCE".to_owned(), "acme".to_owned())].into();
     let (config, _) = Config::from_env(Role::Client, &env, Build::CURRENT).unwrap();
     let Part::Client(part) = &config.part else { unreachable!() };
     let (host, (handle, mut controls)) =
-        (Laptop { started: Instant::now(), slept: Arc::default() }, control());
+        (Laptop { started: Instant::now(), slept: Arc::default(), is_virtual }, control());
     #[expect(clippy::async_yields_async, reason = "a receipt is awaited later")]
     let submit = async |request, within, at_suspension| {
         let expiry = Expiry { within: Some(within), at_suspension };
