@@ -18,6 +18,7 @@ use crate::tool::signals;
 use crate::{flags, terminal};
 
 mod bookmark;
+mod consumer;
 mod filter;
 pub(crate) mod style;
 

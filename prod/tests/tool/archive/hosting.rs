@@ -3,8 +3,10 @@
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
 use std::path::Path;
-use std::process::Stdio;
+use std::process::{Child, Stdio};
 use std::time::Duration;
 use std::{fs, thread};
 
@@ -207,12 +209,71 @@ fn a_position_does_not_pass_what_is_still_in_the_pipe() {
     let mut tail = command("zipnet", &variables([]));
     let mut tail =
         tail.args(offline(&pins, &folder, &["--resume", &at])).stdout(Stdio::piped()).spawn().unwrap();
-    let (mut pipe, mut byte) = (tail.stdout.take().unwrap(), [0]);
-    while byte != *b"\n" {
-        pipe.read_exact(&mut byte).unwrap();
-    }
+    let mut pipe = tail.stdout.take().unwrap();
+    read_lines(&mut pipe, 1);
     tail.wait().unwrap();
     assert_eq!(saved(&at), all[0]);
+}
+
+#[test]
+fn rounds_left_unread_in_a_socket_are_repeated() {
+    for closes_first in [false, true] {
+        let (scratch, all) = small_archive();
+        let (mut socket, output) = UnixStream::pair().unwrap();
+        let mut tail = resume_into(scratch.path(), output.into());
+        read_lines(&mut socket, 3);
+        if closes_first {
+            drop(socket);
+        }
+        tail.wait().unwrap();
+
+        let [folder, at] = ["archive", "at"].map(|file| name(scratch.path(), file));
+        let next_run = positions(&zipnet(&offline(&pins(), &folder, &["--resume", &at])));
+        assert!(next_run.ends_with(&all[3..]), "closes first: {closes_first}, {next_run:?}");
+    }
+}
+
+#[test]
+fn rounds_read_from_a_socket_are_saved() {
+    let (scratch, all) = small_archive();
+    let (mut socket, output) = UnixStream::pair().unwrap();
+    let tail = resume_into(scratch.path(), output.into());
+    read_lines(&mut socket, all.len());
+    drop(socket);
+
+    let stderr = String::from_utf8(tail.wait_with_output().unwrap().stderr).unwrap();
+    assert!(!stderr.contains("cannot tell"), "{stderr}");
+    assert_eq!(Some(&saved(&name(scratch.path(), "at"))), all.last());
+}
+
+#[test]
+fn resuming_into_a_network_socket_warns() {
+    let (scratch, all) = small_archive();
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let output = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+    let tail = resume_into(scratch.path(), output.into());
+
+    let stderr = String::from_utf8(tail.wait_with_output().unwrap().stderr).unwrap();
+    assert!(stderr.contains("warning: the system cannot tell what has been read"), "{stderr}");
+    assert_eq!(Some(&saved(&name(scratch.path(), "at"))), all.last());
+}
+
+/// Starts to print the archive in `scratch`, with the position in its file `at`.
+fn resume_into(scratch: &Path, output: OwnedFd) -> Child {
+    let [folder, at] = ["archive", "at"].map(|file| name(scratch, file));
+    let mut tail = command("zipnet", &variables([]));
+    tail.args(offline(&pins(), &folder, &["--resume", &at]));
+    tail.stdout(output).stderr(Stdio::piped()).spawn().unwrap()
+}
+
+/// Reads this many lines, and no byte more.
+fn read_lines(from: &mut impl io::Read, count: usize) {
+    for _ in 0..count {
+        let mut byte = [0];
+        while byte != *b"\n" {
+            from.read_exact(&mut byte).unwrap();
+        }
+    }
 }
 
 /// `.ci/nightly` runs it with 100,000 rounds.

@@ -1,4 +1,4 @@
-//! The files of `--resume`. A position is saved only once its round has left the pipe of standard output.
+//! The files of `--resume`. A position is saved once the consumer of standard output has read its round.
 
 use std::collections::VecDeque;
 use std::fs::{self, File, OpenOptions, TryLockError};
@@ -6,17 +6,20 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use rustix::fs::{FileType, fstat};
 use zipnet_reader::{Position, Positions};
 use zipnet_transport::file_lock::FileLock;
 
+use super::consumer::Consumer;
 use crate::error::{CliError, Context as _};
 use crate::{files, terminal};
 
-/// How often a pipe is checked while it holds a round.
+/// How often a pipe or socket is checked while it holds a round.
 const POLL: Duration = Duration::from_millis(20);
 /// How long the end of a run waits for a consumer that reads nothing. Some read only after this process has ended.
 const DRAIN: Duration = Duration::from_secs(5);
+
+const UNOBSERVABLE: &str = "warning: the system cannot tell what has been read from this output, so --resume saves each \
+    round once it is written. If the consumer dies, the next run skips its unread rounds. To avoid that, write to a file";
 
 /// Without a file, it only prints.
 #[derive(Default)]
@@ -26,6 +29,9 @@ pub(super) struct Bookmark {
     earlier: PathBuf,
     _lock: Option<FileLock>,
     pub(super) positions: Positions,
+    consumer: Consumer,
+    /// A write has begun, and its result was not seen. It continues on its thread if [`Self::print`] is cancelled.
+    is_writing: bool,
     /// How many bytes were printed.
     printed: u64,
     /// Unsaved positions, each with the value of `printed` after its round.
@@ -49,13 +55,21 @@ impl Bookmark {
         let current = read(path)?;
         Positions::parse(&current, "").path_context(failed, path)?;
         let positions = Positions::parse(&current, &read(&earlier)?).path_context(failed, &earlier)?;
-        Ok(Self { path: Some(path.to_owned()), earlier, _lock: lock, positions, ..Self::default() })
+
+        let consumer = Consumer::of_stdout();
+        if consumer == Consumer::Unobservable {
+            terminal::to_stderr(UNOBSERVABLE);
+        }
+        Ok(Self { path: Some(path.to_owned()), earlier, _lock: lock, positions, consumer, ..Self::default() })
     }
 
     /// Prints text, after which reading has reached this position. The text of a skipped round is empty.
     pub(super) async fn print(&mut self, text: String, position: Option<Position>) -> Result<(), CliError> {
         let length = text.len() as u64;
+        self.is_writing = true;
         terminal::raw_to_stdout_async(text).await;
+        self.is_writing = false;
+
         if !terminal::is_cut_off() {
             self.printed += length;
             // Skipped rounds never fill the pipe, so their positions would pile up while the consumer reads nothing.
@@ -81,18 +95,21 @@ impl Bookmark {
 
     /// Waits until the consumer has read everything, has gone, or has stopped reading.
     pub(super) async fn finish(&mut self) -> Result<(), CliError> {
-        let mut progress = (unread(), Instant::now());
+        let mut last_unread = self.consumer.unread_max(self.is_writing);
+        let mut last_progress = Instant::now();
         loop {
             let is_gone = terminal::is_cut_off();
             self.save()?;
             if self.pending.is_empty() || is_gone {
                 return Ok(());
-            } else if unread() != progress.0 {
-                progress = (unread(), Instant::now());
-            } else if progress.1.elapsed() >= DRAIN {
-                terminal::to_stderr(
-                    "note: the last rounds are still in the pipe, so the next run repeats them",
-                );
+            }
+
+            let unread = self.consumer.unread_max(self.is_writing);
+            if unread != last_unread {
+                last_unread = unread;
+                last_progress = Instant::now();
+            } else if last_progress.elapsed() >= DRAIN {
+                terminal::to_stderr("note: the last rounds may be unread, so the next run repeats them");
                 return Ok(());
             }
             tokio::time::sleep(POLL).await;
@@ -107,8 +124,15 @@ impl Bookmark {
         let write = |path: &Path, text: &str| {
             files::replace(path, text.as_bytes()).path_context("failed to save the position in", path)
         };
-        let (consumed, mut current) = (self.printed.saturating_sub(unread()), None);
-        while let Some((_, position)) = self.pending.pop_front_if(|(printed, _)| *printed <= consumed) {
+        let delivered = match self.consumer.unread_max(self.is_writing) {
+            Some(unread) => self.printed.saturating_sub(unread),
+            // Waiting would never save a position. The user was warned at the start.
+            None if self.consumer == Consumer::Unobservable => self.printed,
+            None => return Ok(()),
+        };
+
+        let mut current = None;
+        while let Some((_, position)) = self.pending.pop_front_if(|(printed, _)| *printed <= delivered) {
             let Some(saved) = self.positions.advance(position) else { continue };
             // The position may be the only writable file of its folder.
             if let Some(earlier) = saved.earlier.filter(|text| !text.is_empty() || self.earlier.exists())
@@ -146,13 +170,6 @@ fn lock(path: &Path, target: &Path) -> Result<Option<FileLock>, CliError> {
             Ok(None)
         }
     }
-}
-
-/// How many bytes wait in standard output, if that is a pipe.
-fn unread() -> u64 {
-    let is_pipe =
-        fstat(io::stdout()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::Fifo);
-    if is_pipe { rustix::io::ioctl_fionread(io::stdout()).unwrap_or(0) } else { 0 }
 }
 
 #[cfg(test)]
