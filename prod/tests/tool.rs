@@ -8,6 +8,7 @@ mod cluster;
 mod compat;
 mod deployment;
 mod descriptor;
+mod mock_node;
 mod publishing;
 
 use std::collections::BTreeMap;

@@ -7,16 +7,13 @@ use std::time::Duration;
 use clap::{ArgMatches, Command};
 use serde_json::Value;
 
-use super::retire::{announce, force};
+use super::retire::{STEP_MINUTES, announce, force, wait_until_announced};
 use super::stop::exited;
 use crate::error::{CliError, Outcome, bail};
 use crate::tool::node::arguments::{endpoint, with_node};
-use crate::tool::node::status::until;
+use crate::tool::node::status::{field, until};
 use crate::tool::node::{self, Target, page};
 use crate::{flags, terminal};
-
-/// The default timeout for each step.
-const STEP_MINUTES: u64 = 2;
 
 pub(crate) fn command() -> Command {
     with_node(
@@ -81,18 +78,13 @@ async fn begin(folder: &Path, route: &str) -> Result<(), CliError> {
 
 /// Reports each step until the server has stopped, and until `other` has seen its vote removed.
 async fn follow(folder: &Path, me: &Value, other: Option<&Target>, within: Duration) -> Result<(), CliError> {
-    let is_announced = |status: &Value| matches!(field(status, me, "standing"), "leaving" | "retired");
-    until(&Target::Folder(folder.to_owned()), within, "the announcement to reach the log", is_announced)
-        .await?;
+    wait_until_announced(folder, me, within).await?;
     terminal::to_stderr("announced: the retirement is in the log; waiting for the server to stop");
     exited(folder, within).await?;
     terminal::to_stderr("stopped");
     match other {
         Some(other) => {
-            let is_removed = |status: &Value| {
-                matches!(field(status, me, "vote"), "none" | "") && status["members_settled"] == true
-            };
-            until(other, within, "the removal of its vote", is_removed).await?;
+            until(other, within, "the removal of its vote", |status| shows_removal(status, me)).await?;
             terminal::to_stderr("removed: it no longer has a vote");
         }
         None => terminal::to_stderr("the leader now removes its vote: see zipnet members on another server"),
@@ -100,11 +92,10 @@ async fn follow(folder: &Path, me: &Value, other: Option<&Target>, within: Durat
     Ok(())
 }
 
-/// A field of one server in a status page. It is empty if the page does not list that server.
-fn field<'a>(status: &'a Value, peer: &Value, name: &str) -> &'a str {
+/// Whether another server's status shows that `peer` has lost its vote. A server without the log lists no voter at all.
+fn shows_removal(status: &Value, peer: &Value) -> bool {
     let mut servers = status["servers"].as_array().into_iter().flatten();
-    servers
-        .find(|server| server["peer"] == *peer)
-        .and_then(|server| server[name].as_str())
-        .unwrap_or_default()
+    let knows_voters = servers.any(|server| server["vote"] == "voter");
+    let has_no_vote = matches!(field(status, peer, "vote"), "none" | "");
+    knows_voters && has_no_vote && status["members_settled"] == true
 }

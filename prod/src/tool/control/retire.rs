@@ -10,9 +10,12 @@ use zipnet_world::network::DEAD_AFTER;
 
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tool::node::arguments::{peer_argument, with_node};
-use crate::tool::node::status::server;
-use crate::tool::node::{self, order, page};
+use crate::tool::node::status::{field, server, until};
+use crate::tool::node::{self, Target, order, page};
 use crate::{flags, terminal};
+
+/// The default timeout for each step of a retirement.
+pub(super) const STEP_MINUTES: u64 = 2;
 
 pub(crate) fn command() -> Command {
     with_node(Command::new("retire").about(
@@ -26,6 +29,12 @@ pub(crate) fn command() -> Command {
             .help("Retire a server that is permanently down and cannot announce this itself"),
     )
     .arg(force().conflicts_with("dead"))
+    .arg(
+        flags::duration_option("within")
+            .default_value(format!("{STEP_MINUTES}m"))
+            .conflicts_with("dead")
+            .help("Timeout for the announcement to reach the log"),
+    )
 }
 
 pub(super) fn force() -> Arg {
@@ -34,7 +43,8 @@ pub(super) fn force() -> Arg {
 }
 
 /// # Errors
-/// If the node does not answer, a statement pins it, or the committee would lose its majority.
+/// If the node does not answer, a statement pins it, the committee would lose its majority, or the announcement
+/// does not reach the log in time.
 pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
     let folder = &node::find(matches, environment).await?;
     let status: Value = page(folder, "/status").await?;
@@ -52,7 +62,12 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     }
     let query = if matches.get_flag("force") { "?force=true" } else { "" };
     let path = if dead { format!("/retire/{peer}") } else { format!("/retire{query}") };
+
     announce(folder, &path).await?;
+    if !dead {
+        let within = *matches.get_one("within").expect("it has a default");
+        wait_until_announced(folder, &status["peer"], within).await?;
+    }
     terminal::to_stderr(if dead {
         "reported as dead: run this on every other running server too, or they wait ten minutes; the dead \
          server then loses its vote"
@@ -81,4 +96,15 @@ pub(super) async fn announce(folder: &Path, path: &str) -> Result<(), CliError> 
         terminal::to_stderr(&format!("advice: {advice}"));
     }
     Ok(())
+}
+
+/// Waits until the log has the retirement of the server `me`. A node accepts the request before that.
+pub(super) async fn wait_until_announced(
+    folder: &Path,
+    me: &Value,
+    within: Duration,
+) -> Result<(), CliError> {
+    let is_announced = |status: &Value| matches!(field(status, me, "standing"), "leaving" | "retired");
+    let target = Target::Folder(folder.to_owned());
+    until(&target, within, "the announcement to reach the log", is_announced).await
 }

@@ -45,12 +45,12 @@ pub(super) async fn exited(folder: &Path, within: Duration) -> Result<(), CliErr
 
 async fn ask_to_stop(folder: &Path) -> Outcome {
     let is_there = admin::is_answered(folder).await;
-    let Err(reason) = admin::ask(folder, "/stop", Some(Vec::new())).await else { return Ok(0) };
+    let Err(reason) = node::order(folder, "/stop").await.flatten() else { return Ok(0) };
     // An idle node may exit before its response is sent.
     let mut looks = if is_there { 20 } else { 0 };
     while looks > 0 && admin::is_answered(folder).await {
         tokio::time::sleep(Duration::from_millis(50)).await;
         looks -= 1;
     }
-    if looks > 0 { Ok(0) } else { Err(reason.into()) }
+    if looks > 0 { Ok(0) } else { Err(reason) }
 }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::error::Outcome;
 use crate::tool::node::arguments::{endpoint_argument, with_format};
-use crate::tool::node::status::causes;
+use crate::tool::node::status::{causes, is_ready};
 use crate::tool::node::{self, Target};
 use crate::{flags, terminal};
 
@@ -37,7 +37,7 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let answers = join_all(targets.iter().map(|target| target.page::<Value>("/status"))).await;
     let mut all_healthy = true;
     for (target, answer) in targets.iter().zip(answers) {
-        let healthy = answer.as_ref().is_ok_and(|status| status["ready"] == true);
+        let healthy = answer.as_ref().is_ok_and(is_ready);
         all_healthy &= healthy;
         let detail = match &answer {
             Ok(status) if healthy => match status["finalized_round"].as_u64() {

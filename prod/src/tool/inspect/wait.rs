@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::error::{CliError, Outcome, bail};
 use crate::flags;
 use crate::tool::node::arguments::with_endpoint;
-use crate::tool::node::status::{POLL, causes, seconds};
+use crate::tool::node::status::{POLL, causes, is_ready, seconds};
 use crate::tool::node::{self, NotFound};
 
 pub(crate) fn command() -> Command {
@@ -24,7 +24,7 @@ pub(crate) fn command() -> Command {
             .value_name("WHAT")
             .value_parser(PossibleValuesParser::new(["ready", "leader", "vote", "rounds"]))
             .help(
-                "ready: /readyz succeeds; leader: a leader is elected; vote: the server votes with \
+                "ready: zipnet health succeeds; leader: a leader is elected; vote: the server votes with \
                  its current disk, and none of its old disks has a vote; rounds: --count more \
                          rounds are finalized",
             ),
@@ -58,9 +58,11 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
             Ok(page) => {
                 // Nodes of release d345382 report only the number of their newest round.
                 let finalized = page.get("finalized_count").unwrap_or(&page["finalized_round"]);
-                rounds.look(finalized.as_u64().unwrap_or(0));
+                if let Some(finalized) = finalized.as_u64() {
+                    rounds.look(finalized);
+                }
                 let met = match what {
-                    "ready" => page["ready"] == true,
+                    "ready" => is_ready(page),
                     "leader" => page["leader"].is_string(),
                     "vote" => page["votes"] == true,
                     _ => rounds.more >= count,

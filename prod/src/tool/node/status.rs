@@ -40,11 +40,24 @@ pub(crate) fn seconds(duration: Duration) -> String {
     }
 }
 
+/// Whether a node is ready. Releases up to 0.1.3 say so even before their first round, which only a standby may.
+pub(crate) fn is_ready(page: &Value) -> bool {
+    let mut notes = page["notes"].as_array().into_iter().flatten();
+    let is_standby = notes.any(|note| note["name"] == "standby");
+    page["ready"] == true && (page["finalized_round"].is_u64() || is_standby)
+}
+
 pub(crate) fn causes(page: &Value) -> String {
     let causes = page["causes"].as_array().into_iter().flatten();
     // Nodes of release d345382 report strings.
     let causes: Vec<_> = causes.filter_map(|cause| cause["text"].as_str().or(cause.as_str())).collect();
-    if causes.is_empty() { "the node reports no cause".to_owned() } else { causes.join("; ") }
+    if !causes.is_empty() {
+        causes.join("; ")
+    } else if page["ready"] == true && !is_ready(page) {
+        "the node has seen no round yet".to_owned()
+    } else {
+        "the node reports no cause".to_owned()
+    }
 }
 
 /// The full peer id of a server, given that id or a prefix of one that the status lists.
@@ -74,6 +87,15 @@ pub(crate) fn server(status: &Value, written: &str) -> Result<String, CliError> 
         )
         .into()),
     }
+}
+
+/// A field of one server in a status page. It is empty if the page does not list that server.
+pub(crate) fn field<'a>(status: &'a Value, peer: &Value, name: &str) -> &'a str {
+    let mut servers = status["servers"].as_array().into_iter().flatten();
+    servers
+        .find(|server| server["peer"] == *peer)
+        .and_then(|server| server[name].as_str())
+        .unwrap_or_default()
 }
 
 pub(crate) fn members_of(page: &Value) -> Result<Vec<ServerStatus>, CliError> {
