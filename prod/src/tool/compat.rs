@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use clap::{Arg, ArgMatches, Command};
-use zipnet_facts::formats::{LINK, MACHINE, NETWORK, SECRETS, STATE, STORED, WIRE};
+use zipnet_facts::formats::{MACHINE, NETWORK, SECRETS, STATE, STORED, WIRE};
 
 use crate::about::About;
 use crate::error::Outcome;
@@ -51,7 +51,7 @@ pub(super) async fn run(matches: &ArgMatches) -> Outcome {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Procedure {
     Roll,
-    /// They differ in a format that this binary does not know.
+    /// They differ in a format that this binary does not know, or one omits a format that every node has.
     AskNewerBuild,
     RestartAll,
     /// The new build cannot open the state folders.
@@ -107,12 +107,14 @@ impl<'a> Comparison<'a> {
         for (name, from) in &old.formats {
             match new.formats.get(name) {
                 Some(to) if to != from => this.add_difference(name, *from, *to),
-                // A format that only one build has keeps neither from working.
+                // The formats that both builds need are checked below.
                 Some(_) | None => {}
             }
         }
-        if old.version_of(LINK).is_none() || new.version_of(LINK).is_none() {
-            this.cross(Procedure::AskNewerBuild, "link format: not reported".to_owned());
+        for format in NETWORK.iter().chain(&[STATE, SECRETS]) {
+            if old.version_of(*format).is_none() || new.version_of(*format).is_none() {
+                this.cross(Procedure::AskNewerBuild, format!("{} format: not reported", format.name));
+            }
         }
         this
     }

@@ -142,6 +142,20 @@ fn each_format_of_a_later_build_has_its_consequence() {
 }
 
 #[test]
+fn an_unreported_format_promises_no_rolling_upgrade() {
+    let folder = tempfile::tempdir().unwrap();
+    for name in ["link", "frame", "gossip", "consensus", "state", "secrets"] {
+        let mut info = build_info("zipnet");
+        info["formats"].as_object_mut().unwrap().remove(name);
+        fs::write(folder.path().join("saved"), info.to_string()).unwrap();
+        for (old, new) in [("saved", binary("server")), (binary("server"), "saved")] {
+            let (code, text) = compat(folder.path(), old, new);
+            assert!(code == 1 && text.contains(&format!("{name} format: not reported")), "{text}");
+        }
+    }
+}
+
+#[test]
 fn build_info_is_read_as_editors_and_shells_save_it() {
     let folder = tempfile::tempdir().unwrap();
     let pretty = format!("\n  {:#}\n", build_info("server")).replace('\n', "\r\n");
