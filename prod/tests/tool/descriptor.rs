@@ -131,3 +131,27 @@ fn statements_are_published_stored_before_use_and_never_undone() {
     client.process().wait_text("too many operators have resigned");
     wait_declines(&client);
 }
+
+#[test]
+fn ending_a_log_needs_a_record_of_the_live_one() {
+    // These nodes do not know each other, so there is no record.
+    let mut instance = Instance::new(0, |_| {});
+    instance.nodes_mut().for_each(Node::start);
+    let operator = Operator(instance.folder().to_owned());
+    let servers = Vec::from_iter(instance.servers.iter().map(|server| server.peer.clone())).join(",");
+    let hint = instance.aggregator.peer.clone();
+    operator.ok("keygen --to ./key");
+    operator.ok(&format!("sign --key ./key --instance {NAME} --servers {servers} --hints {hint} --to ./1"));
+    operator.ok("create ./1 --to ./original");
+    restart(&mut instance.aggregator, &operator.path("original"));
+
+    let end = format!("{}:1:{}", "11".repeat(32), "00".repeat(32));
+    operator.ok(&format!("sign --key ./key --ended-log {end} --to ./2"));
+    let publish = format!("publish ./2 --descriptor ./original {WITHIN_REFUSED_FOR}");
+    operator.fails(&publish, "no node has shown a confirmed record");
+
+    // A statement that only repeats a published end needs no record.
+    operator.ok("publish ./2 --descriptor ./original --force --refresh");
+    operator.ok("sign --key ./key --to ./3");
+    operator.ok("publish ./3 --descriptor ./original");
+}

@@ -37,6 +37,8 @@ pub(super) struct Guard<'a> {
     is_forced: bool,
     /// The new servers that are not in the roster yet.
     awaited: Vec<PeerId>,
+    /// The statement ends a log, and no record has shown yet which log is live.
+    awaits_record: bool,
 }
 
 impl<'a> Guard<'a> {
@@ -46,7 +48,7 @@ impl<'a> Guard<'a> {
         records: Records,
         is_forced: bool,
     ) -> Self {
-        Self { descriptor, statement, records, is_forced, awaited: Vec::new() }
+        Self { descriptor, statement, records, is_forced, awaited: Vec::new(), awaits_record: false }
     }
 
     /// How long [`Self::check_ended_logs`] watches the records.
@@ -56,7 +58,7 @@ impl<'a> Guard<'a> {
 
     /// Refuses to end the live log. An aggregator may still serve an ended log beside the servers' new one. `None` if
     /// the reader has stopped.
-    pub(super) async fn check_ended_logs(&self, handle: &Handle) -> Option<Result<(), CliError>> {
+    pub(super) async fn check_ended_logs(&mut self, handle: &Handle) -> Option<Result<(), CliError>> {
         if self.delay().is_zero() {
             return Some(Ok(()));
         }
@@ -64,6 +66,16 @@ impl<'a> Guard<'a> {
             tokio::time::sleep(POLL).await;
         }
         tokio::time::sleep(RECORDS).await;
+
+        // Later statements repeat an end, and must be publishable while rounds stall.
+        let known = handle.statements().await?;
+        let published = &known.operators.get(&self.statement.operator)?.declares.ended_logs;
+        if self.statement.declares.ended_logs.keys().any(|log| !published.contains_key(log)) {
+            self.awaits_record = true;
+            self.records.wait_for(|served| !served.is_empty()).await.ok()?;
+            self.awaits_record = false;
+        }
+
         let served = self.records.borrow();
         let refusal = served.iter().find_map(|(log, record)| {
             let (end, _) = self.statement.declares.ended_logs.get(log)?;
@@ -124,8 +136,13 @@ impl<'a> Guard<'a> {
         self.records.borrow().iter().map(|(log, record)| (*log, record.round)).collect()
     }
 
-    /// Why the statement was not sent, if the time ran out in [`Self::check_rounds`].
+    /// Why the statement was not sent, if the time ran out in one of the checks.
     pub(super) fn timed_out(&self) -> Option<String> {
+        if self.awaits_record {
+            let refusal = "the statement was not sent, because it may end the live log: no node has shown a confirmed \
+                           record. Wait for a round of the new log; --force publishes it anyway";
+            return Some(refusal.to_owned());
+        }
         let server = self.awaited.first()?.short();
         Some(format!(
             "the statement was not sent, because it would stop all rounds: clients would wait for server {server}, \
