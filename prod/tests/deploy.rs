@@ -14,6 +14,7 @@ const METRICS: &str = concat!(
     include_str!("../../core/node/src/metrics/aggregator.txt"),
     include_str!("../../core/node/src/metrics/client.txt")
 );
+const ARCHIVE_SOURCE: &str = include_str!("../process/src/observation/archive.rs");
 const RULES: &str = include_str!("../deploy/prometheus/zipnet.rules.yml");
 const RULES_TEST: &str = include_str!("../deploy/prometheus/zipnet.rules.test.yml");
 const DASHBOARD: &str = include_str!("../deploy/grafana/zipnet.json");
@@ -66,7 +67,8 @@ fn rules_and_dashboard_ask_for_metrics_that_exist() {
     let mut asked = 0;
     for text in [without_comments(RULES), without_comments(RULES_TEST), expressions().join("\n")] {
         for name in named(&text) {
-            assert!(emitted.contains(name) || recorded.contains(name), "{name}");
+            let is_of_archive = ARCHIVE_SOURCE.contains(&format!("\"{name}\""));
+            assert!(emitted.contains(name) || is_of_archive || recorded.contains(name), "{name}");
             asked += 1;
         }
     }
@@ -84,7 +86,7 @@ fn rules_ask_for_labels_and_reasons_that_exist() {
     let known = |name: &str| {
         METRICS.contains(&format!("{{{name}="))
             || METRICS.contains(&format!(",{name}="))
-            || ["job", "instance"].contains(&name)
+            || ["job", "instance", "__name__"].contains(&name)
     };
     for selector in
         text.split(" (").flat_map(|part| part.split('{').skip(1)).filter_map(|part| part.split('}').next())

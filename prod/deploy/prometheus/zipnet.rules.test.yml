@@ -428,3 +428,28 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples: [{labels: '{alertname="ZipnetNothingWatched"}', value: 1}]
+
+  - name: another program answers at a target
+    interval: 15s
+    input_series:
+      - {series: 'up{job="zipnet",instance="a:9100"}', values: '1x80'}
+      - {series: 'node_load1{job="zipnet",instance="a:9100"}', values: '1x80'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="ZipnetTargetWithoutMetrics"}', value: 1}]
+
+  - name: an archive stops storing records, and continues after a gap
+    interval: 15s
+    input_series:
+      - {series: 'up{job="zipnet",instance="r:9100"}', values: '1x120'}
+      - {series: 'zipnet_archive_records_total{instance="r:9100"}', values: '0+5x40 200x39 205+5x39'}
+      - {series: 'zipnet_archive_gaps_total{instance="r:9100"}', values: '0x80 1x39'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS)', eval_time: 9m, exp_samples: []}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{alertname="ZipnetArchiveStalled"}', value: 1}]
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples: [{labels: '{alertname="ZipnetArchiveGap"}', value: 1}]

@@ -344,6 +344,29 @@ groups:
           action: Ask any node with a release manifest `zipnet status`. It names the nodes, the day, and what helps.
           runbook: docs/operating/attestation.md
 
+  # An archive has none of the metrics above.
+  - name: zipnet-archives
+    rules:
+      - alert: ZipnetArchiveStalled
+        expr: increase(zipnet_archive_records_total[2m]) == 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The archive at {{ $labels.instance }} stores no records"
+          action: Run `zipnet status --endpoint` with its address, and read its log. If rounds go on, check its descriptor.
+          runbook: docs/operating/archive.md
+
+      # A gap is often found at the start, before the first scrape.
+      - alert: ZipnetArchiveGap
+        expr: zipnet_archive_gaps_total > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "The archive at {{ $labels.instance }} lacks records"
+          action: List them with `zipnet archive --verify`, and fill the gap from another archive. A restart ends this alert.
+          runbook: docs/operating/archive.md
+
   - name: zipnet-targets
     rules:
       - alert: ZipnetTargetDown
@@ -357,6 +380,17 @@ groups:
             Look at the exit code of the node (`systemctl status`): 65, 70, 77 and 78 do not go away by a restart, see
             docs/reference/commands.md. While a server of the roster is away, rounds pause.
           runbook: docs/procedures/handle-a-server-outage.md
+
+      # No other rule can fire for such a target.
+      - alert: ZipnetTargetWithoutMetrics
+        expr: up{job="zipnet"} == 1 unless on (instance) {__name__=~"(zipnet|mosaik)_.+"}
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} answers, but has no zipnet metrics"
+          action: Compare the target with the node's ZIPNET_METRICS. Port 9100 is also the default of the node exporter.
+          runbook: docs/operating/monitoring.md
 
       - alert: ZipnetNothingWatched
         expr: absent(up{job="zipnet"})

@@ -101,3 +101,18 @@ fn tail_resumes_from_an_archive_and_fetches_only_whole_files() {
     assert!(requests.iter().any(|lines| lines[0].ends_with(&names[2])), "{requests:?}");
     archiver.stop();
 }
+
+#[test]
+fn an_archive_without_a_record_is_not_ready() {
+    let mut instance = Instance::new(0, |_| {});
+    instance.servers[0].start();
+    let folder = instance.folder().join("archive").display().to_string();
+    let metrics = reserved_address().to_string();
+    let reader = ["--instance", NAME, "--bootstrap", &instance.servers[0].peer, "--listen", "127.0.0.1:0"];
+    let archive = [&["archive", &folder, "--metrics", &metrics], &reader[..]].concat();
+    let _archiver = Process::of("zipnet", &archive, &variables([]));
+
+    let (code, text) =
+        until("an answer", || exchange(&mut TcpStream::connect(&metrics).ok()?, "/readyz?verbose"));
+    assert!(code == 503 && text.contains("cause: "), "{code} {text}");
+}

@@ -8,7 +8,7 @@ use axum::extract::{RawQuery, State};
 use axum::routing::get;
 use zipnet_core::types::id::Round;
 use zipnet_node::node::Handle;
-use zipnet_node::status::{Diagnostic, Status};
+use zipnet_node::status::{Cause, Diagnostic, Status};
 
 use super::{gone, readiness_of, status_of, with_usage};
 use crate::usage;
@@ -53,6 +53,11 @@ impl Archive {
             status
                 .causes
                 .push(matter("archive-behind", "the archive is fetching records that it has missed"));
+        }
+        if status.ready && self.counters.records.load(Ordering::Relaxed) == 0 {
+            let text = "the archive has stored no confirmed record since it started";
+            status.ready = false;
+            status.causes.push(matter(Cause::NoBroadcast.name(), text));
         }
         if self.counters.gaps.load(Ordering::Relaxed) > 0 {
             status
