@@ -35,7 +35,8 @@ pub struct Publisher {
     instance: String,
     timeout: Duration,
     drops_at_suspension: bool,
-    counted_in: watch::Receiver<bool>,
+    /// Changes whenever a round includes this client.
+    counted_in: watch::Receiver<()>,
     last: AtomicU64,
     /// The number of rounds for which it has sealed an envelope since its start or its last absence.
     rounds: Arc<AtomicU64>,
@@ -44,6 +45,8 @@ pub struct Publisher {
 
 /// A publisher that takes part in fewer rounds is warned about.
 const SHORT_LIFE: u64 = 10;
+/// How often [`Publisher::ready`] asks for the status.
+const STATUS_POLL: Duration = Duration::from_millis(100);
 
 impl Publisher {
     /// Starts a client and waits until it is linked with the aggregator of the instance. Call it within a tokio runtime
@@ -72,13 +75,14 @@ impl Publisher {
     async fn start(config: Config, consumer: Option<Arc<dyn Consumer>>) -> Result<Self, ConnectError> {
         let awaited: &[Role] = if config.is_for_page { &[] } else { &[Role::Aggregator] };
         let (timeout, drops_at_suspension) = (config.connect_timeout, config.drops_at_suspension);
-        let (counting, counted_in) = watch::channel(false);
+        let (counting, counted_in) = watch::channel(());
         let rounds = Arc::new(AtomicU64::new(0));
         let sealed = Arc::clone(&rounds);
         let ((skipped, gaps), mut last) = (mpsc::unbounded_channel(), None);
         let output = move |report: &Report| match report {
-            Report::Enrolled { .. } => _ = counting.send_replace(true),
+            Report::Enrolled { .. } => counting.send_replace(()),
             Report::Sealed { round: Round(round), .. } => {
+                counting.send_replace(());
                 sealed.fetch_add(1, Ordering::Relaxed);
                 if last.replace(*round).is_some_and(|last: u64| last.wrapping_add(1) != *round) {
                     skipped.send(()).ok();
@@ -115,18 +119,16 @@ impl Publisher {
     }
 
     /// Waits until a round includes this publisher, so that the next one can take its messages. An instance that lacks
-    /// servers or clients opens no round, and a retired one never will.
+    /// servers or clients opens no round, and a retired one never will. A round from before the call counts only while the
+    /// [status](Self::status) is ready.
     ///
     /// # Errors
     /// [`ConnectError::ConnectTimeout`] after [`Config::connect_timeout`], or [`ConnectError::Refused`] if a peer requires
     /// attestation evidence that this publisher lacks; [`ConnectError::Ended`] if the client ended. If the aggregator
     /// has refused to register it, a `refused` [`Warning`] before the timeout gives the peer id for the allow-list.
     pub async fn ready(&mut self) -> Result<(), ConnectError> {
-        let waiting = self.counted_in.wait_for(|counted_in| *counted_in);
-        let waited = tokio::time::timeout(self.timeout, waiting).await.map(|counted_in| counted_in.is_ok());
-        match waited {
+        match tokio::time::timeout(self.timeout, self.wait_for_round()).await {
             Ok(true) => Ok(()),
-            // The sender was dropped, so the node has ended.
             Ok(false) => {
                 let stopped = ExitCode::Stopped;
                 let in_order = Ended { code: stopped, reason: stopped.sentence().to_owned() };
@@ -149,6 +151,20 @@ impl Publisher {
                 }
             }),
         }
+    }
+
+    /// Waits for a new round that includes this client, or for a status that shows a recent one. False if the node ends.
+    async fn wait_for_round(&mut self) -> bool {
+        self.counted_in.mark_unchanged();
+        while let Some(status) = self.running.status().await {
+            if status.is_ready() && status.last_round().is_some() {
+                return true;
+            }
+            if let Ok(changed) = tokio::time::timeout(STATUS_POLL, self.counted_in.changed()).await {
+                return changed.is_ok();
+            }
+        }
+        false
     }
 
     /// Queues a message for one of the next rounds. A slot pads it with zeros, so trailing zeros are lost. A coded

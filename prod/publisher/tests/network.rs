@@ -155,6 +155,28 @@ async fn a_publisher_without_others_gets_no_round() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_publisher_is_not_ready_after_its_instance_has_stopped() {
+    let network = Network::start(Build::CURRENT).await;
+    let other = Publisher::connect(network.config("other")).await.unwrap();
+    let mut one = Publisher::connect(network.config("one").connect_timeout(IN_VAIN)).await.unwrap();
+    let receipt = one.send("hello").await.unwrap();
+    tokio::time::timeout(PATIENCE, receipt).await.expect("a round in time");
+    one.ready().await.unwrap();
+
+    network.stop().await;
+    let noticing = async {
+        while one.status().await.unwrap().is_ready() {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, noticing).await.expect("the link closes");
+    let refused = one.ready().await.expect_err("no round opens");
+    assert!(matches!(refused, ConnectError::ConnectTimeout { .. }), "{refused}");
+    one.close().await.unwrap();
+    other.close().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn what_is_published_lands_and_is_read() {
     let network = Network::start(Build::CURRENT).await;
     let mut one = Publisher::connect(network.config("one").send_delay(1).unwrap()).await.unwrap();
