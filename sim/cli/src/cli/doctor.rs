@@ -17,15 +17,8 @@ pub(crate) fn examine(out: &Path) -> Exit {
     // Without the flag this crate does not compile.
     row("ok", "compiler flag", "--cfg madsim is set");
     row("ok", "cores", &format!("{}, the default for --jobs", cores()));
-    match memory_mib() {
-        Some(available) if available < MEMORY_MIB_PER_RUN.saturating_mul(count(cores())) => row(
-            "warn",
-            "memory",
-            &format!("{available} MiB available; a run may take {MEMORY_MIB_PER_RUN}: lower --jobs"),
-        ),
-        Some(available) => row("ok", "memory", &format!("{available} MiB available")),
-        None => row("ok", "memory", "unknown on this system"),
-    }
+    let (status, text) = check_memory(memory_mib());
+    row(status, "memory", &text);
     let profile = if embedded::get().is_dev {
         "dev, with the debug assertions of the core and of openraft"
     } else {
@@ -58,10 +51,34 @@ fn row(status: &str, what: &str, text: &str) {
 /// The target of one simulated run, in MiB.
 const MEMORY_MIB_PER_RUN: u64 = 100;
 
+/// The status and the text of the row about memory.
+fn check_memory(available_mib: Option<u64>) -> (&'static str, String) {
+    let needed = MEMORY_MIB_PER_RUN.saturating_mul(count(cores()));
+    match available_mib {
+        Some(available) if available >= needed => ("ok", format!("{available} MiB available")),
+        Some(available) => {
+            ("warn", format!("{available} MiB available; a run may take {MEMORY_MIB_PER_RUN}: lower --jobs"))
+        }
+        None => ("warn", format!("unknown on this system; a run may take {MEMORY_MIB_PER_RUN} MiB")),
+    }
+}
+
 /// Available memory in MiB, if the system reports it.
 fn memory_mib() -> Option<u64> {
     let table = std::fs::read_to_string("/proc/meminfo").ok()?;
     let line = table.lines().find_map(|line| line.strip_prefix("MemAvailable:"))?;
     let kib: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
     Some(kib / 1_024)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn memory_is_ok_only_if_enough_is_reported() {
+        for (available, status) in [(Some(u64::MAX), "ok"), (Some(1), "warn"), (None, "warn")] {
+            assert_eq!(check_memory(available).0, status, "{available:?}");
+        }
+    }
 }
