@@ -26,16 +26,22 @@ pub fn just_joined(client: &Status) -> Option<Diagnostic> {
 }
 
 /// Waits for a geometric number of further rounds, whose mean is the client's send delay. It returns at once without a
-/// delay, and as soon as the client is not ready.
+/// delay, and as soon as the client knows that it cannot publish.
 pub async fn linger(client: &Handle) {
     let mut counted = None;
-    while let Some(view) = client.view().await.filter(|view| Status::of(view).ready) {
+    while let Some(view) = client.view().await.filter(|view| may_take_part(&Status::of(view))) {
         let is_new_round = counted.replace(view.finalized_count) != Some(view.finalized_count);
         if is_new_round && leaves(view.send_delay, system::random()) {
             return;
         }
         tokio::time::sleep(POLL).await;
     }
+}
+
+/// Whether a client is ready, or lacks only the proof that it is in rounds. Leaving for that reason would mark its
+/// message's round.
+fn may_take_part(client: &Status) -> bool {
+    client.causes.iter().all(|cause| matches!(&*cause.name, "awaiting-inclusion" | "unconfirmed"))
 }
 
 /// True for one in `delay + 1` values of `random`.
@@ -55,6 +61,15 @@ mod tests {
         {
             let status = Status { rounds_in_a_row, finalized_count, ..Status::default() };
             assert_eq!(just_joined(&status).is_some(), warns, "{status:?}");
+        }
+    }
+
+    #[test]
+    fn a_client_lingers_while_it_waits_for_confirmation() {
+        for (name, stays) in [("awaiting-inclusion", true), ("unconfirmed", true), ("no-broadcast", false)] {
+            let cause = Diagnostic { name: name.into(), peers: Vec::new(), text: String::new() };
+            let status = Status { causes: vec![cause], ..Status::default() };
+            assert_eq!(may_take_part(&status), stays, "{name}");
         }
     }
 
