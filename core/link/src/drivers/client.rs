@@ -41,7 +41,8 @@ use crate::endpoint::{Endpoint, RESEND, Startup};
 use crate::event::Event;
 use crate::host::Host;
 use crate::status::{
-    Attendance, ClientView, Declined, Floors, NodeView, Progress, RoutingView, no_participant_floor,
+    Attendance, Cause, ClientView, Declined, Floors, NodeView, Progress, RoutingView, diagnose,
+    no_participant_floor,
 };
 
 /// Runs a client until it is stopped. `output` receives its machine's reports, except the outcomes of messages, which
@@ -247,6 +248,21 @@ impl<H: Host> ClientDriver<H> {
         }
     }
 
+    /// Whether no round finishes that could carry a message.
+    fn lacks_rounds(&self, endpoint: &Endpoint<H>, now: Time) -> bool {
+        self.runner.progress_since(endpoint.started, now).is_stalled()
+            || self.floors().is_some_and(Floors::is_cover_only)
+    }
+
+    /// Whether records arrive, but none has listed the client for as long as a round may take.
+    fn may_be_left_out(&self, endpoint: &Endpoint<H>, now: Time) -> bool {
+        if self.runner.machine.is_recently_included(now) {
+            return false;
+        }
+        let causes = self.node_view(endpoint, now).map(|view| diagnose(&view));
+        matches!(causes.as_deref(), Some([Cause::LeftOut { .. } | Cause::Unconfirmed]))
+    }
+
     fn floors(&self) -> Option<Floors> {
         self.runner.machine.round_floor().map(|round| Floors { own: self.min_participants, round })
     }
@@ -372,7 +388,7 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
             && client.wanted_aggregator().is_none()
             && endpoint.links.peers(Role::Aggregator).next().is_some()
             && endpoint.links.peers(Role::Server).next().is_none()
-            && !self.is_stalled(endpoint, later)
+            && !self.lacks_rounds(endpoint, later)
             && self.inquiry.rests_until(later, self.runner.rounds.patience(PAUSE))
     }
 
@@ -405,7 +421,7 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
                 "housekeeping is paused although the client routes through relays"
             );
             assert!(is_connected && lacks_named.is_none(), "housekeeping is paused during an outage");
-            assert!(!self.is_stalled(endpoint, now), "housekeeping is paused while rounds are stalled");
+            assert!(!self.lacks_rounds(endpoint, now), "housekeeping is paused while rounds are stalled");
         }
         match &self.routing {
             None if self.inquiry.is_open() || self.reader_lacks_server(endpoint) => {
@@ -583,8 +599,7 @@ impl<H: Host> Counterparts<H> for ClientDriver<H> {
 
 impl<H: Host> Status<H> for ClientDriver<H> {
     fn is_stalled(&self, endpoint: &Endpoint<H>, now: Time) -> bool {
-        self.runner.progress_since(endpoint.started, now).is_stalled()
-            || self.floors().is_some_and(Floors::is_cover_only)
+        self.lacks_rounds(endpoint, now) || self.may_be_left_out(endpoint, now)
     }
 
     fn node_view(&self, endpoint: &Endpoint<H>, now: Time) -> Option<NodeView> {

@@ -3,9 +3,6 @@
 use super::cause::{Cause, diagnose};
 use super::node_view::NodeView;
 
-/// The last signature of a single record may just be on its way.
-const UNCONFIRMED_MIN: usize = 2;
-
 /// Why a node is not ready. Empty only if it has the evidence.
 pub(super) fn causes(view: &NodeView) -> Vec<Cause> {
     let diagnosed = diagnose(view);
@@ -13,19 +10,12 @@ pub(super) fn causes(view: &NodeView) -> Vec<Cause> {
 }
 
 fn missing_evidence(view: &NodeView) -> Option<Cause> {
-    let NodeView::Client(client) = view else {
-        let progress = view.common().progress;
-        let age = progress.finalized.map(|round| round.age);
-        let has_recent_round = age.is_some() && !progress.is_stalled();
-        return (!has_recent_round).then_some(Cause::AwaitingRound { age });
-    };
-
-    let unconfirmed = client.records.iter().filter(|record| !record.confirmed);
-    if client.attendance.is_recently_included {
-        None
-    } else if unconfirmed.count() >= UNCONFIRMED_MIN {
-        Some(Cause::Unconfirmed)
-    } else {
-        Some(Cause::AwaitingInclusion)
+    if let NodeView::Client(client) = view {
+        return (!client.attendance.is_recently_included).then_some(Cause::AwaitingInclusion);
     }
+
+    let progress = view.common().progress;
+    let age = progress.finalized.map(|round| round.age);
+    let has_recent_round = age.is_some() && !progress.is_stalled();
+    (!has_recent_round).then_some(Cause::AwaitingRound { age })
 }

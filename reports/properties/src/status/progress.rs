@@ -123,7 +123,10 @@ impl Progress {
                 }
             }
             (Seen::Fact(Fact::Stalled { causes }), _) => {
-                let needs_rounds = causes.iter().all(|it| !DESPITE_ROUNDS.contains(&&*it.cause));
+                let is_left_out =
+                    matches!(&causes[..], [only] if ["left-out", "unconfirmed"].contains(&&*only.cause));
+                let needs_rounds =
+                    !is_left_out && causes.iter().all(|it| !DESPITE_ROUNDS.contains(&&*it.cause));
                 self.stall = Some((now, needs_rounds));
                 if needs_rounds && self.is_stalled(now) == Some(false) {
                     return Err(format!("logs a stall, but {}", self.age(now)));

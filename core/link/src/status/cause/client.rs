@@ -8,6 +8,8 @@ use crate::status::client::{ClientView, Declined};
 
 /// A single late envelope is normal on any network.
 const LEFT_OUT_MIN: u32 = 2;
+/// The last signature of a single record may just be on its way.
+const UNCONFIRMED_MIN: usize = 2;
 
 pub(super) fn causes(view: &ClientView) -> Vec<Cause> {
     let (common, routing) = (&view.common, view.routing.as_ref());
@@ -43,11 +45,18 @@ pub(super) fn causes(view: &ClientView) -> Vec<Cause> {
         causes.extend(view.attendance.gets_no_headers.then_some(Cause::LeftOut { has_sealed: false }));
     } else if causes.is_empty() && view.attendance.left_out >= LEFT_OUT_MIN {
         causes.push(Cause::LeftOut { has_sealed: true });
+    } else if causes.is_empty() && lacks_signatures(view) {
+        causes.push(Cause::Unconfirmed);
     }
     if let Some(floors) = view.floors.filter(|floors| floors.is_cover_only()) {
         causes.push(Cause::CoverOnly { floor: floors.own, round_floor: floors.round });
     }
     causes
+}
+
+fn lacks_signatures(view: &ClientView) -> bool {
+    let unconfirmed = view.records.iter().filter(|record| !record.confirmed);
+    !view.attendance.is_recently_included && unconfirmed.count() >= UNCONFIRMED_MIN
 }
 
 fn declines(declined: &Declined) -> Cause {
