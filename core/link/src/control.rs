@@ -1,12 +1,13 @@
 //! The control interface of a running node.
 
+mod archive;
+
 use core::fmt::Debug;
 use core::future::Future;
 use core::pin::Pin;
 use core::task::{Context, Poll};
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::sync::Arc;
 
 use futures_channel::{mpsc, oneshot};
@@ -24,6 +25,7 @@ use zipnet_core::signatures::signed::SignedRecord;
 use zipnet_core::types::id::{Digest, LogId, PeerId, Role, Round};
 use zipnet_facts::ExitCode;
 
+pub use self::archive::{Archive, FillPlan, SweepReport, WantedFile};
 use crate::committee::consensus::Fault;
 use crate::committee::members::{NoRemoval, may_retire};
 use crate::config::ClientList;
@@ -444,19 +446,6 @@ impl Exit {
         };
         Self { code, reason: format!("failed to {reason}; {advice}") }
     }
-}
-
-/// The files in which an aggregator keeps its records. Every method blocks, and returns the errors of the file system.
-#[expect(clippy::missing_errors_doc, reason = "the trait's own comment covers them")]
-pub trait Archive: Debug + Send + Sync {
-    /// The log and round of the newest confirmed record.
-    fn last(&self) -> io::Result<Option<(LogId, Round)>>;
-    /// Durably stores records, and deletes those that have expired.
-    fn add(&self, records: &[SignedRecord]) -> io::Result<()>;
-    /// Durably stores a verified history, unless the stored one says as much.
-    fn add_history(&self, history: &History) -> io::Result<()>;
-    /// Reads a part of a public file. The name may come from any peer.
-    fn read(&self, range: &Range) -> io::Result<Chunk>;
 }
 
 /// Takes a reader's records, and may get further ones from archives. No method may block.

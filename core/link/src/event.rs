@@ -16,7 +16,7 @@ use zipnet_facts::{Change, ExitCode, Fact, Line, RoundEnd, Stall};
 use crate::committee::consensus;
 use crate::connection::frame::{Farewell, Refusal};
 use crate::connection::transport::Address;
-use crate::status::Cause;
+use crate::status::{Cause, HistoryStatus};
 
 /// Something that happened inside a node.
 #[derive(Clone, Debug)]
@@ -146,6 +146,8 @@ pub enum Event {
     FileFailed(String),
     /// An invariant broke or the disk failed; the node stops on purpose.
     Fatal(String),
+    /// An aggregator has checked its history. This only updates the metrics.
+    HistoryChecked(Box<HistoryStatus>),
 }
 
 /// The parts of the replicated state that are exported as gauges.
@@ -300,7 +302,11 @@ impl Event {
             Self::Exiting { code, reason } => Fact::Exiting { code: *code, reason: reason.clone() },
             Self::Warned(text) | Self::FileFailed(text) => Fact::Warning { text: text.clone() },
             Self::Fatal(text) => Fact::Fatal { text: text.clone() },
-            Self::EvidenceEnding(_) | Self::Holds(_) | Self::Damaged(_) | Self::FloorChanged(_) => {
+            Self::EvidenceEnding(_)
+            | Self::Holds(_)
+            | Self::Damaged(_)
+            | Self::FloorChanged(_)
+            | Self::HistoryChecked(_) => {
                 return None;
             }
         })

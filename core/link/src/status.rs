@@ -8,6 +8,7 @@
 //! - `readiness`: what a node must have seen in order to be ready
 //! - `cause`: why rounds do not finish; `notes`, `damage`: other warnings; `anonymity`: what protects a message
 //! - `standing`: a client's status in one word, for a member's page
+//! - `history`: what an aggregator's history holds
 //! - `table`: the text rendering; `nodes`: the table of all nodes
 //! - [`own_rounds`]: how roles other than the server measure progress
 
@@ -17,6 +18,7 @@ mod cause;
 mod client;
 mod common;
 mod damage;
+mod history;
 mod node_view;
 mod nodes;
 mod notes;
@@ -52,6 +54,7 @@ pub use self::cause::{Cause, causes};
 pub use self::client::{Attendance, ClientView, Declined, Floors, RoutingView};
 pub use self::common::CommonView;
 pub use self::damage::RecentDamage;
+pub use self::history::{HistoryStatus, RoundRange};
 pub use self::node_view::NodeView;
 pub use self::nodes::{NodeStatus, Nodes};
 use self::notes::notes;
@@ -162,6 +165,8 @@ pub struct Status {
     pub finalized_participants: Option<u32>,
     /// Seconds since that round was finalized.
     pub finalized_age_s: Option<u64>,
+    /// What an aggregator's history holds, if it keeps one and can read it.
+    pub history: Option<HistoryStatus>,
 }
 
 /// The status of one server.
@@ -301,6 +306,7 @@ impl Status {
             min_servers: view.min_servers,
             open_round: view.open.as_ref().map(|open| open.round.0),
             awaits: node.round().and_then(|round| awaited(round, view.aggregator)),
+            history: view.history.clone(),
             finalized_count: view.finalized_count,
             finalized_round: view.finalized.map(|finalized| finalized.round.0),
             finalized_participants: view.finalized.map(|finalized| finalized.participants),

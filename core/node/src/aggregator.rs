@@ -2,11 +2,11 @@
 //! keeps the history.
 
 mod archiving;
+mod filling;
 mod history;
 pub(crate) mod trusted;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::sync::Arc;
 
 use zipnet_core::aggregator::{self, Aggregator, TrustedServers};
@@ -25,7 +25,7 @@ use zipnet_link::endpoint::driver::{Counterparts, DialTargets, Driver, Handshake
 use zipnet_link::endpoint::{Entry, Gone, Mailbox, RESEND, Startup, Written};
 use zipnet_link::host::{Conn, Host};
 
-use self::history::History;
+use self::history::{History, TaskResult};
 use crate::admit::ConnectionId;
 use crate::admit::evidence::Question;
 use crate::config::{AggregatorPart, Config};
@@ -97,10 +97,7 @@ pub(crate) async fn run<W: Observer, C: Checks>(
 enum Mail {
     /// The trusted servers were saved.
     Saved(Result<(), trusted::StoreError>),
-    /// Records were added to the archive.
-    Archived(io::Result<()>),
-    /// A request for a chunk was answered.
-    Served,
+    History(TaskResult),
 }
 
 struct AggregatorDriver<W: Observer, C: Checks> {
@@ -131,6 +128,23 @@ impl<W: Observer, C: Checks> AggregatorDriver<W, C> {
     /// The servers of the newest accepted headers.
     fn servers(&self) -> BTreeSet<PeerId> {
         self.runner.machine.believed().servers.into_iter().collect()
+    }
+
+    /// Whether this aggregator fills its history from that peer: another one that a trusted node has introduced.
+    fn shares_history_with(&self, node: &Node<W, C>, peer: &PeerId) -> bool {
+        let is_aggregator = node.book.get(peer).is_some_and(|entry| entry.role == Role::Aggregator);
+        let is_other = *peer != node.own.peer && !self.relays.contains(peer);
+        self.history.is_some() && is_aggregator && is_other && node.book.hands_on(peer)
+    }
+
+    /// Sends the history's request to another aggregator, if it has one.
+    fn request_chunk(&mut self, node: &mut Node<W, C>) {
+        let Some((peer, range)) = self.history.as_mut().and_then(|history| history.wanted_chunk.take())
+        else {
+            return;
+        };
+        let answer = node.download_from(self, peer, range);
+        self.mailbox.spawn(async { Some(Mail::History(TaskResult::Downloaded(answer.await.ok()?.chunk))) });
     }
 
     /// Whether too few clients are linked for the open round, or a server says that too few are registered to open one.
@@ -263,7 +277,9 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
                 self.unlinked_quotes.extend((!quote.is_empty()).then(|| (owner, (role, quote.into()))));
             }
             Frame::ChunkWanted { request, range } if self.history.is_some() => {
-                let is_known = self.is_registered(&peer) || self.relays.contains(&peer);
+                let is_known = self.is_registered(&peer)
+                    || self.relays.contains(&peer)
+                    || self.shares_history_with(node, &peer);
                 let history = self.history.as_mut()?;
                 history.downloads.push(Request { id, number: request, range }, is_known);
                 history.serve(node);
@@ -288,7 +304,11 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
             let saving = trusted::save::<W>(node.host.world.disk().clone(), node.own.instance, trusted);
             self.mailbox.spawn(async { Some(Mail::Saved(saving.await)) });
         }
+
+        let known = node.book.iter().map(|entry| entry.peer);
+        let aggregators = known.filter(|peer| self.shares_history_with(node, peer)).collect();
         if let Some(history) = &mut self.history {
+            history.filling.set_peers(node.host.now(), &aggregators);
             history.advance(node, &self.runner.machine);
         }
     }
@@ -303,16 +323,16 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
                     )));
                 }
             }
-            (Some(Mail::Archived(result)), Some(history)) => history.written(node, result),
-            (Some(Mail::Served), Some(history)) => {
-                history.downloads.finish();
-                history.serve(node);
+            (Some(Mail::History(result)), Some(history)) => {
+                history.finished(node, &self.runner.machine, result);
+                self.request_chunk(node);
             }
             (None, _) | (_, None) => {}
         }
     }
 
     fn housekeep(&mut self, node: &mut Node<W, C>, now: Time) {
+        self.request_chunk(node);
         self.relayed_quotes.expire(now);
         // Relays have the role of an aggregator.
         self.shortage.update(node, &[Role::Client, Role::Aggregator], self.shortage(node));
@@ -377,15 +397,20 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for AggregatorDriver<W, C
         entry.quote = quotes::of_hello(evidence, question);
     }
 
-    /// A relay sends its clients' bundles, and a server the whole registry.
+    /// A relay sends its clients' bundles, a server the whole registry, and another aggregator its history.
     fn sends_batches(&self, node: &Node<W, C>, peer: &PeerId, role: Role) -> bool {
-        self.relays.contains(peer) || role == Role::Server && self.vouches(node, peer, role)
+        self.relays.contains(peer)
+            || role == Role::Server && self.vouches(node, peer, role)
+            || role == Role::Aggregator && self.shares_history_with(node, peer)
     }
 
     fn linked(&mut self, node: &Node<W, C>, _: ConnectionId, peer: PeerId, role: Role) {
         if role != Role::Server {
             self.shortage.greet(node, &peer);
-            self.history.iter().for_each(|_| node.links.send_on_v2(&peer, &Frame::ArchiveOffered));
+            if let Some(history) = &mut self.history {
+                node.links.send_on_v2(&peer, &Frame::ArchiveOffered);
+                history.filling.linked(peer, node.host.now());
+            }
         }
     }
 
@@ -397,6 +422,10 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for AggregatorDriver<W, C
 impl<W: Observer, C: Checks> Peers<NodeHost<W, C>> for AggregatorDriver<W, C> {
     fn dial_targets(&self, node: &Node<W, C>) -> DialTargets {
         DialTargets { servers: true, expired: !node.has_trusted_server(self), aggregators: false }
+    }
+
+    fn dials_aggregator(&self, peer: &PeerId, now: Time) -> bool {
+        self.history.as_ref().is_some_and(|history| history.filling.dials(peer, now))
     }
 
     fn vouches(&self, node: &Node<W, C>, peer: &PeerId, role: Role) -> bool {
@@ -428,7 +457,7 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for AggregatorDriver<W, C> {
         let records = records
             .map(|(record, digest, confirmed)| RecordView::with_params(params, record, digest, confirmed));
         let mut common = node.common_view(self.runner.progress_since(node.started, now), in_use);
-        common.warnings.extend(self.history.as_ref().and_then(History::warning));
+        common.warnings.extend(self.history.iter().flat_map(History::warnings));
         Some(NodeView::Aggregator(AggregatorView {
             common,
             only_untrusted_servers: !linked.is_empty() && !aggregator.knows_server(),
@@ -439,6 +468,7 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for AggregatorDriver<W, C> {
             declines: aggregator.declines(),
             absent: aggregator.absent_clients(),
             unlisted_applicants: aggregator.unlisted_applicants(),
+            history: self.history.as_ref().and_then(|history| history.status.clone()),
             relays: aggregator.relays(),
             records: records.collect(),
             with_client_list: node.peers_with_list(|lists| lists.clients, |peer| round.roster.contains(peer)),

@@ -60,6 +60,10 @@ const CODED_MESSAGES: &str = "zipnet_coded_messages_total";
 const CODED_ROUNDS: &str = "zipnet_coded_rounds_total";
 const SERIES_INCOMPLETE: &str = "zipnet_coded_series_incomplete_total";
 const VECTOR_BYTES: &str = "zipnet_coded_vector_bytes";
+const HISTORY_DAMAGED: &str = "zipnet_history_damaged_files";
+const HISTORY_FIRST: &str = "zipnet_history_first_round";
+const HISTORY_HOLES: &str = "zipnet_history_holes";
+const HISTORY_LAST: &str = "zipnet_history_last_round";
 const BUILD_INFO: &str = "zipnet_build_info";
 
 /// Every metric by name, with its help text.
@@ -93,6 +97,10 @@ const TABLE: &[(&str, Kind, &str)] = &[
         Kind::Gauge,
         "Nodes whose evidence is accepted today and will soon be refused, by reason.",
     ),
+    (HISTORY_DAMAGED, Kind::Gauge, "Files of this aggregator's history that cannot be read to their end."),
+    (HISTORY_FIRST, Kind::Gauge, "First round of the newest log in this aggregator's history, or 0."),
+    (HISTORY_HOLES, Kind::Gauge, "Places in this aggregator's history where records are missing."),
+    (HISTORY_LAST, Kind::Gauge, "Last round of the newest log in this aggregator's history, or 0."),
     (
         MIN_PARTICIPANTS,
         Kind::Gauge,
@@ -253,6 +261,13 @@ impl Metrics {
                 for cause in causes {
                     self.values.insert((STALL_CAUSE, vec![("cause", cause.name().to_owned())]), 1);
                 }
+            }
+            Event::HistoryChecked(history) => {
+                let newest = history.ranges.last().cloned().unwrap_or_default();
+                self.set(HISTORY_FIRST, newest.first);
+                self.set(HISTORY_LAST, newest.last);
+                self.set(HISTORY_HOLES, history.holes.len() as u64);
+                self.set(HISTORY_DAMAGED, history.damaged_files.len() as u64);
             }
             Event::GoesOn => self.clear(STALL_CAUSE),
             Event::Linked { peer, role } => self.bond(*peer, *role, true),

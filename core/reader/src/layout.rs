@@ -17,7 +17,7 @@ pub(crate) use self::extents::Extents;
 pub use self::files::FileSize;
 
 /// The list of logs.
-pub const INDEX: &str = "index";
+pub const INDEX: &str = zipnet_link::connection::download::INDEX;
 /// The rounds that the archive has stored, by which a verification notices a loss.
 pub const EXTENTS: &str = "extents";
 /// The folder of the operators' histories.
@@ -37,6 +37,19 @@ pub fn file_name(log: LogId, number: u64, extension: &str) -> String {
     format!("{log}/{number:08}.{extension}")
 }
 
+/// Both paths that a record file can have.
+pub(crate) fn file_names(log: LogId, number: u64) -> [String; 2] {
+    [SEALED, PARTIAL].map(|extension| file_name(log, number, extension))
+}
+
+/// The log and the number of the record file with this path.
+pub(crate) fn parse_file_name(name: &str) -> Option<(LogId, u64)> {
+    let (folder, file) = name.split_once('/')?;
+    let log = parse_log(folder)?;
+    let number = file.split_once('.')?.0.parse().ok()?;
+    file_names(log, number).iter().any(|known| known == name).then_some((log, number))
+}
+
 /// The path of a copy of a damaged record file. `count` is the number of earlier copies.
 pub(crate) fn damaged_name(log: LogId, number: u64, count: u64) -> String {
     let name = file_name(log, number, "damaged");
@@ -52,13 +65,10 @@ pub fn history_name(operator: PeerId) -> String {
 /// Whether a reader may ask for a file of this name. No such name leads out of the archive.
 pub(crate) fn is_public(name: &str) -> bool {
     let Some((folder, file)) = name.split_once('/') else { return name == INDEX };
-    let (stem, extension) = file.split_once('.').unwrap_or((file, ""));
-    match (parse_log(folder), stem.parse()) {
-        (Some(log), Ok(number)) => {
-            [SEALED, PARTIAL].contains(&extension) && name == file_name(log, number, extension)
-        }
-        (Some(log), Err(_)) => name == parameters_name(log),
-        (None, _) => parse_peer(stem).is_some_and(|operator| name == history_name(operator)),
+    let stem = file.split_once('.').map_or(file, |(stem, _)| stem);
+    match parse_log(folder) {
+        Some(log) => name == parameters_name(log) || parse_file_name(name).is_some(),
+        None => parse_peer(stem).is_some_and(|operator| name == history_name(operator)),
     }
 }
 

@@ -33,7 +33,7 @@ pub use self::node_archive::NodeArchive;
 pub use self::position::{NoPosition, Position, Positions, Saved};
 pub use self::queue::Queue;
 pub use self::verification::{Summary, Verdict, Verification};
-pub use self::writer::{Catalog, Retention, Store, Writer};
+pub use self::writer::{Catalog, Retention, Space, Store, Writer};
 
 #[cfg(test)]
 mod tests;

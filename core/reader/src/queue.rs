@@ -92,6 +92,20 @@ impl Queue {
         self.writer.catalog().store.replace(NEWEST, format!("{}\n", live.position()).as_bytes())
     }
 
+    /// [Sweeps](Writer::sweep) the queue and its archive.
+    ///
+    /// # Errors
+    /// If either store fails.
+    pub fn sweep(
+        &mut self,
+        archive: &mut Writer,
+        retention: Retention,
+        warn: impl Fn(String),
+    ) -> io::Result<()> {
+        archive.sweep(retention, &warn)?;
+        self.writer.sweep(Retention { rounds: None, ..retention }, warn)
+    }
+
     /// Makes the record that was just added to the archive durable. Only then does it delete what that record makes
     /// needless, in the queue and beyond the archive's retention.
     ///

@@ -30,6 +30,7 @@ use super::*;
 use crate::trust::Trust;
 
 mod damage;
+mod filling;
 mod node_archive;
 mod queue;
 

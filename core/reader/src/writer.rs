@@ -7,6 +7,7 @@
 
 use core::fmt::Debug;
 use core::time::Duration;
+use std::collections::BTreeSet;
 use std::io;
 
 use zipnet_core::archive::{Entry, File, Flaw};
@@ -15,11 +16,13 @@ use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::{Digest, LogId};
 
 use crate::layout::{
-    EXTENTS, Extents, FileSize, INDEX, PARTIAL, SEALED, damaged_name, file_name, order_name, order_text,
-    parameters_name, parameters_text,
+    EXTENTS, Extents, FileSize, INDEX, PARTIAL, SEALED, damaged_name, file_name, file_names, order_name,
+    order_text, parameters_name, parameters_text, parse_file_name,
 };
 
 mod catalog;
+pub(crate) mod expiry;
+mod merge;
 
 pub use self::catalog::Catalog;
 pub(crate) use self::catalog::Stored;
@@ -42,8 +45,16 @@ pub trait Store: Debug + Send + Sync {
     fn size(&self, name: &str) -> io::Result<u64> {
         Ok(self.read(name)?.map_or(0, |file| file.len() as u64))
     }
-    /// How long ago a file was last written.
+    /// How long ago a file was last written. `None` if it does not exist, or has a date in the future.
     fn age(&self, name: &str) -> Option<Duration>;
+    /// Durably changes that date.
+    fn set_age(&self, _name: &str, _age: Duration) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+    /// The space on the folder's volume, if that is known.
+    fn space(&self) -> Option<Space> {
+        None
+    }
     /// Creates or replaces a file and its folder, atomically and durably.
     fn replace(&self, name: &str, bytes: &[u8]) -> io::Result<()>;
     /// Appends to a file. That is durable after [`Self::sync`].
@@ -58,6 +69,15 @@ pub trait Store: Debug + Send + Sync {
     fn file_size(&self) -> FileSize {
         FileSize::default()
     }
+}
+
+/// The space on a volume, in bytes.
+#[derive(Clone, Copy, Debug)]
+pub struct Space {
+    /// What a process without privileges can still use.
+    pub free: u64,
+    /// The size of the volume.
+    pub total: u64,
 }
 
 /// How much history an archive keeps at least. A file is deleted as a whole, once it is beyond either limit.
@@ -94,9 +114,29 @@ impl Writer {
     /// # Errors
     /// If the store fails.
     pub fn new(catalog: Catalog) -> io::Result<Self> {
-        let writer = Self { catalog, open: None, is_queue: false };
+        let writer = Self::without_index(catalog);
         writer.write_index()?;
         Ok(writer)
+    }
+
+    /// Like [`Self::new`], but begins with a [sweep](Self::sweep), which may be what makes room for the index.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub fn after_sweep(
+        catalog: Catalog,
+        retention: Retention,
+        warn: impl FnOnce(String),
+    ) -> io::Result<Self> {
+        let mut writer = Self::without_index(catalog);
+        writer.sweep(retention, warn)?;
+        writer.write_index()?;
+        Ok(writer)
+    }
+
+    /// Like [`Self::new`], but leaves it to the caller to write the index.
+    pub(crate) const fn without_index(catalog: Catalog) -> Self {
+        Self { catalog, open: None, is_queue: false }
     }
 
     /// Like [`Self::new`], but writes nothing before the first record, and notes no extents.
@@ -183,52 +223,78 @@ impl Writer {
         self.open.as_ref().map_or(Ok(()), |open| self.sync_file(open))
     }
 
+    /// Deletes every file that is beyond the retention. Unlike [`Self::prune`], it judges each by its own age, and spares
+    /// none. It needs no free space, and calls `warn` if the dates suggest that the calendar has jumped.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub fn sweep(&mut self, retention: Retention, warn: impl FnOnce(String)) -> io::Result<()> {
+        if let Some(period) = retention.age {
+            let expired = expiry::expired_files(&*self.catalog.store, period, warn)?;
+            self.remove_files(&expired)?;
+        }
+        self.prune(retention)
+    }
+
     /// Deletes the oldest files that are beyond the retention, but never the open one or the last confirmed record.
     ///
     /// # Errors
     /// If the store fails.
     pub fn prune(&mut self, retention: Retention) -> io::Result<()> {
         while let Some((log, number)) = self.expired(retention) {
-            self.remove_file(log, number)?;
+            self.remove_files(&file_names(log, number))?;
         }
         Ok(())
     }
 
-    /// Like [`Self::prune`], until the record files have at most this many bytes.
-    pub(crate) fn shrink_to(&mut self, bytes_max: u64) -> io::Result<()> {
-        let files = self.catalog.logs.iter().flat_map(|log| log.files.keys().map(|number| (log.id, *number)));
-        let mut bytes = files.map(|(log, number)| self.size_of(log, number)).sum::<io::Result<u64>>()?;
+    /// Like [`Self::prune`], until the record files have at most this many bytes. Returns whether it has deleted any.
+    pub(crate) fn shrink_to(&mut self, bytes_max: u64) -> io::Result<bool> {
+        let before = self.catalog.bytes()?;
+        let mut bytes = before;
         while bytes > bytes_max
             && let Some((log, number)) = self.expired(Retention { age: None, rounds: Some(0) })
         {
-            bytes = bytes.saturating_sub(self.size_of(log, number)?);
-            self.remove_file(log, number)?;
+            bytes = bytes.saturating_sub(self.catalog.size(log, number)?);
+            self.remove_files(&file_names(log, number))?;
         }
-        Ok(())
+        Ok(bytes < before)
     }
 
-    fn size_of(&self, log: LogId, number: u64) -> io::Result<u64> {
-        [SEALED, PARTIAL]
-            .iter()
-            .map(|extension| self.catalog.store.size(&file_name(log, number, extension)))
-            .sum()
+    /// The records of this file, if it is the one that the writer has in memory.
+    pub(crate) fn open_file(&self, log: LogId, number: u64) -> Option<&File> {
+        self.open.as_ref().filter(|open| (open.log, open.number) == (log, number)).map(|open| &open.file)
     }
 
-    fn remove_file(&mut self, log: LogId, number: u64) -> io::Result<()> {
-        // A kill must not leave a listed file that does not exist.
-        self.catalog.log_mut(log).files.remove(&number);
-        let next = self.catalog.first_record(log)?;
-        self.change_extents(|Extents(extents)| {
-            if let Some(((_, last), next)) = extents.remove(&log).zip(next)
-                && next.round <= last
-            {
-                extents.insert(log, (next.round, last));
-            }
-        })?;
-        self.write_index()?;
-        [SEALED, PARTIAL]
-            .iter()
-            .try_for_each(|extension| self.catalog.store.remove(&file_name(log, number, extension)))
+    fn remove_files(&mut self, names: &[String]) -> io::Result<()> {
+        if names.is_empty() {
+            return Ok(());
+        }
+        let mut logs = BTreeSet::new();
+        for (log, number) in names.iter().filter_map(|name| parse_file_name(name)) {
+            self.open.take_if(|open| (open.log, open.number) == (log, number));
+            self.catalog.log_mut(log).files.remove(&number);
+            logs.insert(log);
+        }
+
+        // A kill must not leave a listed file that does not exist. On a full disk, only the deletion makes room for that.
+        let unlisted = self.note_removal(&logs);
+        names.iter().try_for_each(|name| self.catalog.store.remove(name))?;
+        unlisted.or_else(|_| self.note_removal(&logs))
+    }
+
+    /// Updates the extents and the index after these logs have lost files.
+    fn note_removal(&mut self, logs: &BTreeSet<LogId>) -> io::Result<()> {
+        for &log in logs {
+            let next = self.catalog.first_record(log)?;
+            self.change_extents(|Extents(extents)| {
+                if let Some(((_, last), next)) = extents.remove(&log).zip(next)
+                    && next.round <= last
+                {
+                    extents.insert(log, (next.round, last));
+                }
+            })?;
+        }
+        self.write_index()
     }
 
     /// Deletes a log with its folder.
@@ -291,12 +357,22 @@ impl Writer {
             return Err(io::Error::other(format!("{name}: {}; move it away", Flaw::Format)));
         }
         if unread > 0 {
-            self.keep_copy(log, number, &store.read(&name)?.unwrap_or_default())?;
+            self.keep_damaged(log, number)?;
             store.replace(&file_name(log, number, PARTIAL), &file.to_bytes())?;
             store.remove(&file_name(log, number, SEALED))?;
             is_sealed = false;
         }
         Ok(Open { log, number, file, is_sealed, is_appendable: false })
+    }
+
+    /// Copies a damaged record file.
+    fn keep_damaged(&self, log: LogId, number: u64) -> io::Result<()> {
+        for name in file_names(log, number) {
+            if let Some(bytes) = self.catalog.store.read(&name)? {
+                return self.keep_copy(log, number, &bytes);
+            }
+        }
+        Ok(())
     }
 
     /// The records after the damage may exist nowhere else, and the same holds for those in earlier copies.
@@ -305,7 +381,12 @@ impl Writer {
         while store.read(&damaged_name(log, number, count))?.is_some_and(|earlier| earlier != bytes) {
             count += 1;
         }
-        store.replace(&damaged_name(log, number, count), bytes)
+
+        let copy = damaged_name(log, number, count);
+        store.replace(&copy, bytes)?;
+        // It expires when the original would have, unless the store cannot set a date.
+        store.set_age(&copy, self.catalog.age(log, number).unwrap_or_default()).unwrap_or_default();
+        Ok(())
     }
 
     fn sync_file(&self, open: &Open) -> io::Result<()> {

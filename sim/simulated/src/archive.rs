@@ -202,6 +202,15 @@ impl Store for Folder {
         lock(&self.archive.0).files.get(name).map(|stored| now().since(stored.written))
     }
 
+    fn set_age(&self, name: &str, age: Duration) -> io::Result<()> {
+        let written = Time::default().after(now().since(Time::default()).saturating_sub(age));
+        self.change("date", |files| files.get_mut(name).map(|stored| stored.written = written))
+    }
+
+    fn size(&self, name: &str) -> io::Result<u64> {
+        Ok(lock(&self.archive.0).files.get(name).map_or(0, |stored| stored.bytes.len() as u64))
+    }
+
     fn replace(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
         self.change("replace", |files| {
             files.insert(name.to_owned(), Stored::new(bytes));

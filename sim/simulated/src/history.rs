@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use zipnet_core::signatures::history::History;
 use zipnet_core::signatures::signed::SignedRecord;
-use zipnet_core::types::id::{LogId, Round};
+use zipnet_core::types::id::{LogId, PeerId, Round};
 use zipnet_link::connection::download::{Chunk, Range};
-use zipnet_link::control::Archive;
+use zipnet_link::control::{Archive, FillPlan, SweepReport, WantedFile};
 use zipnet_node::config::{Config, Part};
 use zipnet_node::world::World as _;
 use zipnet_reader::{NodeArchive, Retention, Store};
@@ -57,6 +57,18 @@ impl Archive for WholeFiles {
 
     fn add_history(&self, history: &History) -> io::Result<()> {
         self.0.add_history(history)
+    }
+
+    fn sweep(&self) -> io::Result<SweepReport> {
+        self.0.sweep()
+    }
+
+    fn plan_fill(&self, listing: &[u8], live: Option<(LogId, Round)>) -> io::Result<FillPlan> {
+        self.0.plan_fill(listing, live)
+    }
+
+    fn fill(&self, wanted: &WantedFile, bytes: Vec<u8>, servers: &[PeerId]) -> io::Result<usize> {
+        self.0.fill(wanted, bytes, servers)
     }
 
     fn read(&self, range: &Range) -> io::Result<Chunk> {

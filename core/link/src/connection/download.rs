@@ -11,6 +11,11 @@ pub const NAME_LEN_MAX: usize = 128;
 /// The most bytes in a chunk.
 pub const CHUNK_BYTES_MAX: u32 = 128 << 10;
 
+/// The file with which a reader begins.
+pub const INDEX: &str = "index";
+/// The file with which another aggregator begins. It exists only in memory.
+pub const LISTING: &str = "listing";
+
 /// No Raft message begins with this.
 const MARKER: u8 = b'A';
 const MORE: u8 = 0;

@@ -24,13 +24,21 @@ const OFFER_WAIT: Duration = Duration::from_secs(5);
 #[derive(Debug, Default)]
 pub(super) struct Downloads {
     /// Oldest first.
-    waiting: VecDeque<(Range, oneshot::Sender<Downloaded>)>,
+    waiting: VecDeque<Request>,
     /// Where and when the first one was requested.
     asked: Option<(ConnectionId, Time)>,
     /// Where and since when a request has waited for an offer.
     unoffered: Option<(ConnectionId, Time)>,
     /// The number of the last request.
     number: u32,
+}
+
+#[derive(Debug)]
+struct Request {
+    range: Range,
+    /// The only peer that may answer, if there is one.
+    peer: Option<PeerId>,
+    reply: oneshot::Sender<Downloaded>,
 }
 
 impl Downloads {
@@ -40,7 +48,7 @@ impl Downloads {
 
     fn finish(&mut self, now: Time, chunk: Chunk) {
         let took = self.asked.take().map_or(Duration::ZERO, |(_, at)| now.since(at));
-        if let Some((_, reply)) = self.waiting.pop_front() {
+        if let Some(Request { reply, .. }) = self.waiting.pop_front() {
             drop(reply.send(Downloaded { chunk, took }));
         }
     }
@@ -49,8 +57,21 @@ impl Downloads {
 impl<H: Host> Endpoint<H> {
     /// Requests a chunk from the aggregator or relay in use. It waits for as long as none is linked.
     pub fn download(&mut self, driver: &dyn Peers<H>, range: Range, reply: oneshot::Sender<Downloaded>) {
-        self.downloads.waiting.push_back((range, reply));
+        self.downloads.waiting.push_back(Request { range, peer: None, reply });
         self.advance_downloads(driver);
+    }
+
+    /// Requests a chunk from this aggregator. It is unavailable without a link.
+    pub fn download_from(
+        &mut self,
+        driver: &dyn Peers<H>,
+        peer: PeerId,
+        range: Range,
+    ) -> oneshot::Receiver<Downloaded> {
+        let (reply, answer) = oneshot::channel();
+        self.downloads.waiting.push_back(Request { range, peer: Some(peer), reply });
+        self.advance_downloads(driver);
+        answer
     }
 
     /// Sends an operator's history to the linked aggregators that keep an archive.
@@ -87,13 +108,16 @@ impl<H: Host> Endpoint<H> {
         if self.downloads.asked.is_some_and(|(_, at)| now.since(at) >= SILENCE) {
             self.downloads.finish(now, Chunk::Unavailable);
         }
-        while let (None, Some((range, _))) = (self.downloads.asked, self.downloads.waiting.front()) {
+        while let (None, Some(Request { range, peer, .. })) =
+            (self.downloads.asked, self.downloads.waiting.front())
+        {
             let (in_use, is_aggregator) =
                 (driver.upstream(self), |link: &Linked<'_, _>| link.entry.role() == Some(Role::Aggregator));
             let source = self
                 .links
                 .linked_entries()
                 .filter(is_aggregator)
+                .filter(|link| peer.is_none_or(|peer| peer == link.entry.peer))
                 .min_by_key(|link| (!link.entry.offers_archive, Some(link.entry.peer) != in_use));
             match source.map(|link| (link.id, link.entry.offers_archive)) {
                 Some((id, true)) => {
@@ -108,6 +132,7 @@ impl<H: Host> Endpoint<H> {
                     }
                     self.downloads.finish(now, Chunk::NotFound);
                 }
+                None if peer.is_some() => self.downloads.finish(now, Chunk::Unavailable),
                 None => return,
             }
         }

@@ -178,6 +178,11 @@ pub trait Peers<H: Host> {
     /// Which addresses to dial now.
     fn dial_targets(&self, endpoint: &Endpoint<H>) -> DialTargets;
 
+    /// Whether to dial this aggregator now, although [`Self::dial_targets`] does not ask for all of them.
+    fn dials_aggregator(&self, _: &PeerId, _: Time) -> bool {
+        false
+    }
+
     /// How many of the first [`Endpoint::uplinks`] to dial now.
     fn uplinks_to_dial(&self, _: Time) -> usize {
         usize::MAX

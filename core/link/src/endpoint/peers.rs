@@ -332,7 +332,7 @@ impl<H: Host> Endpoint<H> {
         for entry in self.book.iter() {
             let needed = match entry.role {
                 Role::Server => targets.servers,
-                Role::Aggregator => targets.aggregators,
+                Role::Aggregator => targets.aggregators || driver.dials_aggregator(&entry.peer, now),
                 Role::Client => false,
             };
             if let (true, Some(address)) = (needed, &entry.address) {

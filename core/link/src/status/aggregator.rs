@@ -6,6 +6,7 @@ use zipnet_core::types::id::{LogId, PeerId, Round};
 use zipnet_core::types::refused::Refused;
 
 use super::common::CommonView;
+use super::history::HistoryStatus;
 use super::round::{RecordView, RoundView};
 
 /// What an aggregator or a standby knows about its servers, relays and clients.
@@ -31,6 +32,8 @@ pub struct AggregatorView {
     pub absent: Vec<PeerId>,
     /// How many linked clients ask to be registered but are not on its allow-list.
     pub unlisted_applicants: usize,
+    /// What an aggregator's history holds, if it keeps one and can read it.
+    pub history: Option<HistoryStatus>,
     /// The configured relays, each with its number of clients if it is linked and accepted.
     pub relays: Vec<(PeerId, Option<usize>)>,
     /// The newest finalized rounds, oldest first.

@@ -44,6 +44,9 @@ impl fmt::Display for Status {
             _ => "none since this node started".to_owned(),
         };
         row("last round", &last)?;
+        if let Some(history) = &self.history {
+            row("history", &history.summary())?;
+        }
         if !self.servers.is_empty() {
             writeln!(f, "\n{:<12}{:<9}{:<12}{:<8}roster", "server", "vote", "standing", "linked")?;
         }

@@ -735,6 +735,7 @@ fn the_flat_and_the_typed_form_agree_for_each_role() {
         relays: vec![(peer(8), Some(3))],
         absent: vec![peer(42)],
         unlisted_applicants: 2,
+        history: Some(HistoryStatus::default()),
         ..running_rounds(Role::Aggregator)
     };
     let relaying = Some(Relaying { clients: 3, unaccepted_by: vec![peer(8)] });

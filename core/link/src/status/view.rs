@@ -12,6 +12,7 @@ use zipnet_core::wire::message::{Record, Turnout};
 
 use super::client::{Attendance, Declined};
 use super::damage::RecentDamage;
+use super::history::HistoryStatus;
 use super::round::{Finalized, OpenRound, Progress, RecordView, announced_repeat};
 use super::server::Admission;
 use crate::committee::founding::Step;
@@ -137,6 +138,8 @@ pub struct View {
     pub unlisted_clients: Option<u32>,
     /// How many linked clients ask an aggregator to register them but are not on its allow-list.
     pub unlisted_applicants: usize,
+    /// What an aggregator's history holds, if it keeps one and can read it.
+    pub history: Option<HistoryStatus>,
     /// A server's pending clients, and how the other servers' lists differ.
     pub admission: Admission,
     /// On the leader: the linked servers that lack log entries which they have acknowledged.
@@ -281,6 +284,7 @@ impl View {
             unfit_clients: None,
             unlisted_clients: None,
             unlisted_applicants: 0,
+            history: None,
             admission: Admission::default(),
             restored: BTreeSet::new(),
             diverged_at: None,

@@ -1,29 +1,57 @@
-//! Runs an aggregator's archive: writes its records and the operators' histories in the background, and serves its files.
+//! Runs an aggregator's archive: writes, sweeps and fills it in the background, and serves its files.
 
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
+use bytes::Bytes;
 use zipnet_core::aggregator::Aggregator;
 use zipnet_core::checks::Checks;
 use zipnet_core::types::id::{PeerId, Role};
+use zipnet_core::types::time::Time;
 use zipnet_core::wire::{self, message::Message};
 use zipnet_link::config::descriptor::parse_history;
-use zipnet_link::connection::download::Chunk;
-use zipnet_link::control::Archive;
+use zipnet_link::connection::download::{Chunk, INDEX, LISTING, Range};
+use zipnet_link::control::{Archive, FillPlan, SweepReport};
 use zipnet_link::endpoint::Mailbox;
 use zipnet_link::host::{Host as _, with_files};
+use zipnet_link::status::HistoryStatus;
 
 use super::Mail;
 use super::archiving::Archiving;
+use super::filling::{FillStep, Filling};
 use crate::event::{Event, Observer};
 use crate::host::{Node, NodeHost};
 use crate::services::downloads::{self, Downloads};
 use crate::world::Channel;
 
+pub(super) const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The end of one of the history's background tasks.
+pub(super) enum TaskResult {
+    Written(io::Result<()>),
+    Served,
+    Swept(io::Result<SweepReport>),
+    Downloaded(Chunk),
+    Planned(io::Result<FillPlan>),
+    /// With the number of records that were added.
+    Filled(io::Result<usize>),
+}
+
 pub(super) struct History<W: Observer, C: Checks> {
     archive: Arc<dyn Archive>,
     archiving: Archiving,
+    pub(super) filling: Filling,
+    /// When the next sweep is due. `Time::NEVER` while one is under way.
+    sweep_at: Time,
+    /// What the last sweep has found, unless it has failed.
+    pub(super) status: Option<HistoryStatus>,
+    listing: Option<Bytes>,
+    /// Why the last sweep has failed, if it has.
+    sweep_failure: Option<String>,
+    /// The chunk that the driver has to request from another aggregator.
+    pub(super) wanted_chunk: Option<(PeerId, Range)>,
     pub(super) downloads: Downloads,
     /// The operators of the descriptor.
     pub(super) operators: BTreeSet<PeerId>,
@@ -38,17 +66,37 @@ impl<W: Observer, C: Checks> History<W, C> {
     ) -> Self {
         // The first write reports an archive that cannot be opened.
         let last = on_archive(host, &archive, |archive| archive.last()).await.unwrap_or_default();
-        let (downloads, operators) = Default::default();
-        Self { archive, archiving: Archiving::new(last), downloads, operators, mailbox }
+        Self {
+            archive,
+            archiving: Archiving::new(last),
+            filling: Filling::new(host.now()),
+            sweep_at: host.now(),
+            status: None,
+            listing: None,
+            sweep_failure: None,
+            wanted_chunk: None,
+            downloads: Downloads::default(),
+            operators: BTreeSet::new(),
+            mailbox,
+        }
     }
 
-    /// Starts the write and sends the request that are due.
+    /// Starts the tasks and sends the request that are due.
     pub(super) fn advance(&mut self, node: &Node<W, C>, aggregator: &Aggregator<C>) {
         let (now, records) = (node.host.now(), Vec::from_iter(aggregator.signed_records()));
         if let Some(batch) = self.archiving.next_batch(now, &records) {
-            let writing = on_archive(&node.host, &self.archive, move |archive| batch.write(archive));
-            self.mailbox.spawn(async { Some(Mail::Archived(writing.await)) });
+            self.spawn(node, move |archive| batch.write(archive), TaskResult::Written);
         }
+        if self.sweep_at <= now {
+            self.sweep_at = Time::NEVER;
+            self.spawn(node, |archive| archive.sweep(), TaskResult::Swept);
+        }
+        // Without its own listing, the archive does not know what it lacks.
+        if self.listing.is_some() {
+            let step = self.filling.begin(now, |peer| node.links.is_linked(peer));
+            self.fill(node, aggregator, step);
+        }
+
         let servers = Vec::from_iter(node.links.peers(Role::Server).filter(|peer| aggregator.believes(peer)));
         if !servers.is_empty()
             && let Some((from, attempts)) = self.archiving.next_request(now, &records)
@@ -62,8 +110,38 @@ impl<W: Observer, C: Checks> History<W, C> {
         }
     }
 
-    pub(super) fn written(&mut self, node: &Node<W, C>, result: io::Result<()>) {
-        if let (true, Err(reason)) = (self.archiving.finish(node.host.now(), result.is_err()), result) {
+    pub(super) fn finished(&mut self, node: &Node<W, C>, aggregator: &Aggregator<C>, result: TaskResult) {
+        let now = node.host.now();
+        let mut step = None;
+        match result {
+            TaskResult::Written(result) => self.written(node, result),
+            TaskResult::Served => {
+                self.downloads.finish();
+                self.serve(node);
+            }
+            TaskResult::Swept(result) => self.swept(node, result),
+            TaskResult::Downloaded(chunk) => step = self.filling.received(now, chunk),
+            TaskResult::Planned(Ok(plan)) => {
+                for text in &plan.histories {
+                    // The peer may still have the history of a former operator.
+                    self.offer(node, text).unwrap_or_default();
+                }
+                step = self.filling.planned(plan.files);
+            }
+            TaskResult::Filled(Ok(added)) => step = self.filling.stored(now, added),
+            // The next write or sweep reports the disk.
+            TaskResult::Planned(Err(_)) | TaskResult::Filled(Err(_)) => self.filling.fail(now),
+        }
+        self.fill(node, aggregator, step);
+    }
+
+    fn written(&mut self, node: &Node<W, C>, result: io::Result<()>) {
+        let now = node.host.now();
+        if result.is_ok() && self.archiving.has_failed {
+            self.filling.hurry(now);
+        }
+
+        if let (true, Err(reason)) = (self.archiving.finish(now, result.is_err()), result) {
             node.host.observe(Event::FileFailed(format!(
                 "members who are away will miss messages, because the history in the state folder cannot be \
                  written: {reason}"
@@ -71,11 +149,66 @@ impl<W: Observer, C: Checks> History<W, C> {
         }
     }
 
-    /// What the status says while writes fail.
-    pub(super) fn warning(&self) -> Option<String> {
-        self.archiving.has_failed.then(|| {
-            "it cannot write its history, so members who are away miss messages: see its log".to_owned()
-        })
+    fn swept(&mut self, node: &Node<W, C>, result: io::Result<SweepReport>) {
+        let now = node.host.now();
+        let earlier = self.status.take().unwrap_or_default();
+        self.sweep_at = now.after(SWEEP_INTERVAL);
+        self.sweep_failure = result.as_ref().err().map(io::Error::to_string);
+        self.listing = None;
+        let Ok(SweepReport { status, listing, warnings }) = result else { return };
+
+        if status.unchecked_files > 0 {
+            self.sweep_at = now;
+        }
+        if status.holes != earlier.holes || status.damaged_files != earlier.damaged_files {
+            self.filling.hurry(now);
+        }
+
+        for warning in warnings {
+            node.host.observe(Event::Warned(format!("history: {warning}")));
+        }
+        node.host.observe(Event::HistoryChecked(Box::new(status.clone())));
+        self.status = Some(status);
+        self.listing = listing.map(Bytes::from);
+    }
+
+    fn fill(&mut self, node: &Node<W, C>, aggregator: &Aggregator<C>, step: Option<FillStep>) {
+        match step {
+            None => {}
+            Some(FillStep::Download(peer, range)) => self.wanted_chunk = Some((peer, range)),
+            Some(FillStep::Plan { listing }) => {
+                let live = aggregator.newest().map(|record| (record.log, record.round));
+                self.spawn(node, move |archive| archive.plan_fill(&listing, live), TaskResult::Planned);
+            }
+            Some(FillStep::Store(file, bytes)) => {
+                let servers = Vec::from_iter(aggregator.believed().servers);
+                self.spawn(node, move |archive| archive.fill(&file, bytes, &servers), TaskResult::Filled);
+            }
+        }
+    }
+
+    fn spawn<T: Send + 'static>(
+        &self,
+        node: &Node<W, C>,
+        work: impl FnOnce(&dyn Archive) -> io::Result<T> + Send + 'static,
+        result: fn(io::Result<T>) -> TaskResult,
+    ) {
+        let task = on_archive(&node.host, &self.archive, work);
+        self.mailbox.spawn(async move { Some(Mail::History(result(task.await))) });
+    }
+
+    /// What the status says about failures, holes and damage.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let mut warnings = self.status.as_ref().map(HistoryStatus::warnings).unwrap_or_default();
+        if self.archiving.has_failed {
+            warnings.push(
+                "it cannot write its history, so members who are away miss messages: see its log".to_owned(),
+            );
+        }
+        if let Some(reason) = &self.sweep_failure {
+            warnings.push(format!("it cannot check its history: {reason}"));
+        }
+        warnings
     }
 
     /// Queues the file of an operator's history.
@@ -94,10 +227,29 @@ impl<W: Observer, C: Checks> History<W, C> {
     /// Answers the next request, if its turn has come.
     pub(super) fn serve(&mut self, node: &Node<W, C>) {
         let Some(request) = self.downloads.next() else { return };
+        let done = (&self.mailbox, Mail::History(TaskResult::Served));
+        if let Some(chunk) = self.answer_from_memory(node.host.now(), &request.range) {
+            return downloads::answer(node, &request, async { chunk }, done);
+        }
+
         let range = request.range.clone();
         let reading = on_archive(&node.host, &self.archive, move |archive| archive.read(&range));
         let chunk = async { reading.await.unwrap_or(Chunk::Unavailable) };
-        downloads::answer(node, &request, chunk, (&self.mailbox, Mail::Served));
+        downloads::answer(node, &request, chunk, done);
+    }
+
+    fn answer_from_memory(&self, now: Time, range: &Range) -> Option<Chunk> {
+        match (range.name.as_str(), &self.listing) {
+            (INDEX, _) if self.filling.keeps_readers_waiting(now) => Some(Chunk::Unavailable),
+            (LISTING, None) => Some(Chunk::Unavailable),
+            (LISTING, Some(listing)) => {
+                let start = usize::try_from(range.offset).unwrap_or(usize::MAX).min(listing.len());
+                // An empty chunk must be the last one.
+                let end = start.saturating_add(range.len.max(1) as usize).min(listing.len());
+                Some(Chunk::Content { bytes: listing.slice(start..end), is_last: end == listing.len() })
+            }
+            _ => None,
+        }
     }
 
     /// Stores what is left, before the process ends. A failure only leaves records for the next process to fetch.

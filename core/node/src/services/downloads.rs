@@ -21,7 +21,7 @@ const CHUNK_BYTES_MIN: u32 = 4 << 10;
 /// The requests that wait. Each connection has at most one, so the limits on connections bound them.
 #[derive(Debug, Default)]
 pub(crate) struct Downloads {
-    /// Those of registered clients and relays, and those of any other peer. The two queues take turns.
+    /// Those of registered clients, relays and aggregators, and those of any other peer. The two queues take turns.
     queues: [VecDeque<Request>; 2],
     /// The queue that was served last.
     turn: usize,

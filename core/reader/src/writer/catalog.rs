@@ -12,8 +12,8 @@ use zipnet_core::types::id::LogId;
 
 use super::Store;
 use crate::layout::{
-    EXTENTS, Extents, FileSize, HISTORIES, INDEX, PARTIAL, SEALED, file_name, is_foreign_log, order_name,
-    parameters_name, parse_history_at, parse_log, parse_order, parse_parameters,
+    EXTENTS, Extents, FileSize, HISTORIES, INDEX, PARTIAL, SEALED, file_name, file_names, is_foreign_log,
+    order_name, parameters_name, parse_history_at, parse_log, parse_order, parse_parameters,
 };
 use crate::position::Unconfirmed;
 use crate::{Position, Positions};
@@ -291,8 +291,22 @@ impl Catalog {
         self.logs.iter().filter(|log| log.id == id).flat_map(|log| log.files.keys().copied()).collect()
     }
 
-    pub(super) fn age(&self, log: LogId, number: u64) -> Option<Duration> {
-        [SEALED, PARTIAL].iter().find_map(|extension| self.store.age(&file_name(log, number, extension)))
+    /// The log and the number of each record file, oldest first.
+    pub(crate) fn files(&self) -> impl DoubleEndedIterator<Item = (LogId, u64)> {
+        self.logs.iter().flat_map(|log| log.files.keys().map(|number| (log.id, *number)))
+    }
+
+    pub(crate) fn age(&self, log: LogId, number: u64) -> Option<Duration> {
+        file_names(log, number).iter().find_map(|name| self.store.age(name))
+    }
+
+    pub(crate) fn size(&self, log: LogId, number: u64) -> io::Result<u64> {
+        file_names(log, number).iter().map(|name| self.store.size(name)).sum()
+    }
+
+    /// The size of all record files.
+    pub(crate) fn bytes(&self) -> io::Result<u64> {
+        self.files().map(|(log, number)| self.size(log, number)).sum()
     }
 
     /// A file, which is empty if it does not exist, and whether it is sealed.

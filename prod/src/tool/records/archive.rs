@@ -5,9 +5,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use clap::{Arg, ArgGroup, ArgMatches, Command};
 use tokio::task::block_in_place;
+use tokio::time::MissedTickBehavior;
 use zipnet::{Config, Doubt, Reader};
 use zipnet_core::archive::Entry;
 use zipnet_reader::layout::QUEUE;
@@ -23,6 +25,9 @@ use crate::tool::signals;
 use crate::{flags, terminal};
 
 mod inspect;
+
+/// How often expired files are deleted while no record arrives.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(crate) fn command() -> Command {
     let command = Command::new("archive")
@@ -88,7 +93,9 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     }
     let failed = || write_failure(folder);
     let mut asked = pin!(signals::termination()?);
-    let mut writer = open(folder, &config).with_context(failed)?;
+    let retention =
+        Retention { age: matches.get_one("keep").copied(), rounds: matches.get_one("keep-rounds").copied() };
+    let mut writer = open(folder, &config, retention).with_context(failed)?;
     if reindexes {
         for loss in writer.accept_losses().with_context(failed)? {
             terminal::to_stderr(&format!("warning: {loss}"));
@@ -123,8 +130,6 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
             monitoring::pages(handle, Arc::clone(&counters), move || feed.is_behind()),
         ));
     }
-    let retention =
-        Retention { age: matches.get_one("keep").copied(), rounds: matches.get_one("keep-rounds").copied() };
     let mut files = Files { folder, writer, queue, retention };
     let outcome = tokio::select! {
         outcome = follow(&mut reader, &mut files, &counters, matches.get_flag("stop-at-gap")) => outcome,
@@ -136,7 +141,7 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     if is_behind { Err(reader::BEHIND.into()) } else { Ok(0) }
 }
 
-fn open(folder: &Path, config: &Config) -> io::Result<Writer> {
+fn open(folder: &Path, config: &Config, retention: Retention) -> io::Result<Writer> {
     let (instance, params) = config.instance();
     let catalog = Catalog::open(Box::new(Folder::lock(folder)?), instance, params)?;
     for log in catalog.unlisted() {
@@ -145,7 +150,11 @@ fn open(folder: &Path, config: &Config) -> io::Result<Writer> {
             log.short()
         ));
     }
-    Writer::new(catalog)
+    Writer::after_sweep(catalog, retention, warn)
+}
+
+fn warn(text: String) {
+    terminal::to_stderr(&format!("warning: {text}"));
 }
 
 fn write_failure(folder: &Path) -> String {
@@ -181,8 +190,15 @@ async fn follow(
         terminal::to_stderr(&format!("warning: {flaw}; the archive will keep a copy of it"));
     }
     files.queue.resume(&feed).with_context(failed)?;
+
+    let mut sweeps = tokio::time::interval(SWEEP_INTERVAL);
+    sweeps.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         let item = tokio::select! {
+            _ = sweeps.tick() => {
+                block_in_place(|| files.queue.sweep(&mut files.writer, files.retention, warn)).with_context(failed)?;
+                continue;
+            }
             item = reader.next_delivered() => item,
             live = feed.next_to_queue() => {
                 block_in_place(|| files.queue.add(&live)).with_context(failed)?;

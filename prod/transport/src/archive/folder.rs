@@ -3,11 +3,11 @@
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use zipnet_link::config::parse_peer;
-use zipnet_reader::Store;
 use zipnet_reader::layout::{EXTENTS, HISTORIES, INDEX};
+use zipnet_reader::{Space, Store};
 
 use crate::file_lock::FileLock;
 use crate::folder::sync;
@@ -91,6 +91,19 @@ impl Store for Folder {
         file.sync_all()?;
         fs::rename(temporary, &path)?;
         sync(parent)
+    }
+
+    fn set_age(&self, name: &str, age: Duration) -> io::Result<()> {
+        let file = File::open(self.path.join(name))?;
+        file.set_modified(SystemTime::now().checked_sub(age).unwrap_or(SystemTime::UNIX_EPOCH))?;
+        file.sync_all()
+    }
+
+    fn space(&self) -> Option<Space> {
+        let volume = rustix::fs::statvfs(&self.path).ok()?;
+        let free = volume.f_bavail.saturating_mul(volume.f_frsize);
+        let total = volume.f_blocks.saturating_mul(volume.f_frsize);
+        Some(Space { free, total })
     }
 
     fn append(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
