@@ -12,7 +12,7 @@
 //! | `requests` | a reader warns of an unavailable archive, respects its `Retry-After`, and waits only in order to ask again |
 //! | `unconfirmed` | a forged provisional record does not lead across a gap, or far ahead |
 //! | `gap` | no record is passed that an archive served, or that the nodes offered to a healthy reader |
-//! | `history` | a member reports no gap while one honest aggregator has kept the history from the start |
+//! | `history` | in the end, each history and each member has every confirmed record that it could have got |
 //! | `confirmation` | a record does not stay provisional if its source had all signatures |
 //! | `archive` | an archive soon stores its confirmed records, ends up with all that the nodes offered it, keeps them, seals only complete files, and notices damage |
 
@@ -30,16 +30,16 @@ use zipnet_core::wire::message::Record;
 use zipnet_facts::Fact;
 use zipnet_link::event::Event;
 
+use self::completeness::{Completeness, Member};
 use self::durability::Durability;
-use self::history::History;
 use self::holdings::Holdings;
 use self::nodes::Nodes;
 use self::owed::Owed;
 use self::requests::Requests;
 use super::{Property, Seen, Subject};
 
+mod completeness;
 mod durability;
-mod history;
 mod holdings;
 mod nodes;
 mod owed;
@@ -113,8 +113,14 @@ pub enum Read<'a> {
     Warns(&'a str),
     /// An archive's files, with those that have expired, when it starts and when the run ends.
     Holds(&'a Held),
-    /// The history of the aggregator that has just started is so short that records expire within the run.
+    /// It has no effect; see [`Self::KeepsRounds`].
     Expires,
+    /// The history of the aggregator that has just started keeps only this many rounds.
+    KeepsRounds(u64),
+    /// The run is over, and an aggregator's history has these records.
+    HistoryHolds(&'a Held),
+    /// The run is over for a member.
+    MemberEnds,
 }
 
 /// The rule, and what the reader did.
@@ -140,7 +146,7 @@ pub struct Reading {
     /// The first confirmed record of each round, with the pins of its reader.
     confirmed: BTreeMap<(LogId, Round), (Digest, Vec<PeerId>)>,
     nodes: Nodes,
-    history: History,
+    completeness: Completeness,
     broken: Option<&'static str>,
     cases: u64,
 }
@@ -264,6 +270,24 @@ impl Reading {
             .try_for_each(|archive| archive.receive(now, log, round))
     }
 
+    fn check_completeness(
+        &mut self,
+        node: usize,
+        reader: &Reader,
+        now: Time,
+        read: &Read<'_>,
+    ) -> Result<(), String> {
+        let has_waited = reader.progress.after(reader.wait) <= now;
+        let member = Member { node, pins: &self.pins(reader), wait: reader.wait, has_waited };
+        match read {
+            Read::HistoryHolds(held) => return self.completeness.check_history(node, held),
+            Read::MemberEnds => return self.completeness.check_member(now, &member),
+            _ if reader.is_member => self.completeness.follow_member(now, &member, read),
+            _ => {}
+        }
+        Ok(())
+    }
+
     fn judge(&mut self, reader: &mut Reader, now: Time, read: &Read<'_>) -> Verdict {
         self.judge_stream(reader, now, read)?;
         let needs_pins = reader.durability.is_some() || matches!(read, Read::Served(_));
@@ -328,11 +352,6 @@ impl Reading {
             }
             Read::Gap { log, rounds: (from, oldest), archived } => {
                 let (pins, has_waited) = (self.pins(reader), reader.progress.after(reader.wait) <= now);
-                let is_excused =
-                    !reader.is_member || self.history.excuses(from..oldest, has_waited.then_some(now));
-                need(is_excused, "history", || {
-                    format!("reports a gap from {from}, although the aggregator keeps a history")
-                })?;
                 let known = reader.logs.entry(log).or_default();
                 let is_usable = |it: &Record| {
                     it.previous == known.last.1 && pins.iter().all(|pin| it.servers.contains(pin))
@@ -382,6 +401,9 @@ impl Reading {
             Read::Served(_)
             | Read::Overflows
             | Read::Expires
+            | Read::KeepsRounds(_)
+            | Read::HistoryHolds(_)
+            | Read::MemberEnds
             | Read::Queued(..)
             | Read::Asks(_)
             | Read::Unavailable { .. }
@@ -492,7 +514,7 @@ impl Property for Reading {
             }
             return Ok(());
         }
-        self.history.see(now, subject, seen, &self.nodes.late);
+        self.completeness.see(now, subject, seen);
         if let Seen::Fact(fact) = seen
             && let Some(Reader { owed: Some(owed), log, is_member, .. }) = self.readers.get_mut(&subject.node)
             && !(*is_member && matches!(fact, Fact::RecordSeen { .. }))
@@ -530,7 +552,10 @@ impl Property for Reading {
                 let reader = self.readers.entry(subject.node).or_default();
                 (reader.saved, reader.sequences, reader.durability, reader.holdings) = Default::default();
             }
-            (Seen::Read(read), _) => self.check(subject, |all, reader| all.judge(reader, now, read))?,
+            (Seen::Read(read), _) => self.check(subject, |all, reader| {
+                all.check_completeness(subject.node, reader, now, read).map_err(|text| ("history", text))?;
+                all.judge(reader, now, read)
+            })?,
             (Seen::Hindered { .. }, _) => {
                 let reader = self.readers.entry(subject.node).or_default();
                 reader.requests.was_hindered = true;
@@ -567,6 +592,7 @@ impl Property for Reading {
     fn forget(&mut self) {
         self.genuine.clear();
         self.finalized.clear();
+        self.completeness.forget();
     }
 
     fn cannot_tell(&self) -> Option<&'static str> {
@@ -666,30 +692,6 @@ mod tests {
                 holds,
                 "{is_faulty} {served_since:?}"
             );
-        }
-    }
-
-    #[test]
-    fn late_signatures_excuse_a_members_gap_only_if_the_servers_dropped_the_record_unsigned() {
-        for (late, records, missing, holds) in
-            [(2, 9, 2, true), (1, 9, 2, false), (2, 8, 2, false), (2, 9, 1, false)]
-        {
-            let (mut judge, pins) = (Judge::new(Reading::default()), &BTreeSet::new());
-            let begins = Read::Begins { positions: &[], pins, wait: Duration::from_secs(600) };
-            judge.see("client-1", Seen::Read(&begins)).expect("a start");
-            judge.see("client-1", Seen::Step(Step::Shared(&Step::Allows(pins)))).expect("it is a member");
-            let (servers, log) = (["server-1", "server-2", "server-3"], record(1, Digest::default()).0.log);
-            for round in 2..2 + records {
-                for server in &servers[..if round == 2 { late } else { 0 }] {
-                    judge.see(server, Seen::SignsLate).expect("a delay");
-                    judge.see(server, Seen::Hindered { over: false }).expect("a fault");
-                }
-                let mut next = record(round, Digest::default());
-                next.0.servers = servers.map(peer).into();
-                judge.fact("server-3", next.finalized()).expect("a record");
-            }
-            let gap = Read::Gap { log, rounds: (Round(1), Round(missing + 1)), archived: &[] };
-            assert_eq!(judge.see("client-1", Seen::Read(&gap)).is_ok(), holds, "{late} {records} {missing}");
         }
     }
 

@@ -10,15 +10,30 @@ use zipnet_link::connection::download::{Chunk, Range};
 use zipnet_link::control::{Archive, FillPlan, SweepReport, WantedFile};
 use zipnet_node::config::{Config, Part};
 use zipnet_node::world::World as _;
+use zipnet_properties::Seen;
+use zipnet_properties::reading::Read;
 use zipnet_reader::{NodeArchive, Retention, Store};
 use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_world::SimWorld;
 use zipnet_sim_world::chain::View;
+use zipnet_sim_world::runtime::now;
 
 use crate::archive::Folder;
 use crate::machines::Machines;
 
 impl Machines {
+    /// Has the properties compare the histories and the members with the true records.
+    pub(super) fn show_histories(&self) {
+        for (node, machine) in self.machines.iter().enumerate() {
+            if let Some(history) = &machine.history {
+                let held = history.records(&machine.build.params);
+                self.collector.look(node, now(), Seen::Read(&Read::HistoryHolds(&held)));
+            } else if self.is_member(node) {
+                self.collector.look(node, now(), Seen::Read(&Read::MemberEnds));
+            }
+        }
+    }
+
     /// Makes the archive of a process that is about to start, if its settings ask for one.
     pub(super) fn history(
         &self,

@@ -104,6 +104,7 @@ impl Site for Machines {
 
     fn conclude(&mut self) -> Result<(), Stop> {
         self.show_archives();
+        self.show_histories();
         self.collector.take().map(drop).map_err(Stop::Breach)
     }
 

@@ -142,8 +142,10 @@ impl Machines {
         let (handle, mut controls) = node::control();
         let application = (reads || self.is_member(node)).then(|| self.application(node, &handle));
         let history = self.history(node);
-        if role == Role::Aggregator && self.sizes.retention.rounds.is_some() {
-            self.collector.look(node, now, Seen::Read(&Read::Expires));
+        if role == Role::Aggregator
+            && let Some(rounds) = self.sizes.retention.rounds
+        {
+            self.collector.look(node, now, Seen::Read(&Read::KeepsRounds(rounds)));
         }
         let machine = self.machines.get_mut(node).expect("machines are never taken away");
         if !machine.refused.is_empty() {

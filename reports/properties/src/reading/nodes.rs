@@ -11,13 +11,13 @@ use zipnet_facts::Fact;
 use crate::{Seen, Subject};
 
 /// How many of the newest records a server keeps.
-const SERVER_KEEPS: usize = 8;
+pub(super) const SERVER_KEEPS: usize = 8;
 /// How many the aggregator keeps, and how many bytes of them at most.
 const AGGREGATOR_KEEPS: (usize, usize) = (64, 64 << 20);
 /// The time after a fault in which dead links end and new ones are made.
 const RECOVERY: Duration = Duration::from_secs(30);
 /// The time in which a linked reader gets what it lacks: it asks every second, and for signatures every four seconds.
-const FETCH: Duration = Duration::from_secs(7);
+pub(super) const FETCH: Duration = Duration::from_secs(7);
 
 /// A reader's links, with the time at which each began.
 pub(super) type Links = LiteMap<PeerId, Time>;
@@ -30,8 +30,6 @@ pub(super) struct Nodes {
     faulty: BTreeSet<usize>,
     /// The server whose next fault only delays its signatures.
     signs_late: Option<usize>,
-    /// The servers that delay their signatures now.
-    pub(super) late: BTreeSet<PeerId>,
     /// When a fault last began or ended, or a server or an aggregator did.
     disturbed: Time,
     /// Some node is or was Byzantine.
@@ -63,10 +61,6 @@ impl Nodes {
                 if self.signs_late.take() != Some(subject.node) {
                     self.disturbed = now;
                     self.faulty.insert(subject.node);
-                } else if over {
-                    self.late.remove(&subject.peer);
-                } else {
-                    self.late.insert(subject.peer);
                 }
                 if over {
                     self.faulty.remove(&subject.node);

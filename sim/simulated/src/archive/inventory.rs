@@ -110,6 +110,20 @@ impl Archive {
         held
     }
 
+    /// The records in its files now. The parameters only bound the size of a record.
+    pub(crate) fn records(&self, params: &RoundParams) -> Held {
+        let State { files, sizes, .. } = &*lock(&self.0);
+        let mut held = Held::new();
+        for (name, stored) in files {
+            let Some((log, number)) = place(name) else { continue };
+            let file = sizes.file.parse(stored.bytes.clone(), log, number, params);
+            held.extend(
+                file.entries().iter().map(|entry| ((log, entry.round), (entry.confirmed, entry.digest))),
+            );
+        }
+        held
+    }
+
     pub(super) fn note_deleted(&self, name: &str, bytes: &[u8]) {
         let mut state = lock(&self.0);
         let mut deleted = core::mem::take(&mut state.inventory.deleted);

@@ -1,0 +1,359 @@
+//! Compares, at the end of a run, what histories and members have with the records that they could have got.
+//!
+//! A record is *owed* to a history once its aggregator has had the time to get it, from the servers or from another
+//! aggregator. It stays owed through every later fault, except the loss of that disk. It is owed to a member that goes past
+//! it while every running aggregator should have it.
+
+use core::ops::Range;
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use zipnet_core::types::id::{Digest, LogId, PeerId, Role, Round};
+use zipnet_core::types::time::Time;
+use zipnet_facts::Fact;
+use zipnet_link::config::Part;
+
+use super::nodes::{FETCH, SERVER_KEEPS};
+use super::{Held, Read};
+use crate::{Seen, Subject};
+
+/// How long the aggregator in use may take to have its links and its disk back after a fault.
+const RECOVERY: Duration = Duration::from_secs(12);
+/// How long two aggregators may take to find each other, and to compare and exchange their files.
+const EXCHANGE: Duration = Duration::from_secs(30);
+
+type Place = (LogId, Round);
+
+#[derive(Debug, Default)]
+pub(super) struct Completeness {
+    records: BTreeMap<Place, TrueRecord>,
+    newest: Place,
+    /// The aggregator of the newest round, and since when it has been that.
+    in_use: (PeerId, Time),
+    nodes: BTreeMap<usize, NodeState>,
+}
+
+#[derive(Debug)]
+struct TrueRecord {
+    digest: Digest,
+    servers: Vec<PeerId>,
+    /// When a server first had all its signatures, or `Time::NEVER`.
+    confirmed_at: Time,
+}
+
+#[derive(Debug, Default)]
+struct NodeState {
+    peer: PeerId,
+    duty: Duty,
+    is_running: bool,
+    has_fault: bool,
+    is_byzantine: bool,
+    /// When it last started, and when a fault last began or ended.
+    started_at: Time,
+    hindered_at: Time,
+    /// On an aggregator, the records that its history must hold. On a member, those that it has gone past without an excuse.
+    owed: BTreeSet<Place>,
+    /// How many rounds a history keeps, if records expire within the run.
+    kept_rounds: Option<u64>,
+    /// The records that any of a member's processes has delivered.
+    delivered: BTreeSet<Place>,
+    /// The log that a member reads, and the first round that it has not reached.
+    cursor: Option<Place>,
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
+enum Duty {
+    #[default]
+    Client,
+    /// With the aggregators that it lists.
+    Server(Vec<PeerId>),
+    Relay,
+    /// An aggregator that keeps no history, or whose settings are hidden.
+    Aggregator,
+    History,
+}
+
+/// What the rest of the property knows about a member.
+pub(super) struct Member<'a> {
+    pub(super) node: usize,
+    pub(super) pins: &'a [PeerId],
+    /// How long it retries a history, and whether it has made no progress for that long.
+    pub(super) wait: Duration,
+    pub(super) has_waited: bool,
+}
+
+impl NodeState {
+    fn is_healthy_for(&self, time: Duration, now: Time) -> bool {
+        self.is_running && now.since(self.started_at) >= time && !self.was_hindered_within(time, now)
+    }
+
+    fn was_hindered_within(&self, time: Duration, now: Time) -> bool {
+        self.has_fault
+            || self.is_byzantine
+            || self.hindered_at > Time::default() && now.since(self.hindered_at) < time
+    }
+
+    const fn is_aggregator(&self) -> bool {
+        matches!(self.duty, Duty::Aggregator | Duty::History)
+    }
+}
+
+impl Completeness {
+    pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) {
+        self.follow_node(now, subject, seen);
+
+        match seen.fact() {
+            Some(Fact::RoundOpened { log, round, aggregator, .. }) => {
+                let is_new = self.of_log(*log).next_back().is_none_or(|(last, _)| last.1 < *round);
+                if is_new && self.in_use.0 != *aggregator {
+                    self.in_use = (*aggregator, now);
+                }
+            }
+            Some(Fact::RoundFinalized { end } | Fact::RoundApplied { end })
+                if !self.records.contains_key(&(end.log, end.round)) =>
+            {
+                // The servers are about to drop their oldest record.
+                if self.newest.0 == end.log {
+                    self.owe_from_servers(now);
+                    self.owe_from_peers(now);
+                }
+                self.newest = (end.log, end.round);
+                let record = TrueRecord {
+                    digest: end.record,
+                    servers: end.servers.clone(),
+                    confirmed_at: Time::NEVER,
+                };
+                self.records.insert(self.newest, record);
+            }
+            Some(Fact::RecordConfirmed { record, .. }) => {
+                if let Some(known) = self.records.values_mut().rfind(|known| known.digest == *record) {
+                    known.confirmed_at = known.confirmed_at.min(now);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn follow_node(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) {
+        let node = self.nodes.entry(subject.node).or_default();
+        if node.is_byzantine != subject.liar {
+            node.is_byzantine = subject.liar;
+            node.hindered_at = now;
+        }
+
+        match seen {
+            Seen::Started(_) => {
+                node.peer = subject.peer;
+                node.is_running = true;
+                node.started_at = now;
+                node.duty = match subject.role {
+                    Role::Server => Duty::Server(Vec::new()),
+                    Role::Aggregator => Duty::Aggregator,
+                    Role::Client => Duty::Client,
+                };
+            }
+            Seen::Configured(config) => match &config.part {
+                Part::Server(part) => node.duty = Duty::Server(part.aggregators().collect()),
+                Part::Aggregator(part) if !part.relay_of.is_empty() => node.duty = Duty::Relay,
+                Part::Aggregator(part) if part.history.is_some() => node.duty = Duty::History,
+                _ => {}
+            },
+            Seen::Killed | Seen::Exited { .. } | Seen::Fact(Fact::Departing) => node.is_running = false,
+            Seen::Hindered { over } => {
+                node.has_fault = !over;
+                node.hindered_at = now;
+            }
+            Seen::DiskLost => {
+                node.owed.clear();
+                node.delivered.clear();
+            }
+            Seen::Read(Read::KeepsRounds(rounds)) => node.kept_rounds = Some(*rounds),
+            _ => {}
+        }
+    }
+
+    /// The aggregator in use must have the confirmed records that healthy servers have offered it.
+    fn owe_from_servers(&mut self, now: Time) {
+        let (in_use, since) = self.in_use;
+        let mut servers =
+            self.nodes.values().filter(|node| matches!(node.duty, Duty::Server(_)) && node.is_running);
+        if now.since(since) < RECOVERY || !servers.all(|server| server.is_healthy_for(FETCH, now)) {
+            return;
+        }
+
+        let kept = self.of_log(self.newest.0).rev().take(SERVER_KEEPS);
+        let offered = kept.filter(|(place, record)| {
+            now.since(record.confirmed_at) >= FETCH && self.has_current_roster(place)
+        });
+        let offered = Vec::from_iter(offered.map(|(place, _)| *place));
+        for node in self.nodes.values_mut() {
+            if node.peer == in_use && node.duty == Duty::History && node.is_healthy_for(RECOVERY, now) {
+                node.owed.extend(&offered);
+            }
+        }
+    }
+
+    /// Aggregators that a server lists together must have each other's records, as far as they can verify them.
+    fn owe_from_peers(&mut self, now: Time) {
+        let lists =
+            self.nodes.values().filter(|node| node.is_healthy_for(EXCHANGE, now)).filter_map(|node| {
+                match &node.duty {
+                    Duty::Server(listed) if listed.contains(&self.in_use.0) => Some(listed.clone()),
+                    _ => None,
+                }
+            });
+        let listed = lists.min_by_key(Vec::len).unwrap_or_default();
+        let exchanges = |node: &NodeState| {
+            node.duty == Duty::History && listed.contains(&node.peer) && node.is_healthy_for(EXCHANGE, now)
+        };
+        let peers = Vec::from_iter(self.nodes.values().filter(|node| exchanges(node)));
+        if peers.len() < 2 {
+            return;
+        }
+
+        let mut shared = Vec::new();
+        let mut verified_log = None;
+        for (place, record) in self.records.iter().rev() {
+            let is_held = peers.iter().any(|peer| self.must_hold(peer, place));
+            let is_verifiable = verified_log == Some(place.0) || self.has_current_roster(place);
+            verified_log = (is_held && is_verifiable).then_some(place.0);
+            if verified_log.is_some() && now.since(record.confirmed_at) >= EXCHANGE {
+                shared.push(*place);
+            }
+        }
+        self.nodes.values_mut().filter(|node| exchanges(node)).for_each(|node| node.owed.extend(&shared));
+    }
+
+    /// Follows a member's stream.
+    pub(super) fn follow_member(&mut self, now: Time, member: &Member<'_>, read: &Read<'_>) {
+        let state = self.nodes.entry(member.node).or_default();
+        let (log, skipped) = match *read {
+            Read::Begins { positions, .. } => {
+                state.cursor = positions.last().map(|(log, round, _)| (*log, round.next()));
+                return;
+            }
+            Read::Record { record, .. } => {
+                state.delivered.insert((record.log, record.round));
+                // A newcomer begins with the oldest record.
+                let next =
+                    state.cursor.filter(|(log, _)| *log == record.log).map_or(Round(1), |(_, next)| next);
+                state.cursor = Some((record.log, next.max(record.round.next())));
+                (record.log, next.min(record.round)..record.round)
+            }
+            Read::Enters(_) => match state.cursor.take() {
+                Some((log, next)) => (log, next..Round(u64::MAX)),
+                None => return,
+            },
+            _ => return,
+        };
+        self.skip(now, member, log, skipped);
+    }
+
+    fn skip(&mut self, now: Time, member: &Member<'_>, log: LogId, rounds: Range<Round>) {
+        let skipped = self.records.range((log, rounds.start)..(log, rounds.end)).map(|(place, _)| *place);
+        let owed = Vec::from_iter(skipped.filter(|place| self.excuse(now, member, place).is_none()));
+        self.nodes.entry(member.node).or_default().owed.extend(owed);
+    }
+
+    /// Why a member may go past this record now, if it may.
+    fn excuse(&self, now: Time, member: &Member<'_>, place: &Place) -> Option<&'static str> {
+        let sources = self.nodes.values().filter(|node| node.is_aggregator() || node.duty == Duty::Relay);
+        if sources.clone().any(|node| node.is_byzantine) {
+            return Some("a Byzantine node may have withheld it");
+        }
+        let mut path = sources.chain(self.nodes.get(&member.node));
+        if member.has_waited && path.any(|node| node.was_hindered_within(member.wait, now)) {
+            return Some("a fault has used up its waiting time");
+        }
+
+        let is_served = self.is_in_every_history(place);
+        let may_arrive = place.0 == self.newest.0 && self.later(place).count() < SERVER_KEEPS;
+        if !is_served && (member.has_waited || !may_arrive) {
+            return Some("an aggregator has had no chance to get it");
+        }
+
+        // A record of other servers is verified along the chain from one that the pinned servers have signed.
+        let pins = if member.pins.is_empty() { &self.records[&self.newest].servers } else { member.pins };
+        let is_anchor = |record: &TrueRecord| pins.iter().all(|pin| record.servers.contains(pin));
+        let mut chain = self.later(place).take_while(|(later, _)| self.is_in_every_history(later));
+        let is_verifiable = is_anchor(&self.records[place]) || chain.any(|(_, record)| is_anchor(record));
+        (!is_verifiable).then_some("no record of its pinned servers leads to it")
+    }
+
+    /// Checks the files of a history. The error follows the aggregator's name.
+    pub(super) fn check_history(&self, node: usize, held: &Held) -> Result<(), String> {
+        let Some(history) = self.nodes.get(&node) else { return Ok(()) };
+        for (place, record) in self.records.iter().filter(|(place, _)| self.must_hold(history, place)) {
+            if held.get(place) != Some(&(true, record.digest)) {
+                return Err(format!(
+                    "lacks the confirmed record of {} in its history, but could have got it",
+                    place.1
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks what a member has delivered. The error follows its name.
+    pub(super) fn check_member(&self, now: Time, member: &Member<'_>) -> Result<(), String> {
+        let Some(state) = self.nodes.get(&member.node) else { return Ok(()) };
+        let mut missed = state.owed.difference(&state.delivered);
+        if let Some((_, round)) = missed.find(|place| self.nodes.values().any(|it| self.must_hold(it, place)))
+        {
+            return Err(format!(
+                "has gone past {round}, although the aggregators' histories could supply it"
+            ));
+        }
+
+        // One hole can hold it up for its waiting time.
+        let patience = member.wait + EXCHANGE;
+        let is_calm = self.nodes.values().all(|node| !node.is_running || node.is_healthy_for(patience, now));
+        let is_overdue = |(place, record): &(&Place, &TrueRecord)| {
+            state.cursor.is_some_and(|(log, next)| log == place.0 && next <= place.1)
+                && now.since(record.confirmed_at) >= patience
+                && self.excuse(now, member, place).is_none()
+        };
+        match self.of_log(self.newest.0).find(is_overdue) {
+            Some(((_, round), _)) if state.is_running && is_calm => {
+                Err(format!("has still not delivered {round}"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Frees the memory of all records so far, which are then not checked.
+    pub(super) fn forget(&mut self) {
+        self.records.clear();
+        for node in self.nodes.values_mut() {
+            node.owed.clear();
+            node.delivered.clear();
+        }
+    }
+
+    fn is_in_every_history(&self, place: &Place) -> bool {
+        let mut running =
+            self.nodes.values().filter(|node| node.is_aggregator() && node.is_running).peekable();
+        running.peek().is_some() && running.all(|node| self.must_hold(node, place))
+    }
+
+    fn must_hold(&self, node: &NodeState, place: &Place) -> bool {
+        let (log, newest) = self.newest;
+        let has_expired = node.kept_rounds.is_some_and(|kept| log != place.0 || place.1.0 + kept <= newest.0);
+        node.duty == Duty::History && node.owed.contains(place) && !has_expired
+    }
+
+    fn has_current_roster(&self, place: &Place) -> bool {
+        self.records.get(&self.newest).is_some_and(|newest| newest.servers == self.records[place].servers)
+    }
+
+    fn of_log(&self, log: LogId) -> impl DoubleEndedIterator<Item = (&Place, &TrueRecord)> {
+        self.records.range((log, Round(0))..=(log, Round(u64::MAX)))
+    }
+
+    fn later(&self, place: &Place) -> impl Iterator<Item = (&Place, &TrueRecord)> {
+        self.records.range(*place..=(place.0, Round(u64::MAX))).skip(1)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,108 @@
+use super::*;
+use crate::sample::{configured, opened, peer, record, subject};
+
+const WAIT: Duration = Duration::from_secs(45);
+
+#[test]
+fn a_fault_excuses_only_the_records_that_the_servers_dropped_meanwhile() {
+    let mut run = Run::new();
+    run.rounds(10);
+    run.see("aggregator", Seen::Hindered { over: false });
+    run.rounds(20);
+    run.see("aggregator", Seen::Hindered { over: true });
+    run.rounds(20);
+
+    for (missing, holds) in [(5, false), (15, true), (29, false), (40, false)] {
+        assert_eq!(run.history_may_lack("aggregator", missing), holds, "r{missing}");
+    }
+    assert!(run.member_may_skip(15..20));
+    assert!(!run.member_may_skip(15..30), "one lost record does not excuse its neighbors");
+}
+
+#[test]
+fn a_new_standby_must_get_the_earlier_records() {
+    let mut run = Run::new();
+    run.rounds(20);
+    run.start("aggregator-2");
+    run.rounds(2);
+    assert!(run.history_may_lack("aggregator-2", 3));
+    assert!(run.member_may_skip(3..4));
+
+    run.rounds(10);
+    assert!(!run.history_may_lack("aggregator-2", 3));
+    assert!(!run.member_may_skip(3..4));
+}
+
+#[test]
+fn a_member_waits_for_a_record_that_the_servers_still_keep() {
+    let mut run = Run::new();
+    run.rounds(10);
+    assert!(run.member_may_skip(9..10), "no history has it yet");
+    run.rounds(5);
+    assert!(run.completeness.check_member(run.now, &member()).is_err());
+}
+
+struct Run {
+    completeness: Completeness,
+    now: Time,
+    held: Held,
+}
+
+impl Run {
+    fn new() -> Self {
+        let mut run = Self { completeness: Completeness::default(), now: Time::default(), held: Held::new() };
+        run.start("server-1");
+        run.start("aggregator");
+        run.see("server-1", Seen::Fact(&opened(1, 1)));
+        run
+    }
+
+    fn see(&mut self, name: &str, seen: Seen<'_>) {
+        self.completeness.see(self.now, &subject(name), seen);
+    }
+
+    fn start(&mut self, name: &str) {
+        let mut config = configured(subject(name).role);
+        if let Part::Server(part) = &mut config.part {
+            part.aggregator = Some(peer("aggregator"));
+            part.standbys = vec![peer("aggregator-2")];
+        } else if let Part::Aggregator(part) = &mut config.part {
+            part.history = Some(Duration::MAX);
+        }
+        self.see(name, Seen::Started(crate::Start::default()));
+        self.see(name, Seen::Configured(&config));
+    }
+
+    fn rounds(&mut self, count: u64) {
+        for _ in 0..count {
+            self.now = self.now.after(Duration::from_secs(3));
+            let next = record(self.held.len() as u64 + 1, Digest::default());
+            self.see("server-1", Seen::Fact(&next.finalized()));
+            self.see(
+                "server-1",
+                Seen::Fact(&Fact::RecordConfirmed { round: next.0.round, record: next.0.digest() }),
+            );
+            self.held.insert((next.0.log, next.0.round), (true, next.0.digest()));
+        }
+    }
+
+    fn history_may_lack(&self, name: &str, round: u64) -> bool {
+        let mut held = self.held.clone();
+        held.retain(|place, _| place.1 != Round(round));
+        self.completeness.check_history(subject(name).node, &held).is_ok()
+    }
+
+    fn member_may_skip(&mut self, rounds: Range<u64>) -> bool {
+        let next = &record(rounds.end, Digest::default()).0;
+        let positions = &[(next.log, Round(rounds.start - 1), Digest::default())];
+        let begins = Read::Begins { positions, pins: &BTreeSet::new(), wait: WAIT };
+        for read in [begins, Read::Record { record: next, confirmed: true, signers: &[] }] {
+            self.completeness.follow_member(self.now, &member(), &read);
+        }
+        self.completeness.check_member(self.now, &member()).is_ok()
+    }
+}
+
+fn member() -> Member<'static> {
+    Member { node: subject("client-1").node, pins: &[], wait: WAIT, has_waited: false }
+}
