@@ -29,6 +29,16 @@ pub(crate) fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
     }
 }
 
+/// Replaces a file in this folder with one that only its owner can read. A symbolic link is replaced, and not followed.
+pub(crate) fn replace_privately(folder: &Path, path: &Path, text: &str) -> io::Result<()> {
+    fs::create_dir_all(folder)?;
+    let mut file = tempfile::NamedTempFile::new_in(folder)?;
+    file.write_all(text.as_bytes())?;
+    file.as_file().sync_all()?;
+    file.persist(path)?;
+    sync(folder)
+}
+
 /// Decodes UTF-8, or UTF-16 with a byte order mark as PowerShell redirects output, and drops the mark.
 pub(crate) fn decode(content: &[u8]) -> String {
     let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {

@@ -4,8 +4,9 @@
 //! - [`tool`]: the program `zipnet`.
 //! - [`tdx`]: the program `zipnet-tdx`.
 //!
-//! The two tools share `error`, the error type of their commands, and `files`.
+//! The two tools share `error`, the error type of their commands, `files` and `digits`.
 
+mod digits;
 mod error;
 mod files;
 pub mod tdx;

@@ -8,7 +8,10 @@ mod cluster;
 mod compat;
 mod deployment;
 mod descriptor;
+mod home;
+mod memberships;
 mod mock_node;
+mod pasted;
 mod publishing;
 
 use std::collections::BTreeMap;

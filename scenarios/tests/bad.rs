@@ -231,9 +231,9 @@ fn each_slip_is_named_where_it_stands() {
         )
         .reports(Kind::WrongUnit, (32, 48))
         .says("a duration with its unit", "3 parsecs"),
-        Edit("within = \"5s\"", "within = \"5 sec\"")
+        Edit("within = \"5s\"", "within = \"5 Sec\"")
             .reports(Kind::WrongUnit, (38, 61))
-            .says("a duration with its unit", "5 sec")
+            .says("a duration with its unit", "5 Sec")
             .suggests("5s"),
         Edit("within = \"5s\"", "within = 5")
             .reports(Kind::WrongUnit, (38, 61))

@@ -1,12 +1,30 @@
-//! Parses the durations in settings and scenarios: one or more decimal numbers, each followed by `ms`, `s`, `m` or `h`.
+//! Parses the durations in flags, settings and scenarios: one or more decimal numbers, each followed by a unit.
 
+use alloc::format;
+use alloc::string::String;
 use core::time::Duration;
 
-/// The units, each with its length in milliseconds.
+use crate::pasted;
+
+/// The units in which durations are written, each with its length in milliseconds. Fingerprints depend on this list.
 pub const UNITS: [(&str, u64); 4] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000)];
 
-/// One number with its unit, as a regular expression. A duration is one or more of these.
-pub const TERM_PATTERN: &str = r"[0-9]+(\.[0-9]+)?(ms|s|m|h)";
+/// One number with its unit in the short spelling, as a regular expression. A duration is one or more of these.
+pub const TERM_PATTERN: &str = r"[0-9]+(\.[0-9]+)?(ms|s|m|h|d)";
+
+/// The units that are read. A month has 30.44 days, and a year 365.25.
+const SPELLINGS: [(&[&str], Duration); 10] = [
+    (&["ns", "nsec", "nanos"], Duration::from_nanos(1)),
+    (&["us", "µs", "usec"], Duration::from_micros(1)),
+    (&["ms", "msec", "msecs", "millis", "millisecond", "milliseconds"], Duration::from_millis(1)),
+    (&["s", "sec", "secs", "second", "seconds"], Duration::from_secs(1)),
+    (&["m", "min", "mins", "minute", "minutes"], Duration::from_mins(1)),
+    (&["h", "hr", "hrs", "hour", "hours"], Duration::from_hours(1)),
+    (&["d", "day", "days"], Duration::from_hours(24)),
+    (&["w", "wk", "wks", "week", "weeks"], Duration::from_hours(7 * 24)),
+    (&["M", "month", "months"], Duration::from_secs(2_630_016)),
+    (&["y", "yr", "yrs", "year", "years"], Duration::from_secs(31_557_600)),
+];
 
 /// Why a text is not a duration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,19 +41,68 @@ pub enum Invalid {
     TooLong,
 }
 
-/// Parses a duration such as `500ms`, `2.5s`, `1m30s` or `2h`. Nothing is rounded.
+/// Why a duration may differ from what its author meant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ambiguity {
+    /// `30M` is read as months, and looks like minutes.
+    CapitalM,
+    /// `1 30m` is read as `130m`, and may lack a unit.
+    SplitNumber,
+}
+
+/// Parses a duration such as `500ms`, `2.5s`, `1m30s`, `7d` or `2 hours`. Nothing is rounded, and an
+/// [ambiguous](Ambiguity) spelling is refused.
 pub fn parse(text: &str) -> Result<Duration, Invalid> {
+    match parse_lenient(text)? {
+        (_, Some(Ambiguity::CapitalM)) => Err(Invalid::WrongUnit),
+        (_, Some(Ambiguity::SplitNumber)) => Err(Invalid::NoUnit),
+        (time, None) if time.subsec_nanos().is_multiple_of(1_000_000) => Ok(time),
+        (_, None) => Err(Invalid::TooPrecise),
+    }
+}
+
+/// Like [`parse`], but accepts whole nanoseconds, and returns an ambiguity for the caller to warn of.
+pub fn parse_lenient(text: &str) -> Result<(Duration, Option<Ambiguity>), Invalid> {
+    let text = pasted::plain(text);
+    let mut rest = text.trim();
+    if rest == "0" {
+        return Ok((Duration::ZERO, None));
+    }
+
     let is_numeric = |c: char| c.is_ascii_digit() || c == '.';
-    let (mut rest, mut total) = (text, Duration::ZERO);
+    let mut total = Duration::ZERO;
+    let mut ambiguity = None;
     loop {
-        let (number, after) = rest.split_at(rest.find(|c| !is_numeric(c)).unwrap_or(rest.len()));
-        let (unit, after) = after.split_at(after.find(is_numeric).unwrap_or(after.len()));
-        total = total.checked_add(term(number, unit)?).ok_or(Invalid::TooLong)?;
+        let (number, after) = split_before(rest, |c| !is_numeric(c) && !c.is_whitespace());
+        let (unit, after) = split_before(after, is_numeric);
+        if unit == "M" {
+            ambiguity = Some(Ambiguity::CapitalM);
+        } else if number.contains(char::is_whitespace) {
+            ambiguity = Some(Ambiguity::SplitNumber);
+        }
+
+        let time = term(&pasted::digits(number), unit)?;
+        total = total.checked_add(time).ok_or(Invalid::TooLong)?;
         if after.is_empty() {
-            return Ok(total);
+            return Ok((total, ambiguity));
         }
         rest = after;
     }
+}
+
+/// Writes the whole milliseconds of a duration in the largest of [`UNITS`] that divides them.
+#[must_use]
+pub fn canonical(time: Duration) -> String {
+    let millis = time.as_millis();
+    let largest = UNITS.into_iter().rfind(|(_, length)| millis.is_multiple_of(u128::from(*length)));
+    let (unit, length) = largest.unwrap_or(UNITS[0]);
+    format!("{}{unit}", millis / u128::from(length))
+}
+
+/// The trimmed text before the first matching character, and the rest.
+fn split_before(text: &str, matches: impl Fn(char) -> bool) -> (&str, &str) {
+    let (before, rest) = text.split_at(text.find(matches).unwrap_or(text.len()));
+    (before.trim(), rest)
 }
 
 fn term(number: &str, unit: &str) -> Result<Duration, Invalid> {
@@ -43,18 +110,18 @@ fn term(number: &str, unit: &str) -> Result<Duration, Invalid> {
     if whole.is_empty() || fraction.is_empty() || fraction.contains('.') {
         return Err(Invalid::NoNumber);
     }
-    if unit.trim().is_empty() {
+    if unit.is_empty() {
         return Err(Invalid::NoUnit);
     }
-    let (_, factor) = UNITS.into_iter().find(|(name, _)| *name == unit).ok_or(Invalid::WrongUnit)?;
+    let (_, length) = SPELLINGS.iter().find(|(names, _)| names.contains(&unit)).ok_or(Invalid::WrongUnit)?;
+
     let whole: u64 = whole.parse().ok().ok_or(Invalid::TooLong)?;
     // From the last digit to the first: every partial sum must divide exactly.
-    let fraction = fraction.bytes().rev().try_fold(0, |millis, digit| {
-        let tenfold = millis + u64::from(digit - b'0') * factor;
+    let fraction = fraction.bytes().rev().try_fold(0, |nanos, digit| {
+        let tenfold = nanos + u128::from(digit - b'0') * length.as_nanos();
         tenfold.is_multiple_of(10).then_some(tenfold / 10).ok_or(Invalid::TooPrecise)
     })?;
-    let whole = Duration::from_millis(factor).as_nanos() * u128::from(whole);
-    let nanos = whole + Duration::from_millis(fraction).as_nanos();
+    let nanos = length.as_nanos() * u128::from(whole) + fraction;
     (nanos <= Duration::MAX.as_nanos()).then(|| Duration::from_nanos_u128(nanos)).ok_or(Invalid::TooLong)
 }
 
@@ -75,6 +142,9 @@ mod tests {
             ("0.25m", 15_000),
             ("0.0001h", 360),
             ("1h2m3s4ms", 3_723_004),
+            ("1.5d", 129_600_000),
+            (" 1 min 30 s", 90_000),
+            ("2\u{a0}weeks\u{200b}", 1_209_600_000),
         ] {
             assert_eq!(parse(text), Ok(Duration::from_millis(millis)), "{text}");
         }
@@ -84,9 +154,9 @@ mod tests {
     #[test]
     fn anything_else_is_refused_with_its_reason() {
         for (texts, reason) in [
-            (&["", "s", "-1s", ".5s", "2.s", "1.2.3s", " 1s"][..], Invalid::NoNumber),
-            (&["10", "2.5", "1m30"], Invalid::NoUnit),
-            (&["1d", "5 s", "1m 30s", "1S", "5ü", "1e3s"], Invalid::WrongUnit),
+            (&["", "s", "-1s", ".5s", "2.s", "1.2.3s", " "][..], Invalid::NoNumber),
+            (&["10", "2.5", "1m30", "1 30m"], Invalid::NoUnit),
+            (&["30M", "1m s", "1,5h", "1S", "5ü", "1e3s"], Invalid::WrongUnit),
             (&["0.5ms", "1.0005s"], Invalid::TooPrecise),
             (
                 &["99999999999999999999s", "18446744073709551615m", "18446744073709551615s1s"],

@@ -19,6 +19,7 @@ pub mod guest;
 pub mod line;
 #[cfg(test)]
 mod manual;
+pub mod pasted;
 pub mod refusal;
 #[cfg(test)]
 mod schema;

@@ -5,7 +5,7 @@ use core::str::FromStr;
 
 use zipnet_core::archive::Link;
 use zipnet_core::types::id::{Digest, LogId, Round};
-use zipnet_link::config::parse_peer;
+use zipnet_link::config::{is_hidden, parse_peer};
 
 /// Identifies a broadcast by its log, round and digest. A round alone is ambiguous, because every log starts at r1.
 ///
@@ -53,7 +53,8 @@ impl FromStr for Position {
     type Err = NoPosition;
 
     fn from_str(text: &str) -> Result<Self, NoPosition> {
-        let parts: Vec<_> = text.trim_start_matches('\u{feff}').trim().split(':').collect();
+        let text = text.replace(|c: char| is_hidden(c) && !c.is_ascii(), "");
+        let parts: Vec<_> = text.trim().split(':').collect();
         let [log, round, digest] = parts[..] else { return Err(NoPosition) };
         let bytes = |hex| parse_peer(hex).map(|id| id.0).ok_or(NoPosition);
         let round = round.strip_prefix('r').unwrap_or(round).parse().map_err(|_| NoPosition)?;
@@ -176,9 +177,13 @@ mod tests {
     fn a_position_is_read_as_editors_save_it() {
         let position = Position { log: LogId([0xab; 32]), round: Round(25), digest: Digest([2; 32]) };
         let text = position.to_string();
-        for saved in
-            [text.clone(), format!("\u{feff}{text}\r\n"), format!("\n{text}\n\n"), text.replace(":r", ":")]
-        {
+        for saved in [
+            text.clone(),
+            text.replace(':', ":\u{200b}"),
+            format!("\u{feff}{text}\r\n"),
+            format!("\n{text}\n\n"),
+            text.replace(":r", ":"),
+        ] {
             assert_eq!(saved.parse(), Ok(position), "{saved}");
         }
         for wrong in ["", "r25", &text[1..], &format!("{text}:"), &text.replace("r25", "r-1")] {

@@ -7,8 +7,9 @@ use clap::builder::PossibleValuesParser;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use zipnet_core::types::id::Role;
+use zipnet_facts::duration::{Ambiguity, Invalid, parse_lenient};
 use zipnet_facts::variable::Holds;
-use zipnet_facts::{ExitCode, VARIABLES, Variable};
+use zipnet_facts::{ExitCode, VARIABLES, Variable, pasted};
 use zipnet_node::config::{PeerAddress, is_harmless, is_plain_name, parse_peer_addresses};
 
 use crate::terminal;
@@ -150,6 +151,11 @@ pub fn duration_option(name: &'static str) -> Arg {
     option(name, "TIME").value_parser(duration)
 }
 
+/// Like [`duration_option`], without its upper limit. An ambiguous spelling only gets a warning, because scripts may use it.
+pub fn lenient_duration_option(name: &'static str) -> Arg {
+    option(name, "TIME").value_parser(move |text: &str| lenient_duration(name, text))
+}
+
 /// Whether `--format json` was given.
 pub fn is_json(matches: &ArgMatches) -> bool {
     matches.get_one::<String>("format").is_some_and(|format| format == "json")
@@ -232,6 +238,10 @@ pub fn parse(command: Command) -> Result<ArgMatches, ExitCode> {
         } else {
             terminal::to_stderr(refusal.to_string().trim_end());
         }
+        let has_artifact = |argument: std::ffi::OsString| argument.to_string_lossy().contains(pasted::is_artifact);
+        if !asked_for_help && std::env::args_os().skip(1).any(has_artifact) {
+            terminal::to_stderr("note: an argument has an invisible character or a no-break space: retype it");
+        }
         match refusal.kind() {
             _ if asked_for_help => ExitCode::Stopped,
             ErrorKind::InvalidValue
@@ -292,8 +302,37 @@ pub fn binary(role: Role) -> String {
 
 /// Parses the value of a duration flag.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
+    if let Ok((_, Some(ambiguity))) = parse_lenient(text) {
+        return Err(format!("it is ambiguous: {}", clarification(ambiguity)));
+    }
     let time = zipnet_node::config::parse_duration(text).filter(|time| *time <= TIME_MAX);
-    time.ok_or_else(|| "expected a duration like 500ms, 60s or 2m, up to a year (525600m)".to_owned())
+    time.ok_or_else(|| "expected a duration like 500ms, 60s, 2m or 7d, up to a year".to_owned())
+}
+
+fn lenient_duration(flag: &str, text: &str) -> Result<Duration, &'static str> {
+    let (time, ambiguity) = parse_lenient(text).map_err(|invalid| match invalid {
+        Invalid::NoNumber | Invalid::NoUnit | Invalid::WrongUnit => {
+            "expected a duration like 60s, 2m, 12h or 7d"
+        }
+        Invalid::TooPrecise => "the duration has too many decimal places",
+        Invalid::TooLong => "the duration is too long",
+    })?;
+    if let Some(ambiguity) = ambiguity {
+        let meaning = pasted::digits(text).replace('M', " months ");
+        terminal::to_stderr(&format!(
+            "warning: --{flag} is read as {}:\n{}",
+            meaning.trim_end(),
+            clarification(ambiguity)
+        ));
+    }
+    Ok(time)
+}
+
+const fn clarification(ambiguity: Ambiguity) -> &'static str {
+    match ambiguity {
+        Ambiguity::CapitalM => "instead of M, write m for minutes, or the word months",
+        Ambiguity::SplitNumber => "give each number a unit, and put no space between its digits",
+    }
 }
 
 /// A flag with a list of peers, in any form that `ZIPNET_SERVERS` takes. Addresses are ignored.

@@ -7,7 +7,7 @@ use zipnet_tdx::date::Date;
 use zipnet_tdx::manifest::ReleaseKey;
 use zipnet_world::attestation::now;
 
-use crate::flags;
+use crate::{digits, flags};
 
 /// `--at TIME`.
 pub(super) fn at_argument() -> Arg {
@@ -29,7 +29,7 @@ pub(super) fn file_argument(name: &'static str, value: &'static str, help: &'sta
 /// `--key HEX`.
 pub(super) fn key_argument() -> Arg {
     flags::option("key", "HEX")
-        .value_parser(clap::value_parser!(ReleaseKey))
+        .value_parser(digits::parse::<ReleaseKey>)
         .help("Public release key that must have signed the manifest")
 }
 

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::ArgMatches;
+use zipnet_facts::pasted;
 use zipnet_tdx::collateral::{COLLATERAL_BYTES_MAX, Collateral, Selection};
 use zipnet_tdx::manifest::{MANIFEST_BYTES_MAX, SignedManifest};
 use zipnet_tdx::quote::text;
@@ -48,7 +49,7 @@ pub(super) fn read_all_collateral(matches: &ArgMatches, name: &str) -> Result<Ve
 
 pub(super) fn read_manifest(path: &Path) -> Result<SignedManifest, CliError> {
     let text = read_text(path, MANIFEST_BYTES_MAX)?;
-    text.parse().failed_to().context(path.display())
+    text.parse().or_else(|_| pasted::plain(&text).parse()).failed_to().context(path.display())
 }
 
 /// Reads a quote that was saved as binary or as text. Its structure is not checked.
@@ -62,5 +63,5 @@ pub(super) fn read_quote(path: &Path) -> Result<Vec<u8>, CliError> {
     if content.len() > FILE_BYTES_MAX {
         return Err(format!("it exceeds {FILE_BYTES_MAX} bytes")).path_context(MALFORMED_QUOTE, path);
     }
-    text::decode(&decoded).path_context(MALFORMED_QUOTE, path)
+    text::decode(&pasted::plain(&decoded)).path_context(MALFORMED_QUOTE, path)
 }

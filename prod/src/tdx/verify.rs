@@ -4,6 +4,7 @@ use clap::{ArgAction, ArgGroup, ArgMatches, Command};
 use serde_json::{Value, json};
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::instance::Instance;
+use zipnet_facts::pasted;
 use zipnet_node::config::parse_peer;
 use zipnet_tdx::date::Date;
 use zipnet_tdx::manifest::ReleaseKey;
@@ -15,7 +16,7 @@ use zipnet_tdx::verifier::{Genuine, Verifier};
 use super::arguments::{at_argument, file_argument, key_argument, path, time};
 use super::input::{read_all_collateral, read_manifest, read_quote};
 use crate::error::Outcome;
-use crate::{flags, terminal};
+use crate::{digits, flags, terminal};
 
 pub(super) fn command() -> Command {
     Command::new("verify")
@@ -42,7 +43,7 @@ pub(super) fn command() -> Command {
         )
         .arg(
             flags::option("report-data", "HEX")
-                .value_parser(clap::value_parser!(ReportData))
+                .value_parser(digits::parse::<ReportData>)
                 .help("Expected report data, which binds the quote to a process: 128 hexadecimal digits"),
         )
         .arg(
@@ -78,11 +79,11 @@ fn instance(text: &str) -> Result<Instance, String> {
 }
 
 fn peer(text: &str) -> Result<PeerId, &'static str> {
-    parse_peer(text).ok_or("a peer id has 64 hexadecimal digits")
+    parse_peer(&pasted::digits(text)).ok_or("a peer id has 64 hexadecimal digits")
 }
 
 fn boot_key(text: &str) -> Result<[u8; 32], &'static str> {
-    parse_peer(text).map(|digits| digits.0).ok_or("a boot key has 64 hexadecimal digits")
+    parse_peer(&pasted::digits(text)).map(|digits| digits.0).ok_or("a boot key has 64 hexadecimal digits")
 }
 
 /// # Errors

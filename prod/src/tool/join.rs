@@ -2,12 +2,15 @@
 //!
 //! The library decides everything about rounds. `session` runs its publisher and reader, `board` holds what the page
 //! shows, `page` serves it, and `memory` keeps its messages. `location` finds the member's `folder`, `consent` guards the descriptor in it,
+//! and `confirmation` guards a folder that adds to the user's `memberships`.
 //! `settings` configures the client, and `service` installs the command for systemd.
 
 mod board;
+mod confirmation;
 mod consent;
 mod folder;
 pub(super) mod location;
+mod memberships;
 mod memory;
 pub(super) mod page;
 mod service;
@@ -19,11 +22,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Arg, ArgMatches, Command};
-use zipnet_core::types::instance::Instance;
+use zipnet_core::types::instance::{Instance, InstanceError};
+use zipnet_facts::pasted;
 use zipnet_node::descriptor::Descriptor;
 use zipnet_transport::system::wall_clock;
 
 pub(super) use self::board::Membership;
+use self::confirmation::Unconfirmed;
 use self::folder::MemberFolder;
 use self::location::Locations;
 use self::memory::Memory;
@@ -41,6 +46,9 @@ use crate::{core_dumps, files, flags, terminal};
 
 /// The name of the default folder, among the state folders of its instance.
 pub(super) const FOLDER: &str = "member";
+
+/// Follows all advice to restart the program, whether or not a message waits.
+pub(super) const DISCARDS: &str = "Restarting zipnet join discards any waiting messages.";
 
 pub(super) fn command() -> Command {
     let path = || clap::value_parser!(PathBuf);
@@ -60,7 +68,7 @@ pub(super) fn command() -> Command {
         .arg(descriptor::verify::fingerprint_flag())
         .arg(
             flags::option("instance", "NAME")
-                .value_parser(|name: &str| Instance::new(name).map(|_| name.to_owned()))
+                .value_parser(instance_name)
                 .conflicts_with_all(["descriptor", "fingerprint", "install-service"])
                 .help("For a founding member, before there is a descriptor: create the request, and exit"),
         )
@@ -87,8 +95,7 @@ pub(super) fn command() -> Command {
                 .help("How long a message may wait for its outcome"),
         )
         .arg(
-            flags::option("keep", "TIME")
-                .value_parser(humantime::parse_duration)
+            flags::lenient_duration_option("keep")
                 .default_value("7d")
                 .help("How long the group's messages stay on this computer; 0s deletes them, and keeps none"),
         )
@@ -108,9 +115,22 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let instance = descriptor.operators.instance().name();
     let locations = Locations::new(environment, instance);
     let path = locations.choose(given, Some(source))?;
-    consent::check(&descriptor, source, &path, matches.get_one("fingerprint"))?;
+
+    let expected = matches.get_one("fingerprint");
+    consent::check(&descriptor, source, &path, expected)?;
+    let unconfirmed = match expected {
+        Some(_) => None,
+        None => Unconfirmed::find(&descriptor, &path, given, environment),
+    };
+    if let Some(unconfirmed) = &unconfirmed {
+        unconfirmed.warn();
+    }
+
     if copy.is_some() {
-        MemberFolder::lock(&path)?.map(|folder| folder.keep(&descriptor)).transpose()?;
+        if let Some(folder) = MemberFolder::lock(&path)? {
+            folder.keep(&descriptor, unconfirmed.as_ref())?;
+        }
+        confirmation::confirm(&path, expected)?;
         return request(&locations, &path, instance, copy);
     }
 
@@ -123,6 +143,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let settings = Settings::read(matches, environment);
     let mut locked = MemberFolder::lock(&path)?;
     if locked.is_none() && !installs {
+        confirmation::confirm(&path, expected)?;
         return show_running(&path, &descriptor).await;
     }
     let warnings = settings.check(&descriptor)?;
@@ -131,14 +152,23 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         locked = MemberFolder::lock(&path)?;
     }
     let Some(folder) = locked else {
-        bail!("zipnet join is running with {}: stop it, and repeat this command", path.display());
+        bail!(
+            "zipnet join is running with {}: stop it, and repeat this command.\n{DISCARDS}",
+            path.display()
+        );
     };
-    folder.keep(&descriptor)?;
+    folder.keep(&descriptor, unconfirmed.as_ref())?;
+    confirmation::confirm(&path, expected)?;
     let (secret, peer) = folder.identity()?;
     locations.remember(&path);
     let config = settings.config(&descriptor, &folder, &secret)?;
     let membership = Membership::new(&descriptor, peer, config.payload_bytes());
-    introduce(&descriptor, matches.contains_id("fingerprint"), &folder.write_request(&membership.request)?);
+    if unconfirmed.is_some() {
+        terminal::to_stdout(&format!("instance: {instance}\n\n"));
+    } else {
+        introduce(&descriptor, expected.is_some());
+    }
+    show_request(&folder.write_request(&membership.request)?);
 
     say("Keep this program running, also when you are not writing. Who takes part in a round is public, so \
          leaving soon after you write can identify you.");
@@ -170,7 +200,8 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     folder.write_page(&page.address())?;
     show_page(&page.address());
 
-    session::run(page, config, membership, Kept(memory, conversation), within, asked).await.map(|()| 0)
+    let kept = Kept { memory, conversation, unconfirmed };
+    session::run(page, config, membership, kept, within, asked).await.map(|()| 0)
 }
 
 /// Whether this is a member's folder, or that of the member's client in it.
@@ -178,6 +209,12 @@ pub(super) fn owns(path: &Path) -> bool {
     let is_members =
         |path: &Path| path.join(folder::REQUEST).exists() && path.join(descriptor::FILE).exists();
     is_members(path) || (path.ends_with("client") && path.parent().is_some_and(is_members))
+}
+
+/// Nodes refuse a name with invisible characters or surrounding spaces, so those come from pasting.
+fn instance_name(text: &str) -> Result<String, InstanceError> {
+    let visible = text.replace(|c: char| pasted::is_artifact(c) && !c.is_whitespace(), "");
+    Ok(Instance::new(visible.trim())?.name().to_owned())
 }
 
 /// Creates the member's secret if necessary, and its request, without connecting.
@@ -209,10 +246,12 @@ async fn show_running(path: &Path, descriptor: &Descriptor) -> Outcome {
     if folder::joined_with(path)?.is_none_or(|running| running.fingerprint() != descriptor.fingerprint()) {
         bail!(
             "zipnet join is running with a descriptor that has another fingerprint:\n\
-             stop it or its service first, or update the service with --install-service"
+             stop it or its service first, or update the service with --install-service.\n{DISCARDS}"
         );
     }
-    say("zipnet join is running already, and keeps its descriptor and settings until it is started again.");
+    say(&format!(
+        "zipnet join is running already, and keeps its descriptor and settings until it is started again. {DISCARDS}"
+    ));
     show_page(&address);
     Ok(0)
 }
@@ -228,7 +267,7 @@ fn service_arguments(matches: &ArgMatches, folder: &MemberFolder) -> Vec<PathBuf
     words
 }
 
-fn introduce(descriptor: &Descriptor, is_compared: bool, request: &Path) {
+fn introduce(descriptor: &Descriptor, is_compared: bool) {
     let name = descriptor.operators.instance().name();
     terminal::to_stdout(&format!("instance: {name}\n{}\n\n", announcement(descriptor)));
     if !is_compared {
@@ -237,6 +276,9 @@ fn introduce(descriptor: &Descriptor, is_compared: bool, request: &Path) {
              differ, or the announced sequences are higher, stop here.",
         );
     }
+}
+
+fn show_request(request: &Path) {
     say(
         "If the operators have not admitted you yet, send them this file under your name. It holds no secret:",
     );

@@ -44,10 +44,19 @@ def zipnet(*arguments, home="operator", code=0, path=os.defpath):
     return done.stdout + done.stderr
 
 
-def init(folder, *more):
+def init(folder: str, *more: str, instance: str = "readers.club") -> None:
     servers = ",".join(f"{HOST}:{port}" for port in (4101, 4102, 4103))
     places = ["--servers", servers, "--aggregators", f"{HOST}:4104"]
-    zipnet("init", folder, "--instance", "readers.club", "--clients", "2", "--max-absent", "2", *places, *more)
+    zipnet("init", folder, "--instance", instance, "--clients", "2", "--max-absent", "2", *places, *more)
+
+
+def mock_systemctl() -> Path:
+    """Returns the folder to put on the PATH."""
+    tools = OUT / "tools"
+    tools.mkdir(exist_ok=True)
+    (tools / "systemctl").write_text(SYSTEMCTL)
+    (tools / "systemctl").chmod(0o755)
+    return tools
 
 
 def kept_messages(home):
@@ -228,6 +237,7 @@ class Join(unittest.TestCase):
         self.write(hers, "written during the stall")
         expect(hers.locator("#own li").first).to_contain_text("Waiting for a round")
         expect(hers.locator("#knowledge")).to_contain_text(re.compile(r"arrived (\d\d+ seconds|\d+ minutes) ago"))
+        expect(hers.locator("#notice")).to_contain_text(re.compile("new descriptor.*discards any waiting messages"))
         self.look(hers, "stalled")
 
         # Bob's program stops while a message waits.
@@ -443,12 +453,27 @@ class Join(unittest.TestCase):
         (folder / "secret").unlink()
         self.assertIn("restore it", zipnet("join", DESCRIPTOR, home="carol", code=1))
 
+    def test_a_further_membership_needs_its_fingerprint(self) -> None:
+        home, similar = "judy", "similar/descriptor.json"
+        init("similar", instance="readers.club.")
+        fingerprint = re.search(r"fingerprint +(\S+)", zipnet("descriptor", "show", similar))[1]
+        zipnet("join", DESCRIPTOR, "--request-to", "judy.request", home=home)
+        printed = zipnet("join", similar, "--install-service", home=home, path=f"{mock_systemctl()}:{os.defpath}")
+        self.addCleanup(os.kill, int((OUT / home / "pid").read_text()), signal.SIGTERM)
+
+        page = self.open(re.search(r"http://\S+", printed)[0])
+        expect(page.get_by_role("status")).to_have_text("Fingerprint needed")
+        expect(page.locator("#notice")).to_contain_text('already a member of "readers.club".')
+        expect(page.locator("#form")).to_be_hidden()
+        self.assertNotIn(fingerprint, printed + page.content())
+        self.look(page, "needs-fingerprint")
+
+        zipnet("join", similar, "--fingerprint", fingerprint, home=home)
+        expect(page.locator("#form")).to_be_visible()
+
     def test_the_service_runs_the_same_member(self):
         """A stand-in for systemctl runs the unit's command. systemd checks the unit, if it is installed."""
-        home, tools = "dave 100%", OUT / "tools"
-        tools.mkdir()
-        (tools / "systemctl").write_text(SYSTEMCTL)
-        (tools / "systemctl").chmod(0o755)
+        home, tools = "dave 100%", mock_systemctl()
         arguments = ["join", DESCRIPTOR, "--install-service", "--send-delay", "7"]
         self.assertIn("leave out --install-service", zipnet(*arguments, home=home, code=1, path="/nonexistent"))
         printed = zipnet(*arguments, home=home, path=f"{tools}:{os.defpath}")

@@ -16,9 +16,11 @@ const ANNOTATIONS: [&str; 4] = ["description", "title", "examples", "deprecated"
 /// Changes that accept everything that was accepted before, where this test cannot prove it: the keyword, its
 /// released value and its new value, as JSON.
 const WIDENED: &[(&str, &str, &str)] = &[
-    // Durations may have fractions and several terms.
-    ("pattern", r#""^[0-9]+(ms|s|m|h)$""#, r#""^([0-9]+(\\.[0-9]+)?(ms|s|m|h))+$""#),
-    ("pattern", r#""^([0-9]+(ms|s|m|h))?$""#, r#""^([0-9]+(\\.[0-9]+)?(ms|s|m|h))*$""#),
+    // Durations may have fractions, several terms and days.
+    ("pattern", r#""^[0-9]+(ms|s|m|h)$""#, r#""^([0-9]+(\\.[0-9]+)?(ms|s|m|h|d))+$""#),
+    ("pattern", r#""^([0-9]+(ms|s|m|h))?$""#, r#""^([0-9]+(\\.[0-9]+)?(ms|s|m|h|d))*$""#),
+    ("pattern", r#""^([0-9]+(\\.[0-9]+)?(ms|s|m|h))+$""#, r#""^([0-9]+(\\.[0-9]+)?(ms|s|m|h|d))+$""#),
+    ("pattern", r#""^([0-9]+(\\.[0-9]+)?(ms|s|m|h))*$""#, r#""^([0-9]+(\\.[0-9]+)?(ms|s|m|h|d))*$""#),
     // The check `plan` needs no server for an addition.
     ("required", r#"["node","step","server","rounds"]"#, r#"["node","step","rounds"]"#),
 ];

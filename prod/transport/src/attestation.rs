@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use zipnet_facts::Fact;
+use zipnet_facts::pasted;
 use zipnet_facts::variable::{ATTESTATION, COLLATERAL, MANIFEST};
 use zipnet_link::config::{Config, GateFiles};
 use zipnet_link::connection::attestation::{Platform, Shows};
@@ -149,8 +150,8 @@ impl Criteria {
     fn gate(&self, contents: &Contents, now: Date) -> Result<(TdxGate, Loaded), String> {
         let GateFiles { manifest: path, release_key, .. } = &self.files;
         let wrong = |reason: String| format!("{MANIFEST}={path}: {reason}");
-        let manifest: SignedManifest =
-            contents.manifest.parse().map_err(|reason| wrong(format!("failed to {reason}")))?;
+        let parsed = contents.manifest.parse().or_else(|_| pasted::plain(&contents.manifest).parse());
+        let manifest: SignedManifest = parsed.map_err(|reason| wrong(format!("failed to {reason}")))?;
         let (mut standard, mut early) = (Vec::new(), Vec::new());
         for (path, text) in &contents.collateral {
             let collateral = Collateral::from_json(text)

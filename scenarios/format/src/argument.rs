@@ -122,19 +122,10 @@ impl Argument for Span {
     }
 }
 
-/// The duration that was probably meant: `3 sec` is `3s`, `5 mins` is `5m`.
+/// The duration that was probably meant: `3 Sec` is `3s`, and `5M` is `5m`.
 fn nearest_span(written: &str) -> Option<String> {
-    let written = written.trim();
-    let end = written.find(|c: char| !c.is_ascii_digit() && c != '.')?;
-    let (number, unit) = written.split_at(end);
-    let unit = match unit.trim().to_ascii_lowercase().as_str() {
-        "millis" | "msec" | "msecs" | "milliseconds" | "ms" => "ms",
-        "sec" | "secs" | "second" | "seconds" | "s" => "s",
-        "min" | "mins" | "minute" | "minutes" | "m" => "m",
-        "hour" | "hours" | "hr" | "hrs" | "h" => "h",
-        _ => return None,
-    };
-    Some(format!("{number}{unit}")).filter(|meant| duration::parse(meant).is_ok())
+    let meant = Span::parse(&written.to_ascii_lowercase()).ok()?;
+    Some(meant.to_string())
 }
 
 impl<const MIN: u64, const MAX: u64> Argument for Int<MIN, MAX> {

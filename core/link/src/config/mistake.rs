@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use zipnet_core::types::id::Role;
 use zipnet_facts::variable::{ALLOWED_CLIENTS, DESCRIPTOR, INSTANCE, MESSAGE, SERVERS};
-use zipnet_facts::{VARIABLES, Variable};
+use zipnet_facts::{VARIABLES, Variable, pasted};
 
 use super::plain::{is_harmless, is_path, is_plain_name, is_plain_value};
 use crate::connection::transport::Address;
@@ -231,6 +231,10 @@ impl fmt::Display for ConfigError {
             Self::Unknown { nearest, .. } => {
                 write!(f, "a variable similar to {nearest} is not a zipnet variable: did you mean {nearest}?")
             }
+            Self::Invalid { variable, value, expected } if value.contains(pasted::is_artifact) => write!(
+                f,
+                "{variable} is invalid: expected {expected}. It has an invisible character or a no-break space"
+            ),
             Self::Invalid { variable, value, expected } if is_harmless(value) => {
                 write!(f, "{variable}={value} is invalid: expected {expected}")
             }

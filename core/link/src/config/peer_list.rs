@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use zipnet_core::types::id::{PeerId, Role};
+use zipnet_facts::pasted;
 use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS};
 
 use super::files::content;
@@ -61,7 +62,7 @@ pub fn list_lines(text: &str) -> impl Iterator<Item = &str> {
 pub fn parse_peer_line(line: &str) -> Result<Option<PeerId>, &str> {
     let entry = line.split_once('#').map_or(line, |(entry, _)| entry);
     // Concatenated files have a byte order mark on later lines too.
-    match entry.trim_start_matches('\u{feff}').trim() {
+    match entry.trim_matches(pasted::is_blank) {
         "" => Ok(None),
         entry => parse_peer_address(&entry.to_ascii_lowercase()).map(|it| Some(it.peer)).map_err(|_| entry),
     }
@@ -87,9 +88,8 @@ pub fn parse_peer_list(text: &str) -> Result<BTreeSet<PeerId>, Vec<(usize, Strin
 /// # Errors
 /// As [`parse_allowed_clients`].
 pub fn parse_client_list(text: &str) -> Result<ClientList, String> {
-    let unmarked = list_lines(text).map(|line| {
-        line.trim_start_matches('\u{feff}').trim_start().strip_prefix(PENDING_PREFIX).unwrap_or(line)
-    });
+    let unmarked = list_lines(text)
+        .map(|line| line.trim_start_matches(pasted::is_blank).strip_prefix(PENDING_PREFIX).unwrap_or(line));
     let admitted = parse_allowed_clients(&String::from_iter(unmarked))?;
     let counted = parse_allowed_clients(text)?;
     Ok(ClientList { pending: admitted.difference(&counted).copied().collect(), counted })

@@ -278,9 +278,9 @@ fn values_that_can_not_be_read_say_what_to_write() {
     for (variable, value) in [
         (ROUND_PERIOD, "3"),
         (ROUND_PERIOD, "0s"),
-        (ROUND_PERIOD, "3 s"),
+        (ROUND_PERIOD, "3 0s"),
         (ROUND_PERIOD, "-3s"),
-        (ROUND_DEADLINE, "1d"),
+        (ROUND_DEADLINE, "2d"),
         (ROUND_DEADLINE, "25h"),
         (ROUND_DEADLINE, "99999999999999999999s"),
         (ROUND_DEADLINE, "999999999999999999m"),
@@ -459,6 +459,22 @@ fn mistakes_repeat_no_variable_that_slipped_into_another() {
     let errors = server(&[("ZIPNET_SECRETzq7", "x"), ("ZIPNET_\x1b[2J", "x")]).expect_err("no such names");
     let said = sentences(&errors).join("\n");
     assert!(!said.contains("zq7") && !said.contains('\x1b'), "{said}");
+}
+
+#[test]
+fn a_mistake_names_invisible_characters() {
+    let errors = server(&[(MIN_PARTICIPANTS, "3\u{200b}")]).expect_err("it is no number");
+    assert!(errors[0].to_string().contains("invisible character"), "{errors:?}");
+}
+
+#[test]
+fn pasted_ids_are_read() {
+    let [one, two] = [1, 2].map(|byte| PeerId([byte; 32]));
+    let peers = parse_peer_addresses(&format!("\u{2068}{one}\u{2069}@host:1,\u{a0}{two},\u{200b}"));
+    assert_eq!(peers, parse_peer_addresses(&format!("{one}@host:1,{two}")));
+
+    let list = parse_client_list(&format!("{one}\u{200e}\n\u{200b}\n\u{200b}{PENDING_PREFIX}\u{a0}{two}"));
+    assert_eq!(list, Ok(ClientList { counted: [one].into(), pending: [two].into() }));
 }
 
 #[test]

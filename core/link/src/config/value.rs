@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use zipnet_core::types::id::PeerId;
+use zipnet_facts::pasted;
 
 use crate::connection::transport::{ADDRESS_LEN_MAX, Address};
 
@@ -52,11 +53,13 @@ pub(super) fn parse_key(text: &str) -> Option<[u8; 32]> {
     Some(key)
 }
 
-/// Reads the `peer=` value that a node prints at its start, or a bare peer id.
+/// Reads the `peer=` value that a node prints at its start, or a bare peer id. Invisible characters are ignored.
 ///
 /// # Errors
 /// A message that describes the expected syntax.
 pub fn parse_peer_address(text: &str) -> Result<PeerAddress, String> {
+    let text = pasted::plain(text);
+    let text = text.trim();
     let text = text.strip_prefix("peer=").unwrap_or(text);
     let (peer, address) = match text.split_once('@') {
         Some((peer, address)) => (peer, Some(address)),
@@ -87,7 +90,8 @@ pub fn parse_peer_address(text: &str) -> Result<PeerAddress, String> {
 
 /// The entries of a comma-separated list. Unset shell variables in `"$A,$B,$C"` leave empty ones; a final comma does not.
 pub(super) fn list_entries(text: &str) -> impl Iterator<Item = &str> {
-    text.trim_end().strip_suffix(',').unwrap_or(text).split(',').map(str::trim)
+    let text = text.trim_end_matches(pasted::is_blank);
+    text.strip_suffix(',').unwrap_or(text).split(',').map(|entry| entry.trim_matches(pasted::is_blank))
 }
 
 /// Reads a comma-separated list of peers, as a node reads its variables.

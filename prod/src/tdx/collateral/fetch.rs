@@ -18,7 +18,7 @@ use self::pcs::{Request, Service};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tdx::arguments::{at_argument, file_argument, path, time};
 use crate::tdx::input::{read_collateral, read_quote};
-use crate::{flags, terminal};
+use crate::{digits, flags, terminal};
 
 mod http;
 mod pcs;
@@ -35,7 +35,7 @@ pub(super) fn command() -> Command {
         )
         .arg(
             flags::option("fmspc", "HEX")
-                .value_parser(clap::value_parser!(Fmspc))
+                .value_parser(digits::parse::<Fmspc>)
                 .requires("to")
                 .help("Platform type: 12 hexadecimal digits"),
         )

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{ArgAction, ArgMatches, Command};
 use serde::de::DeserializeOwned;
+use zipnet_facts::pasted;
 use zipnet_tdx::date::Date;
 use zipnet_tdx::firmware::Order;
 use zipnet_tdx::manifest::{MANIFEST_BYTES_MAX, Manifest, Release, SignedManifest};
@@ -276,7 +277,7 @@ fn release(text: &str) -> Result<Labelled, String> {
 
 /// Reads one MR_TD, or the lines of `mrtd.hex`. Those add their page order to the label.
 fn mr_td_values(label: &str, text: &str) -> Result<Labelled, NoDigits> {
-    let text = text.trim_start_matches('\u{feff}');
+    let text = &pasted::plain(text);
     let words: Vec<_> = text.split_whitespace().collect();
     let is_order = |word: &str| Order::ALL.iter().any(|order| order.name() == word);
     match words.as_chunks() {

@@ -6,16 +6,22 @@ use clap::{Arg, ArgMatches, Command};
 use zipnet_node::config::{is_harmless, parse_peer_address};
 
 use crate::error::{Context as _, Outcome};
-use crate::terminal;
 use crate::tool::node::arguments::with_node;
 use crate::tool::node::{self, order};
+use crate::{digits, terminal};
 
 pub(crate) fn command() -> Command {
     with_node(Command::new("approve").about(
         "Make this server, until it stops, approve a replacement aggregator, which takes over once a \
          majority of the voters have approved it",
     ))
-    .arg(Arg::new("aggregator").required(true).value_name("PEER").help("Full peer id of the aggregator"))
+    .arg(
+        Arg::new("aggregator")
+            .required(true)
+            .value_name("PEER")
+            .value_parser(digits::parse::<String>)
+            .help("Full peer id of the aggregator"),
+    )
 }
 
 /// Makes a server approve an aggregator, until its process ends.

@@ -12,7 +12,7 @@ use zipnet_node::status::Status;
 use crate::error::{Outcome, bail};
 use crate::tool::node::arguments::with_format;
 use crate::tool::node::{self, order, page};
-use crate::{flags, terminal};
+use crate::{digits, flags, terminal};
 
 /// A server's `/refused` page.
 #[derive(Debug, Deserialize)]
@@ -36,6 +36,7 @@ pub(crate) fn command() -> Command {
     .arg(
         Arg::new("client")
             .value_name("CLIENT")
+            .value_parser(digits::parse::<String>)
             .help("Peer id or id prefix of the client; omit it to list the refused clients"),
     )
     .arg(flags::switch("withdraw").requires("client").help("Withdraw the refusal"))

@@ -11,7 +11,6 @@ use zipnet_core::types::instance::Instance;
 use zipnet_core::wire::registry::CLIENTS_MAX;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::UNIVERSE;
-use zipnet_node::config::parse_peer;
 use zipnet_node::descriptor::{ClientSettings, Descriptor, Required, parse_statement};
 
 use super::adoption::adopt;
@@ -19,7 +18,7 @@ use super::{Destination, Document, changes, client_settings, file_argument, file
 use crate::error::{CliError, Outcome};
 use crate::tool::deployment::lock_folder_of;
 use crate::tool::parameters;
-use crate::{flags, terminal};
+use crate::{digits, flags, terminal};
 
 /// The participant floor of a new descriptor.
 const FLOOR: u32 = 2;
@@ -41,7 +40,7 @@ pub(super) fn command() -> Command {
         .args([
             flags::option("universe", "NAME").help("ZIPNET_UNIVERSE of the instance, if it is not the default"),
             flags::option("release-key", "KEY")
-                .value_parser(|text: &str| parse_peer(text).map(|key| key.0).ok_or("expected 64 hexadecimal digits"))
+                .value_parser(|text: &str| digits::id(text).map(|key| key.0))
                 .help("Require attested servers, with a release manifest signed by this public key"),
             flags::switch("require-countersignatures")
                 .requires("release-key")

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{ArgAction, ArgMatches, Command};
 use zipnet_core::types::id::Digest;
+use zipnet_facts::pasted;
 use zipnet_node::config::parse_peer;
 use zipnet_node::descriptor::{Descriptor, parse_statement};
 
@@ -33,7 +34,11 @@ pub(super) fn command() -> Command {
         .arg(
             flags::option("sequences", "N.N...")
                 .value_parser(|text: &str| {
-                    let numbers = text.trim().split('.').map(str::parse).collect::<Result<Vec<u64>, _>>();
+                    let numbers = pasted::plain(text)
+                        .trim()
+                        .split('.')
+                        .map(str::parse)
+                        .collect::<Result<Vec<u64>, _>>();
                     numbers.map_err(
                         |_| "expected the sequences that zipnet descriptor show prints, such as 3.1.2",
                     )
@@ -44,7 +49,7 @@ pub(super) fn command() -> Command {
 
 pub(in crate::tool) fn fingerprint_flag() -> clap::Arg {
     let fingerprint = |text: &str| {
-        parse_peer(&text.replace(char::is_whitespace, ""))
+        parse_peer(&pasted::digits(text))
             .map(|bytes| Digest(bytes.0))
             .ok_or("expected all 64 hexadecimal digits")
     };

@@ -87,6 +87,8 @@ pub(super) struct Board {
     /// The first contradiction between signed records. It stays, however many entries follow.
     contradiction: Option<String>,
     warnings: VecDeque<String>,
+    /// Why the page accepts no message, while the descriptor's fingerprint is not confirmed.
+    pub(super) hold: Option<String>,
     pub(super) conversation: Conversation,
     pub(super) outbox: Outbox,
 }
@@ -110,6 +112,7 @@ impl Board {
             behind: None,
             contradiction: None,
             warnings: VecDeque::new(),
+            hold: None,
             conversation,
             outbox: Outbox::default(),
         }
@@ -134,7 +137,7 @@ impl Board {
         let progress = self
             .catching_up(now)
             .map(|bytes| wording::progress(self.conversation.reached(), newest.map(|it| it.round), bytes));
-        json!({
+        let mut snapshot = json!({
             "membership": self.membership,
             "phase": phase.name(),
             "title": phase.title(),
@@ -153,7 +156,16 @@ impl Board {
             "ahead": ahead.entries,
             "message_count": self.conversation.message_count,
             "own": self.outbox.listed,
-        })
+        });
+
+        if let Some(explanation) = &self.hold {
+            snapshot["phase"] = json!("needs-fingerprint");
+            snapshot["title"] = json!(wording::NEEDS_FINGERPRINT);
+            snapshot["alerts"] = json!([explanation]);
+            snapshot["shows_request"] = json!(false);
+            snapshot["membership"]["fingerprint"] = json!("not confirmed");
+        }
+        snapshot
     }
 
     pub(super) fn phase(&self, now: u64) -> Phase {

@@ -7,6 +7,7 @@ use zipnet::PeerId;
 use zipnet_node::descriptor::Descriptor;
 use zipnet_transport::folder::{FolderError, StateFolder};
 
+use super::confirmation::Unconfirmed;
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::descriptor;
 use crate::tool::secret::{fresh_secret, identity};
@@ -58,7 +59,14 @@ impl MemberFolder {
     }
 
     /// A copy with another fingerprint is set aside, because it may be the only one that confirms earlier records.
-    pub(super) fn keep(&self, descriptor: &Descriptor) -> Result<(), CliError> {
+    pub(super) fn keep(
+        &self,
+        descriptor: &Descriptor,
+        unconfirmed: Option<&Unconfirmed>,
+    ) -> Result<(), CliError> {
+        if let Some(unconfirmed) = unconfirmed {
+            unconfirmed.store()?;
+        }
         if let Ok(Some(old)) = joined_with(self.path())
             && old.fingerprint() != descriptor.fingerprint()
         {

@@ -1,7 +1,7 @@
 //! Finds a member's folder, so that a forgotten `--state-dir` never creates a second identity.
 
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder, OpenOptions};
+use std::fs::{DirBuilder, OpenOptions};
 use std::io::Write as _;
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
@@ -111,9 +111,14 @@ impl Locations {
     }
 
     fn listed(&self) -> Vec<PathBuf> {
-        let text = self.parent.as_ref().and_then(|parent| fs::read_to_string(parent.join(LIST)).ok());
-        text.unwrap_or_default().lines().map(PathBuf::from).filter(|path| path.is_absolute()).collect()
+        self.parent.as_ref().and_then(|parent| read_list(parent).ok()).unwrap_or_default()
     }
+}
+
+/// The member folders that are listed in an instance's folder.
+pub(super) fn read_list(parent: &Path) -> std::io::Result<Vec<PathBuf>> {
+    let text = zipnet_input::text(&parent.join(LIST), zipnet_input::FILE_BYTES_MAX)?;
+    Ok(text.lines().map(PathBuf::from).filter(|path| path.is_absolute()).collect())
 }
 
 pub(in crate::tool) fn warn_of_second(first: &Path) {

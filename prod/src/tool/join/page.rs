@@ -159,6 +159,9 @@ async fn send(
     let bytes_max = served.board.lock().message_bytes_max() + HIDDEN_BYTES_MAX;
     let bytes = to_bytes(body, bytes_max).await.map_err(|_| Refusal::TooLong)?;
     let draft = String::from_utf8(bytes.into()).map_err(|_| Refusal::Empty)?;
+    if served.board.lock().hold.is_some() {
+        return Err(Refusal::NeedsFingerprint);
+    }
     if !served.board.lock().has_connected() {
         return Err(Refusal::Connecting);
     }
@@ -186,6 +189,7 @@ impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
         let (status, header) = match self {
             Self::Empty => (StatusCode::BAD_REQUEST, None),
+            Self::NeedsFingerprint => (StatusCode::FORBIDDEN, None),
             Self::TooLong => (StatusCode::PAYLOAD_TOO_LARGE, None),
             Self::TooMany | Self::Connecting | Self::Stopping => (StatusCode::SERVICE_UNAVAILABLE, None),
             Self::NeedsConsent { earlier, .. } => (StatusCode::CONFLICT, Some([(CONSENT, earlier)])),

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use tokio::process::Command;
@@ -10,6 +9,7 @@ use zipnet::PeerId;
 use zipnet_transport::http;
 
 use crate::error::{CliError, Context as _, bail};
+use crate::files;
 
 const NO_SYSTEMD: &str = "it needs systemd, and this system has no systemctl";
 
@@ -31,7 +31,8 @@ pub(super) async fn install(
     let path = folder.join(format!("{name}.service"));
     let variables = http_variables()?;
     let text = unit(&std::env::current_exe().context("failed to find this command")?, arguments, &variables)?;
-    write_privately(&folder, &path, &text).path_context("failed to write", &path)?;
+    // A proxy's URL may have a password.
+    files::replace_privately(&folder, &path, &text).path_context("failed to write", &path)?;
     if let Err(error) = systemctl(&["daemon-reload"]).await {
         // The first error is the one to report.
         drop(std::fs::remove_file(&path));
@@ -81,16 +82,6 @@ fn http_variables() -> Result<BTreeMap<&'static str, OsString>, CliError> {
         variables.insert(name, value);
     }
     Ok(variables)
-}
-
-/// Replaces a file with one that only its owner can read, because a proxy's URL may have a password.
-fn write_privately(folder: &Path, path: &Path, text: &str) -> std::io::Result<()> {
-    std::fs::create_dir_all(folder)?;
-    let mut file = tempfile::NamedTempFile::new_in(folder)?;
-    file.write_all(text.as_bytes())?;
-    file.as_file().sync_all()?;
-    file.persist(path)?;
-    zipnet_transport::folder::sync(folder)
 }
 
 fn unit(

@@ -12,6 +12,7 @@ use zipnet::{Config, Publisher, Reader, Receipt, SendError, Settled, Warning};
 use zipnet_transport::system::wall_clock;
 
 use super::board::{Board, Conversation, Interruption, Membership, Refusal, SharedBoard};
+use super::confirmation::Unconfirmed;
 use super::memory::Memory;
 use super::page::{Action, Page};
 use crate::error::CliError;
@@ -20,9 +21,13 @@ use crate::terminal;
 /// How often the client's status is copied to the board, and new messages are saved. Polls of the page never reach the client.
 const STATUS_PERIOD: Duration = Duration::from_millis(500);
 
-/// By default, there is no conversation yet, and nothing is kept.
+/// What a member's folder has. By default, there is no conversation yet, and nothing is kept.
 #[derive(Default)]
-pub(in crate::tool) struct Kept(pub(super) Option<Memory>, pub(super) Conversation);
+pub(in crate::tool) struct Kept {
+    pub(super) memory: Option<Memory>,
+    pub(super) conversation: Conversation,
+    pub(super) unconfirmed: Option<Unconfirmed>,
+}
 
 /// Takes part in rounds and serves the page until `stop` completes. A message may wait for `within`. `kept` has
 /// the conversation so far, and the file that keeps it.
@@ -37,13 +42,14 @@ pub(in crate::tool) async fn run(
     within: Duration,
     stop: impl Future<Output = ()>,
 ) -> Result<(), CliError> {
-    let Kept(mut memory, conversation) = kept;
+    let Kept { mut memory, conversation, unconfirmed } = kept;
     let config = conversation
         .positions()
         .iter()
         .fold(config, |config, at| config.earlier_position(at).resume_after(at));
     let keep = memory.as_ref().map(|memory| memory.keep);
     let board = SharedBoard::new(Board::new(wall_clock(), membership, conversation, keep));
+    board.lock().hold = unconfirmed.as_ref().map(Unconfirmed::explanation);
     let warned = board.clone();
     let config =
         config.for_page().drop_at_suspension(true).on_warning(move |warning| report(&warned, warning));
@@ -57,10 +63,20 @@ pub(in crate::tool) async fn run(
         );
         ended
     };
+    let serving =
+        async { tokio::join!(page.serve(board.clone(), actions), await_confirmation(unconfirmed, &board)) };
     tokio::select! {
         ended = member => ended,
-        () = page.serve(board.clone(), actions) => unreachable!("the page stopped being served"),
+        _ = serving => unreachable!("the page stopped being served"),
     }
+}
+
+async fn await_confirmation(unconfirmed: Option<Unconfirmed>, board: &SharedBoard) {
+    let Some(unconfirmed) = unconfirmed else { return };
+    while !unconfirmed.is_confirmed() {
+        tokio::time::sleep(STATUS_PERIOD).await;
+    }
+    board.lock().hold = None;
 }
 
 async fn take_part(

@@ -3,7 +3,7 @@
 use clap::{Arg, Command};
 use zipnet_node::config::parse_address;
 
-use crate::flags;
+use crate::{digits, flags};
 
 /// Adds the flags that select a node on this machine.
 pub(crate) fn with_node(command: Command) -> Command {
@@ -42,7 +42,7 @@ pub(crate) fn endpoint_argument() -> Arg {
 }
 
 pub(crate) fn peer_argument(help: &'static str) -> Arg {
-    Arg::new("peer").value_name("PEER").help(help)
+    Arg::new("peer").value_name("PEER").value_parser(digits::parse::<String>).help(help)
 }
 
 /// Reads `--endpoint`: `host:port`, or the same as a URL.

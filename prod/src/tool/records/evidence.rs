@@ -6,6 +6,7 @@ use clap::{Arg, ArgMatches, Command};
 use serde::{Deserialize, Serialize};
 use zipnet::{Contradiction, Digest, LogId, PeerId, RecordSignature, Round, Tree};
 use zipnet_core::crypto::key::Signature;
+use zipnet_facts::pasted;
 
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::{files, terminal};
@@ -152,7 +153,7 @@ fn sentence(pair: &Contradiction) -> String {
 }
 
 fn read(path: &Path) -> Result<Contradiction, CliError> {
-    let text = zipnet_reports::input::text(path, BYTES_MAX)?;
+    let text = pasted::plain(&zipnet_reports::input::text(path, BYTES_MAX)?);
     let file: File = serde_json::from_str(&text).map_err(|reason| files::json_mistake(&reason))?;
     let pair = file.contradiction()?;
     pair.verify()?;
@@ -199,6 +200,8 @@ mod tests {
         let text = std::fs::read_to_string(&path).unwrap();
         assert_eq!(write(&folder.path().join("new"), &pair).unwrap(), path);
         assert_eq!(std::fs::read_to_string(&path).unwrap(), text);
+        std::fs::write(&path, text.replace(' ', "\u{a0}")).unwrap();
+        assert_eq!(read(&path), Ok(pair));
         let digit = |c: char| c.is_ascii_hexdigit();
         let long = text.split(|c| !digit(c)).filter(|word| word.len() >= 64).map(str::to_owned);
         for word in long.collect::<std::collections::BTreeSet<_>>() {

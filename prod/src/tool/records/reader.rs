@@ -66,7 +66,7 @@ pub(super) fn arguments(mut command: Command, from: &'static str) -> Command {
                 .value_parser(clap::builder::NonEmptyStringValueParser::new())
                 .help("URL or folder of an archive to fill gaps from, before those of the descriptor, or zipnet:history for the aggregator's; repeatable"),
         )
-        .arg(flags::option("archive-wait", "TIME").value_parser(humantime::parse_duration).help(
+        .arg(flags::lenient_duration_option("archive-wait").help(
             "Retry archives that are unavailable or lag for this long before reporting a gap [default: 10m]",
         ))
         .arg(flags::switch("stop-at-gap").help("Exit with 1 at a gap instead of continuing after it, so that the next run tries again"))

@@ -6,6 +6,7 @@ use clap::{Arg, ArgAction, ArgMatches, Command};
 use zipnet::{Broadcast, InclusionProof, PeerId};
 use zipnet_core::signatures::checkpoint::verifier_key;
 use zipnet_core::types::instance::Instance;
+use zipnet_facts::pasted;
 use zipnet_reports::input;
 
 use super::message;
@@ -79,7 +80,7 @@ fn verify(path: &str, servers: &[PeerId], instance: Option<&Instance>) -> Result
 
 /// Mail and editors change line endings and surrounding white space. No signature covers these, so they are ignored.
 fn read(path: &Path) -> Result<InclusionProof, CliError> {
-    let text = input::text(path, input::MIB)?;
+    let text = pasted::plain(&input::text(path, input::MIB)?);
     let text: String = text.trim().lines().flat_map(|line| [line.trim(), "\n"]).collect();
     text.parse().failed_to()
 }

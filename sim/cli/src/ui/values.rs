@@ -53,9 +53,9 @@ mod tests {
     fn a_budget_names_its_unit() {
         assert_eq!(budget("90s"), Ok(Duration::from_secs(90)));
         assert_eq!(budget("+10m"), Ok(Duration::from_secs(600)));
-        assert_eq!(budget("48h"), Ok(Duration::from_secs(172_800)));
+        assert_eq!(budget("2d"), Ok(Duration::from_secs(172_800)));
         assert_eq!(budget("1ms"), Ok(Duration::from_millis(1)));
-        for wrong in ["", "s", "10", "0s", "1d", "0.5ms", "-1s", "99999999999999999999h", "5ü"] {
+        for wrong in ["", "s", "10", "0s", "30M", "0.5ms", "-1s", "99999999999999999999h", "5ü"] {
             assert!(budget(wrong).is_err(), "{wrong} was read");
         }
     }

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use zipnet_core::types::id::Role;
-use zipnet_facts::duration::UNITS;
 use zipnet_facts::variable::{Holds, Origin, Scope};
-use zipnet_facts::{VARIABLES, Variable};
+use zipnet_facts::{VARIABLES, Variable, duration};
 
 use super::Unreadable;
 use crate::config::reader::Reader;
@@ -116,7 +115,5 @@ fn canonical(variable: &Variable, value: &str) -> Option<String> {
     if variable.holds != Holds::Time {
         return value.parse().ok().as_ref().map(u32::to_string);
     }
-    let millis = u64::try_from(parse_duration(value)?.as_millis()).ok()?;
-    let (unit, length) = UNITS.into_iter().rfind(|(_, length)| millis.is_multiple_of(*length))?;
-    Some(format!("{}{unit}", millis / length))
+    parse_duration(value).map(duration::canonical)
 }

@@ -12,6 +12,7 @@ use zipnet_core::signatures::descriptor::{Declaration, Invalid, Operators, State
 use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::types::instance::{Instance, InstanceError};
 use zipnet_facts::formats::{DESCRIPTOR, Format, HISTORY, STATEMENT};
+use zipnet_facts::pasted;
 
 use super::{ClientSettings, Descriptor, Required};
 use crate::config::{Warning, is_hidden, parse_peer};
@@ -111,6 +112,10 @@ impl Descriptor {
     /// # Errors
     /// The first problem.
     pub fn parse(text: &str) -> Result<Self, Unreadable> {
+        pasted::parse_signed(text, Self::parse_exact)
+    }
+
+    fn parse_exact(text: &str) -> Result<Self, Unreadable> {
         let file: DescriptorFile = read(text, DESCRIPTOR)?;
         let version = check_label(&file.format, DESCRIPTOR)?;
         if version < WITH_CLIENT_SETTINGS.version && !file.client_settings.is_empty() {
@@ -158,7 +163,7 @@ impl Descriptor {
         struct Written {
             parameters: serde_json::Value,
         }
-        let Ok(Written { parameters }) = read(text, DESCRIPTOR) else { return Vec::new() };
+        let Ok(Written { parameters }) = read(&pasted::plain(text), DESCRIPTOR) else { return Vec::new() };
         let Ok(used) = RoundParams::deserialize(&parameters).and_then(serde_json::to_value) else {
             return Vec::new();
         };
@@ -202,9 +207,11 @@ impl Descriptor {
 /// # Errors
 /// The first problem.
 pub fn parse_statement(text: &str) -> Result<Statement, Unreadable> {
-    let statement = Statement::try_from(read::<StatementFile>(text, STATEMENT)?)?;
-    statement.verify(&Strict)?;
-    Ok(statement)
+    pasted::parse_signed(text, |text| {
+        let statement = Statement::try_from(read::<StatementFile>(text, STATEMENT)?)?;
+        statement.verify(&Strict)?;
+        Ok(statement)
+    })
 }
 
 /// The content of a statement's file.

@@ -7,6 +7,7 @@ use zipnet_core::checks::Strict;
 use zipnet_core::signatures::history::{History, Term};
 use zipnet_core::types::id::{LogId, PeerId, Round};
 use zipnet_facts::formats::HISTORY;
+use zipnet_facts::pasted;
 
 use super::file::{Unreadable, label, parse_signature, pretty, read, signature_text};
 
@@ -35,6 +36,10 @@ struct TermFile {
 /// # Errors
 /// The first problem.
 pub fn parse_history(text: &str) -> Result<History, Unreadable> {
+    pasted::parse_signed(text, parse_exact)
+}
+
+fn parse_exact(text: &str) -> Result<History, Unreadable> {
     let HistoryFile { instance, operator, terms, signature, .. } = read(text, HISTORY)?;
     let term = |(sequence, TermFile { servers, until })| {
         (sequence, Term { servers, until: until.into_iter().map(|(log, last)| (log, Round(last))).collect() })

@@ -6,12 +6,10 @@ use clap::builder::PossibleValuesParser;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::PeerId;
-use zipnet_node::config::parse_peer;
 use zipnet_node::descriptor::Descriptor;
 
 use super::arguments::{key_flag, subcommand};
 use crate::error::{CliError, Context as _, bail};
-use crate::flags;
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::folder::inheritance::inherit;
 use crate::tool::deployment::files::member_names;
@@ -20,6 +18,7 @@ use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::{self, Kind, Node};
 use crate::tool::deployment::rules::plan::review;
 use crate::tool::deployment::rules::request::Request;
+use crate::{digits, flags};
 
 pub(crate) fn command() -> Command {
     subcommand(
@@ -38,7 +37,7 @@ pub(crate) fn command() -> Command {
     .arg(request_flag().num_args(1..).action(ArgAction::Append).conflicts_with("id"))
     .arg(
         flags::option("id", "PEER")
-            .value_parser(|text: &str| parse_peer(text.trim()).ok_or("expected 64 hexadecimal digits"))
+            .value_parser(digits::id)
             .help("Only list the node with this peer id, whose folder and secret are elsewhere"),
     )
 }

@@ -4,20 +4,20 @@ use std::path::PathBuf;
 
 use clap::{Arg, ArgMatches, Command};
 use zipnet_core::types::id::PeerId;
+use zipnet_facts::pasted;
 use zipnet_facts::variable::BOOTSTRAP;
 use zipnet_input::FILE_BYTES_MAX;
-use zipnet_node::config::parse_peer;
 use zipnet_node::descriptor::parse_statement;
 
 use super::arguments::subcommand;
 use crate::error::{CliError, Context as _, bail};
-use crate::flags;
 use crate::tool::deployment::files::folder::{Deployment, is_described};
 use crate::tool::deployment::files::own_key::OWN_KEY;
 use crate::tool::deployment::files::writes::{Files, Mode};
 use crate::tool::deployment::rules::description::{Description, file};
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::plan::receive;
+use crate::{digits, flags};
 
 pub(crate) fn command() -> Command {
     subcommand(
@@ -33,7 +33,7 @@ pub(crate) fn command() -> Command {
     )
     .arg(
         flags::option("own-key", "DIGITS")
-            .value_parser(|text: &str| parse_peer(text.trim()).ok_or("expected 64 hexadecimal digits"))
+            .value_parser(digits::id)
             .help("Your public operator key, for the folder of a further server, which then verifies it"),
     )
     .arg(flags::switch("founded").help("After the first round: give the first server its bootstrap peers"))
@@ -48,7 +48,7 @@ pub(crate) fn run(mut files: Files, matches: &ArgMatches) -> Result<Deployment, 
     let (mut statement, mut other, mut warnings) = (None, None, Vec::new());
     if let Some(path) = matches.get_one::<PathBuf>("file") {
         let text = zipnet_input::text(path, FILE_BYTES_MAX).path_context("failed to read", path)?;
-        if text.trim_start().starts_with('{') {
+        if text.trim_start_matches(pasted::is_blank).starts_with('{') {
             statement = Some(parse_statement(&text).path_context("failed to read", path)?);
         } else {
             other = Some((path, Description::parse(&text).path_context("failed to read", path)?));

@@ -1,6 +1,7 @@
 //! `zipnet deployment remove`: removes a node or a member.
 
 use clap::{ArgMatches, Command};
+use zipnet_facts::pasted;
 use zipnet_node::config::parse_peer;
 
 use super::arguments::{key_flag, node_argument, subcommand};
@@ -21,7 +22,9 @@ pub(crate) fn command() -> Command {
 
 pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {
     let written = matches.get_one::<String>("node").expect("clap requires it");
-    if let Some(key) = parse_peer(written).filter(|key| deployment.next.planned.get(key).is_some()) {
+    if let Some(key) =
+        parse_peer(&pasted::digits(written)).filter(|key| deployment.next.planned.get(key).is_some())
+    {
         return Ok(deployment.next.remove_operator(key)?);
     }
     let Selected { name, kind, peer, url } = select::find(deployment, written)?;

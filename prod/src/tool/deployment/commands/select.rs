@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use zipnet_core::types::id::PeerId;
+use zipnet_facts::pasted;
 use zipnet_transport::http::redacted;
 
 use crate::error::{CliError, bail};
@@ -30,7 +31,7 @@ pub(crate) fn find(deployment: &Deployment, written: &str) -> Result<Selected, C
     let name = written.trim_end_matches('/');
     let (name, digits) = (
         name.rsplit('/').next().filter(|_| !name.contains("://")).unwrap_or(name),
-        written.to_ascii_lowercase(),
+        pasted::digits(written).to_ascii_lowercase(),
     );
     let is_id = digits.len() >= DIGITS_MIN && digits.chars().all(|it| it.is_ascii_hexdigit());
     let private = member_names::find(&deployment.files, name)?;

@@ -22,6 +22,7 @@ use crate::tool::deployment::rules::plan::operators::turnover;
 use crate::tool::deployment::rules::plan::{Effect, Step};
 use crate::tool::deployment::rules::words::names;
 use crate::tool::descriptor::FILE as DESCRIPTOR;
+use crate::tool::join::DISCARDS;
 use crate::tool::shell::word;
 
 /// A sentence, and the lines of its commands.
@@ -201,7 +202,7 @@ impl Deployment {
         let settings = if descriptor.client_settings.is_empty() { " and the settings" } else { "" };
         let text = format!(
             "Give {DESCRIPTOR} to the members{when}. Tell those who trust you the fingerprint{settings}, over another \
-             channel. They run:"
+             channel. {DISCARDS} The members run:"
         );
         (text, format!("zipnet join {DESCRIPTOR} --fingerprint \\\n  {}", descriptor.fingerprint()))
     }

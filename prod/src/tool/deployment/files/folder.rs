@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::PeerId;
+use zipnet_facts::variable::INSTANCE;
 use zipnet_node::descriptor::Descriptor;
 
 pub(crate) use self::signing::Key;
@@ -103,6 +104,9 @@ impl Deployment {
                 descriptor::FILE
             ),
         };
+        if is_first {
+            check_requested_instance(&applied, &folders)?;
+        }
         let mut this = Self { is_first, statements, ..Self::new(files, applied, folders) };
         for (name, warnings) in [
             (file::NAME, text.as_deref().map(file::warnings)),
@@ -223,4 +227,18 @@ pub(crate) fn lock_folder_of(descriptor: &Path) -> Result<Option<impl Sized + us
 
 pub(crate) fn is_described(files: &Files) -> bool {
     [file::NAME, APPLIED, descriptor::FILE].iter().any(|name| files.exists(name))
+}
+
+/// A first description has no earlier one to be compared with, but the user has named the instance in each request.
+fn check_requested_instance(first: &Description, folders: &[NodeFolder]) -> Result<(), CliError> {
+    let requests = folders.iter().filter(|folder| !folder.is_removed);
+    for requested in requests.filter_map(|folder| folder.stored.settings.get(INSTANCE)) {
+        if requested != first.instance() {
+            bail!(
+                "the description is for the instance {:?},\nbut the request in this folder is for {requested:?}",
+                first.instance()
+            );
+        }
+    }
+    Ok(())
 }

@@ -42,7 +42,7 @@ pub(crate) fn import(descriptor: &Descriptor, folders: &[NodeFolder]) -> Result<
         }
     }
     for shared in SHARED.iter().filter(|it| !is_optional(it.variable)) {
-        let is_weaker = |old: &str, new: &str| shared.weakens(Some(old), Some(new), description.listed());
+        let is_weaker = |old: &str, new: &str| shared.weakens(Some(old), Some(new), description.size());
         let recorded = active(folders).filter_map(|it| it.stored.settings.disabled(SEND_DELAY));
         let all = values(folders, shared).flatten().chain(recorded.filter(|_| shared.variable == SEND_DELAY));
         let strictest = all
@@ -90,7 +90,7 @@ pub(crate) fn edits(
         let old = applied.settings.get(variable);
         if let (Some(Some(value)), true) = (all.pop_first(), all.is_empty())
             && next.settings.get(variable) == old
-            && !shared.weakens(old.map(String::as_str), Some(value), next.listed())
+            && !shared.weakens(old.map(String::as_str), Some(value), next.size())
         {
             next.settings.extend((shared.parse)(value).map(|value| (variable, value)));
         }

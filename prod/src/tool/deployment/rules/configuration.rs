@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use zipnet_core::types::id::PeerId;
+use zipnet_facts::pasted;
 use zipnet_facts::variable::{
     AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, BOOTSTRAP, COMMITTEE_SECRET, COMMITTEE_SECRET_FILE,
     DESCRIPTOR, MIN_PARTICIPANTS, RELAY_OF, RELAYS, SECRET, SECRET_FILE,
@@ -17,6 +18,7 @@ use zipnet_node::descriptor::Descriptor;
 use super::env_file::{EnvFile, line_end};
 use super::error::Error;
 use super::node::{Kind, list_value};
+use super::settings::GroupSize;
 
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(crate) struct Configuration {
@@ -201,6 +203,11 @@ impl Configuration {
         self.files.get(ALLOWED_CLIENTS).map(|list| &list.peers - &list.pending).unwrap_or_default()
     }
 
+    pub(crate) fn size(&self) -> GroupSize {
+        let list = self.files.get(ALLOWED_CLIENTS);
+        list.map(|list| GroupSize::new(list.peers.len(), list.pending.len())).unwrap_or_default()
+    }
+
     /// Makes those listed clients pending that are in this set, and no others.
     pub(crate) fn set_pending(&mut self, pending: &BTreeSet<PeerId>) {
         let Some(list) = self.files.get_mut(ALLOWED_CLIENTS).filter(|list| list.pending != *pending) else {
@@ -218,7 +225,8 @@ impl Configuration {
 
 /// The peer on a line of a list, and the line without the mark of a pending member.
 fn listed(line: &str) -> Option<(PeerId, &str)> {
-    let rest = line.trim_start().strip_prefix(PENDING_PREFIX).map_or(line, str::trim_start);
+    let rest =
+        line.trim_start_matches(pasted::is_blank).strip_prefix(PENDING_PREFIX).map_or(line, str::trim_start);
     Some((parse_peer_line(rest).ok()??, rest))
 }
 

@@ -129,7 +129,7 @@ impl<'a> Derivation<'a> {
         let [_, wanted] = &self.common[&kind];
         for variable in wanted.settings.names() {
             let (own, value) = (node.settings.get(variable), wanted.settings.get(variable));
-            if own.is_none() || weakens(kind, variable, value, own, self.after.listed()) {
+            if own.is_none() || weakens(kind, variable, value, own, self.after.size()) {
                 node.settings.set(variable, value.unwrap_or_default());
             }
         }
@@ -165,7 +165,7 @@ impl<'a> Derivation<'a> {
         for variable in described(self.after, kind) {
             let (own, [old, new]) =
                 (node.settings.get(variable), [former, wanted].map(|it| it.settings.get(variable)));
-            let is_weaker = |than, value| weakens(kind, variable, than, value, self.after.listed());
+            let is_weaker = |than, value| weakens(kind, variable, than, value, self.after.size());
             let is_named = overwrites || self.overrides.variables.contains(variable);
             let is_raised = self.overrides.weaker_floors && variable == MIN_PARTICIPANTS;
             if own != new && (is_named || own == old || (old != new || is_raised) && !is_weaker(own, new)) {

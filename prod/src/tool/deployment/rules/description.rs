@@ -17,7 +17,7 @@ use zipnet_node::descriptor::Descriptor;
 
 use super::error::Error;
 use super::node::{self, Kind, Node};
-use super::settings::SHARED;
+use super::settings::{GroupSize, SHARED};
 use crate::tool::descriptor::adoption::adopt_all;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -122,6 +122,10 @@ impl Description {
         u32::try_from(self.members.len()).unwrap_or(u32::MAX)
     }
 
+    pub(crate) fn size(&self) -> GroupSize {
+        GroupSize::new(self.members.len(), self.pending.len())
+    }
+
     pub(crate) fn counted(&self) -> BTreeSet<PeerId> {
         &self.members - &self.pending
     }
@@ -129,8 +133,7 @@ impl Description {
     /// How many counted members every round needs.
     pub(crate) fn floor(&self) -> u32 {
         let max_absent = self.settings.get(MAX_ABSENT).and_then(|it| it.parse::<MaxAbsent>().ok());
-        let counted = self.listed().saturating_sub(u32::try_from(self.pending.len()).unwrap_or(u32::MAX));
-        max_absent.map_or(0, |most| most.floor(counted)).max(self.descriptor.min_participants)
+        max_absent.map_or(0, |most| most.floor(self.size().counted)).max(self.descriptor.min_participants)
     }
 
     pub(crate) fn is_removed(&self, peer: PeerId) -> bool {

@@ -100,7 +100,7 @@ impl Plan {
             let [old, new] = [before, after].map(|it| it.settings.get(shared.variable).map(String::as_str));
             let change =
                 format!("{}: {} -> {}", shared.key(), old.unwrap_or("unset"), new.unwrap_or("unset"));
-            if shared.weakens(old, new, after.listed()) {
+            if shared.weakens(old, new, after.size()) {
                 let [old, new] = [old, new].map(|value| value.unwrap_or("unset").to_owned());
                 self.risks.push(Risk::WeakerSetting { key: shared.key(), old, new });
             }
@@ -222,4 +222,49 @@ pub(crate) fn flaws(description: &Description) -> Vec<Risk> {
         flaws.extend((there.len() > 1).then_some(Risk::SharedAddress { nodes: there, address }));
     }
     flaws
+}
+
+#[cfg(test)]
+mod tests {
+    use zipnet_facts::variable::MAX_ABSENT;
+
+    use super::*;
+
+    #[test]
+    fn pending_members_do_not_hide_a_lower_floor() {
+        let before = group("20%");
+        for (max_absent, is_weaker) in [("6", true), ("3", true), ("2", false)] {
+            let after = group(max_absent);
+            assert_eq!(after.floor() < before.floor(), is_weaker);
+
+            let risks = Plan::new(&before, &after, BTreeMap::new()).risks;
+            assert_eq!(risks.iter().any(|risk| matches!(risk, Risk::WeakerSetting { .. })), is_weaker);
+
+            let [old, new] = [&before, &after].map(|it| derive::common(it, Kind::Server));
+            assert_eq!(Difference::new(Kind::Server, &old, &new).settings[0].weakens, is_weaker);
+        }
+    }
+
+    #[test]
+    fn pending_members_do_not_permit_more_removals() {
+        let before = group("20%");
+        for (removed, is_refused) in [(0..2, false), (0..3, true), (12..18, false)] {
+            let mut after = before.clone();
+            for byte in removed {
+                after.remove(PeerId([byte; 32]), "");
+            }
+            let risks = review::risks(&before, &after, &BTreeSet::new());
+            assert_eq!(matches!(risks[..], [Risk::ManyMembers { .. }]), is_refused, "{risks:?}");
+        }
+    }
+
+    /// It has 12 counted members, and 19 pending ones.
+    fn group(max_absent: &str) -> Description {
+        let stored = include_str!("../../../../tests/fixtures/9ac9bf62/independent/bob/deployment.toml");
+        let mut group = Description::parse(stored).unwrap();
+        group.members = (0..31).map(|byte| PeerId([byte; 32])).collect();
+        group.pending = (12..31).map(|byte| PeerId([byte; 32])).collect();
+        group.settings.insert(MAX_ABSENT, max_absent.to_owned());
+        group
+    }
 }

@@ -3,6 +3,7 @@
 use serde_json::Value;
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::PeerId;
+use zipnet_facts::pasted;
 use zipnet_node::config::{is_hidden, parse_peer, parse_peer_address};
 use zipnet_node::descriptor::{Unreadable, parse_statement};
 
@@ -120,8 +121,8 @@ fn checksum(instance: &str, node: &Node) -> String {
 
 /// Undoes the quoting, soft line breaks and typography of mail programs, and puts one space between words.
 fn unquote(text: &str) -> String {
-    let text = text.replace("=\r\n", "").replace("=\n", "").replace(['“', '”'], "\"");
-    let text = text.replace(|letter: char| is_hidden(letter) && !letter.is_whitespace(), "");
+    let text = text.replace("=\r\n", "").replace("=\n", "");
+    let text = pasted::plain(&text).replace(|letter: char| is_hidden(letter) && !letter.is_whitespace(), "");
     let is_margin = |letter: char| letter.is_whitespace() || ['>', '|'].contains(&letter);
     let lines = text.split(['\n', '\r']).map(|line| line.trim_start_matches(is_margin));
     Vec::from_iter(lines.flat_map(str::split_whitespace)).join(" ")

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use zipnet_core::server::MaxAbsent;
 use zipnet_facts::Variable;
+use zipnet_facts::duration::{UNITS, canonical};
 use zipnet_facts::variable::{
     Holds, KEY_LIFETIME, MAX_ABSENT, Origin, Policy, ROUND_PERIOD, Recommended, SEND_DELAY, SEND_DELAY_MOST,
     Unset, Weakens,
@@ -13,6 +14,21 @@ use zipnet_link::config::tuning::{KEY_LIFETIME_MIN, Tuning};
 use zipnet_node::config::parse_duration;
 
 use super::node::Kind;
+
+/// The numbers of members for which a share is compared with a number.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct GroupSize {
+    pub(crate) counted: u32,
+    /// The counted and the pending ones.
+    pub(crate) listed: u32,
+}
+
+impl GroupSize {
+    pub(crate) fn new(listed: usize, pending: usize) -> Self {
+        let clamped = |count| u32::try_from(count).unwrap_or(u32::MAX);
+        Self { counted: clamped(listed.saturating_sub(pending)), listed: clamped(listed) }
+    }
+}
 
 pub(crate) struct Shared {
     pub(crate) variable: &'static str,
@@ -59,7 +75,12 @@ const PERIOD_MAX: Duration = Duration::from_secs(30);
 
 fn duration(text: &str, range: RangeInclusive<Duration>, in_words: &str) -> Result<String, String> {
     let valid = parse_duration(text).filter(|time| range.contains(time));
-    valid.map(|_| text.split_whitespace().collect()).ok_or_else(|| format!("expected a duration {in_words}"))
+    let time = valid.ok_or_else(|| format!("expected a duration {in_words}"))?;
+
+    // Other operators and the nodes may run release 0.1.3, which reads only these units, and no spaces.
+    let mut units = text.split(|c: char| c.is_ascii_digit() || c == '.').filter(|unit| !unit.is_empty());
+    let is_portable = units.all(|unit| UNITS.iter().any(|(name, _)| *name == unit));
+    Ok(if is_portable { text.to_owned() } else { canonical(time) })
 }
 
 /// Whether each operator chooses this setting, unless the description has it.
@@ -84,8 +105,8 @@ impl Shared {
     }
 
     /// Whether the new value protects an instance with this many clients less.
-    pub(crate) fn weakens(&self, old: Option<&str>, new: Option<&str>, listed: u32) -> bool {
-        Kind::ALL.into_iter().any(|kind| self.is_for(kind) && weakens(kind, self.variable, old, new, listed))
+    pub(crate) fn weakens(&self, old: Option<&str>, new: Option<&str>, size: GroupSize) -> bool {
+        Kind::ALL.into_iter().any(|kind| self.is_for(kind) && weakens(kind, self.variable, old, new, size))
     }
 
     /// Its name in the description's file.
@@ -95,16 +116,22 @@ impl Shared {
 }
 
 /// Whether a node with a list of this many clients is less protected by the new value of a setting.
-pub(crate) fn weakens(kind: Kind, variable: &str, old: Option<&str>, new: Option<&str>, listed: u32) -> bool {
+pub(crate) fn weakens(
+    kind: Kind,
+    variable: &str,
+    old: Option<&str>,
+    new: Option<&str>,
+    size: GroupSize,
+) -> bool {
     let Some(variable) = Variable::named(variable) else { return false };
     let is_on = |value: Option<&str>| match value {
         Some(text) => !["false", "0", "no", "off", "none"].contains(&&*text.to_lowercase()),
         // A flag that follows another one may be on.
         None => variable.holds == Holds::Flag && variable.unset != Unset::Value("false"),
     };
-    // A larger share may make no difference until the list grows.
+    // The floor is over the counted members. A larger share may make no difference until more of them count.
     let is_below = |one, other| {
-        [listed, listed.max(100)]
+        [size.counted, size.listed, size.listed.max(100)]
             .into_iter()
             .any(|listed| amount(kind, variable, one, listed) < amount(kind, variable, other, listed))
     };

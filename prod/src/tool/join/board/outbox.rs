@@ -58,6 +58,8 @@ pub(in crate::tool::join) enum Refusal {
     Connecting,
     #[error("The program is stopping.")]
     Stopping,
+    #[error("This membership sends nothing until you run zipnet join with --fingerprint.")]
+    NeedsFingerprint,
     /// The message `earlier` has the same text.
     #[error("{warning}")]
     NeedsConsent { earlier: u64, warning: &'static str },

@@ -135,7 +135,7 @@ fn every_state_but_taking_part_says_what_to_do_and_advises_withdrawal() {
         (Standing::Refused(zipnet_facts::Refusal::Attestation), "only from an operator whom you trust"),
         (Standing::NotAdmitted, "your request"),
         (Standing::Excluded, "Ask the operators"),
-        (Standing::Registering, "No round has included you"),
+        (Standing::Registering, "No confirmed round includes you"),
         (
             Standing::WaitingForMembers(Shortage { online: 6, needed: 7 }),
             "6 online, 7 needed, according to the aggregator",
@@ -153,6 +153,21 @@ fn every_state_but_taking_part_says_what_to_do_and_advises_withdrawal() {
         );
         assert_eq!(phase.advice().contains("UDP"), standing == Standing::Disconnected);
         assert!(titles.insert(phase.title()) && !phase.title().contains("Taking part"), "{standing:?}");
+    }
+}
+
+#[test]
+fn a_stall_names_the_descriptor_and_the_cost_of_a_restart() {
+    let shortage = Standing::WaitingForMembers(Shortage { online: 1, needed: 2 });
+    for standing in [
+        Standing::Declining,
+        Standing::Stalled,
+        Standing::Registering,
+        Standing::OutdatedDescriptor,
+        shortage,
+    ] {
+        let advice = Phase::Client(standing).advice();
+        assert!(advice.contains("descriptor") && advice.contains("discards any waiting"), "{advice}");
     }
 }
 

@@ -7,6 +7,7 @@ use zipnet_link::connection::frame::Shortage;
 use zipnet_link::status::Standing;
 
 use super::Interruption;
+use crate::tool::join::DISCARDS;
 
 /// What the page says about the program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,16 +56,15 @@ impl Phase {
         let cause = match standing {
             Standing::TakingPart => return String::new(),
             Standing::Disconnected => {
-                "The instance does not answer, and the program keeps trying. If this lasts, check that your network \
-                 allows UDP, and ask the operators."
+                "The instance does not answer, and the program keeps trying. Check that your network allows UDP."
             }
             Standing::OutdatedDescriptor => {
                 "The nodes claim that your descriptor does not match them. Ask the operators for the current one, and \
                  take its fingerprint only from an operator whom you trust."
             }
             Standing::ConnectedElsewhere => {
-                "The aggregator says that your secret is in use on another computer. Stop zipnet there. If you have no \
-                 other copy, tell the operators that your secret may be stolen."
+                "The aggregator says that your secret is in use on another computer. Stop zipnet there, which discards \
+                 its waiting messages. If you have no other copy, tell the operators that your secret may be stolen."
             }
             Standing::Refused(reason) => &format!(
                 "A node refuses your program, and gives the reason \"{}\". Tell the operators. Take a new fingerprint \
@@ -78,15 +78,19 @@ impl Phase {
                 "An operator has removed or refused you. You can still read. Ask the operators why."
             }
             Standing::Registering => {
-                "No round has included you yet. The operators may not have admitted you, or a server may be offline."
+                "No confirmed round includes you yet. The operators may not have admitted you, or a server or its \
+                 signature may be missing."
             }
             Standing::WaitingForMembers(Shortage { online, needed }) => &format!(
                 "{online} online, {needed} needed, according to the aggregator. Stay connected, and ask others to connect."
             ),
-            Standing::Stalled => "A server may be unreachable. Stay connected, because rounds also need you.",
+            Standing::Stalled => {
+                "No recent confirmed round includes you. A server or its signature may be missing. Stay connected, \
+                 because rounds also need you."
+            }
             Standing::Declining => {
-                "Your program declines the rounds on offer, usually because a server that protects you is missing. \
-                 Stay connected, and tell the operators if this lasts."
+                "Your program declines the rounds on offer, usually because a server that protects you is missing \
+                 or was replaced. Stay connected for now."
             }
             Standing::LeftOut => {
                 "Rounds finish without you. Your uplink may be too slow, so try a better network. If that does not help, \
@@ -94,12 +98,35 @@ impl Phase {
             }
             Standing::Unable => "Give the technical details on this page to the operators.",
         };
+        let remedy = descriptor_advice(standing);
         format!(
-            "{cause} Until you take part, do not write, and withdraw your waiting messages: they would point to you."
+            "{cause}{remedy} Until you take part, do not write, and withdraw your waiting messages: they would point to you."
         )
     }
 }
 
+/// A client cannot tell an outage from a change of operators, floors or addresses, which lasts until its member acts.
+fn descriptor_advice(standing: Standing) -> String {
+    match standing {
+        Standing::Disconnected
+        | Standing::Registering
+        | Standing::WaitingForMembers(_)
+        | Standing::Stalled
+        | Standing::Declining
+        | Standing::Unable => format!(
+            " If this lasts, ask an operator whom you trust whether to restart with a new descriptor and \
+             fingerprint. {DISCARDS}"
+        ),
+        Standing::OutdatedDescriptor | Standing::Refused(_) => format!(" {DISCARDS}"),
+        Standing::ConnectedElsewhere
+        | Standing::NotAdmitted
+        | Standing::Excluded
+        | Standing::LeftOut
+        | Standing::TakingPart => String::new(),
+    }
+}
+
+pub(super) const NEEDS_FINGERPRINT: &str = "Fingerprint needed";
 pub(super) const JUST_JOINED: &str = "You have just joined or returned, and a message that appears right after that \
      points to you. Wait at least until this notice is gone.";
 pub(super) const WAITING: &str = "Waiting for a round. While you take part, it goes out after a random delay. \

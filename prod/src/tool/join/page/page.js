@@ -191,6 +191,7 @@ function show(state) {
   const warnings = state.warnings.map((text) => `Earlier warning: ${text}`);
   showDetails([`Fingerprint: ${fingerprint}`, ...state.causes, ...warnings]);
   byId("main").hidden = byId("footer").hidden = false;
+  byId("form").hidden = state.phase === "needs-fingerprint";
   byId("admission").hidden = !state.shows_request;
   byId("trimmed").hidden = state.first === 0;
   update(byId("entries"), state.entries, entryItem, (id) => id >= state.first);

@@ -157,7 +157,7 @@ impl<'a> Relatives<'a> {
         let of = |node: &'a NodeFolder| node.stored.settings.get(variable);
         let base = self.predecessor.map_or_else(|| usual(&self.nodes, variable).0, of);
         self.nodes.iter().copied().filter_map(of).map(Some).fold(base, |best, value| {
-            if weakens(self.heir, variable, value, best, self.description.listed()) { value } else { best }
+            if weakens(self.heir, variable, value, best, self.description.size()) { value } else { best }
         })
     }
 

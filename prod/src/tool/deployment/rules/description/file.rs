@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::formats::{DEPLOYMENT, DESCRIPTOR};
+use zipnet_facts::pasted;
 use zipnet_link::config::descriptor::ClientSettings;
 use zipnet_node::config::Warning;
 use zipnet_node::config::parse_peer;
@@ -112,6 +113,10 @@ pub(crate) fn schema() -> String {
 
 impl Description {
     pub(crate) fn parse(text: &str) -> Result<Self, Error> {
+        pasted::parse_signed(text, Self::parse_exact)
+    }
+
+    fn parse_exact(text: &str) -> Result<Self, Error> {
         let text = &text.replace("\r\n", "\n").replace('\r', "\n");
         let file = read(text)?;
         let mut this = Self::new(descriptor(file.descriptor, &file.operators, text)?);
@@ -234,7 +239,9 @@ fn read(text: &str) -> Result<File, Error> {
 
 /// The warnings about the table `[descriptor]` of a description.
 pub(crate) fn warnings(text: &str) -> Vec<Warning> {
-    read(text).map(|file| Descriptor::warnings(&descriptor_text(file.descriptor))).unwrap_or_default()
+    read(&pasted::plain(text))
+        .map(|file| Descriptor::warnings(&descriptor_text(file.descriptor)))
+        .unwrap_or_default()
 }
 
 fn descriptor_text(mut fields: BTreeMap<String, Value>) -> String {
@@ -259,7 +266,9 @@ fn locate(reason: &str, json: &str, source: &str) -> Error {
 
 /// Whether a description has comments besides its heading.
 pub(crate) fn has_comments(text: &str) -> bool {
-    text.lines().any(|line| (line.starts_with('#') || line.contains(" #")) && !HEADING.contains(line))
+    pasted::plain(text)
+        .lines()
+        .any(|line| (line.starts_with('#') || line.contains(" #")) && !HEADING.contains(line))
 }
 
 fn descriptor(

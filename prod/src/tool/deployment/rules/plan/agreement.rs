@@ -6,7 +6,7 @@ use zipnet_core::types::id::PeerId;
 
 use crate::tool::deployment::rules::description::Description;
 use crate::tool::deployment::rules::node::{Kind, Node};
-use crate::tool::deployment::rules::settings::{SHARED, Shared, weakens};
+use crate::tool::deployment::rules::settings::{GroupSize, SHARED, Shared, weakens};
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Change {
@@ -79,7 +79,7 @@ pub(crate) fn routes(before: &Description, after: &Description) -> Vec<String> {
 }
 
 pub(super) fn is_stricter_for_clients(shared: &Shared, old: Option<&str>, new: Option<&str>) -> bool {
-    shared.is_for(Kind::Client) && weakens(Kind::Client, shared.variable, new, old, 0)
+    shared.is_for(Kind::Client) && weakens(Kind::Client, shared.variable, new, old, GroupSize::default())
 }
 
 #[cfg(test)]

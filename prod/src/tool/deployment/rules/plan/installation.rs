@@ -88,7 +88,8 @@ impl Installed {
             }
             None => {
                 let is_safe = |it: &&str| {
-                    wanted.get(it).is_some() && !weakens(kind, it, merged.get(it), wanted.get(it), 0)
+                    wanted.get(it).is_some()
+                        && !weakens(kind, it, merged.get(it), wanted.get(it), self.node.size())
                 };
                 derived(kind).filter(|it| !is_optional(it)).filter(is_safe).collect()
             }

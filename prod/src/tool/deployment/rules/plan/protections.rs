@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use zipnet_core::types::id::PeerId;
-use zipnet_facts::variable::{ALLOWED_CLIENTS, Policy, Reload};
+use zipnet_facts::variable::{Policy, Reload};
 use zipnet_node::descriptor::Descriptor;
 
 use super::operators;
@@ -51,8 +51,6 @@ pub(crate) struct Listed {
 impl Difference {
     pub(crate) fn new(kind: Kind, before: &Configuration, after: &Configuration) -> Self {
         let mut this = Self::default();
-        let listed =
-            after.entries(ALLOWED_CLIENTS).map_or(0, |it| u32::try_from(it.len()).unwrap_or(u32::MAX));
         for variable in BTreeSet::from_iter(before.settings.names().chain(after.settings.names())) {
             let (old, new) = (before.settings.get(variable), after.settings.get(variable));
             if old != new {
@@ -63,7 +61,7 @@ impl Difference {
                     Reload::ContentOrValue => is_inline(before) && is_inline(after),
                 };
                 this.needs(if is_reloaded { Effect::Reload } else { Effect::Restart });
-                let weakens = weakens(kind, variable, old, new, listed);
+                let weakens = weakens(kind, variable, old, new, after.size());
                 let [old, new] = [old, new].map(|it| it.map(str::to_owned));
                 this.settings.push(Changed { variable: variable.to_owned(), old, new, weakens });
             }

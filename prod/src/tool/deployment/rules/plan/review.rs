@@ -64,17 +64,23 @@ pub(crate) fn risks(accepted: &Description, received: &Description, own: &BTreeS
             Some(_) | None => {}
         }
     }
-    let (listed, most) =
-        (accepted.members.len(), (accepted.members.len() / TURNOVER_DIVISOR).max(TURNOVER_MIN));
-    for (verb, peers) in [
-        ("admits", received.beyond(accepted, Kind::Client)),
-        ("removes", accepted.beyond(received, Kind::Client)),
-    ] {
-        if peers.len() > most {
-            risks.push(Risk::ManyMembers { verb, peers, listed });
-        }
-    }
+    risks.extend(large_turnover(accepted, received));
     risks
+}
+
+fn large_turnover(accepted: &Description, received: &Description) -> impl Iterator<Item = Risk> {
+    let check = |verb, peers: Vec<PeerId>, listed: usize| {
+        let most = (listed / TURNOVER_DIVISOR).max(TURNOVER_MIN);
+        (peers.len() > most).then_some(Risk::ManyMembers { verb, peers, listed })
+    };
+    let listed = accepted.members.len();
+    let admission = check("admits", received.beyond(accepted, Kind::Client), listed);
+    let removal = check("removes", accepted.beyond(received, Kind::Client), listed);
+
+    // Removing counted members lowers the floor, so pending ones must not raise that limit.
+    let counted = accepted.counted();
+    let counted_removal = check("removes", Vec::from_iter(&counted - &received.members), counted.len());
+    admission.into_iter().chain(removal.or(counted_removal))
 }
 
 /// Where a folder's first description is weaker than the defaults, or could make a client stand out. There is nothing else to
@@ -83,7 +89,7 @@ pub(crate) fn unlike_defaults(description: &Description) -> Vec<String> {
     let unusual = SHARED.iter().filter_map(|shared| {
         let (value, default) = (description.settings.get(shared.variable).map(String::as_str), shared.recommended());
         let setting = format!("{} is {}", shared.key(), value.unwrap_or("unset"));
-        if shared.weakens(Some(default), value, description.listed()) {
+        if shared.weakens(Some(default), value, description.size()) {
             Some(format!("{setting}, which is weaker than the default of {default}"))
         } else {
             is_stricter_for_clients(shared, Some(default), value).then(|| {

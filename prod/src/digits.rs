@@ -1,0 +1,17 @@
+//! Parsers for the ids, keys and fingerprints that users paste into a command line.
+
+use std::str::FromStr;
+
+use zipnet_core::types::id::PeerId;
+use zipnet_facts::pasted;
+use zipnet_node::config::parse_peer;
+
+/// A whole peer id, public key or fingerprint.
+pub(crate) fn id(text: &str) -> Result<PeerId, &'static str> {
+    parse_peer(&pasted::digits(text)).ok_or("expected 64 hexadecimal digits")
+}
+
+/// Any other value in hexadecimal digits. The prefix of an id is a `String`.
+pub(crate) fn parse<T: FromStr>(text: &str) -> Result<T, T::Err> {
+    pasted::digits(text).parse()
+}

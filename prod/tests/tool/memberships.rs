@@ -1,0 +1,110 @@
+//! A further membership of `zipnet join` sends nothing until its fingerprint is given.
+
+use std::fs;
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+
+use super::home::Home;
+use crate::support::{Process, until_fits};
+
+const GENUINE: &str = "join ~/genuine/descriptor.json";
+const SIMILAR: &str = "join ~/similar/descriptor.json";
+
+#[test]
+fn a_similar_name_waits_for_its_fingerprint() {
+    let (home, fingerprint) = with_two_descriptors();
+    assert!(!is_held(&home.start(GENUINE)));
+    home.run(&format!("{SIMILAR} --request-to ~/request")).assert_code(0).assert_stderr("member of \"acme\"");
+    assert!(is_held(&home.start(SIMILAR)));
+    assert!(is_held(&home.start(&format!("{SIMILAR} --state-dir ~/second"))));
+    assert!(!is_held(&home.start(GENUINE)));
+
+    let mut member = home.start(SIMILAR);
+    let state = ask(&member, "GET /api/state/0");
+    assert!(state.contains(r#"member of \"acme\""#) && !state.contains(&fingerprint), "{state}");
+    assert!(member.lines().iter().all(|line| !line.raw.contains(&fingerprint)));
+    home.run(SIMILAR).assert_code(0).assert_stderr("--fingerprint");
+    home.run(&format!("{SIMILAR} --fingerprint {}", "0".repeat(64))).assert_code(1);
+    assert!(is_held(&member));
+
+    home.run(&format!("{SIMILAR} --fingerprint {fingerprint}")).assert_code(0);
+    until_fits("the confirmation", || is_held(&member), |is_held| !is_held);
+    member.stop();
+    assert!(!is_held(&home.start(SIMILAR)));
+}
+
+#[test]
+fn requests_and_other_folders_count_as_memberships() {
+    for (earlier, flags) in [
+        ("join --instance acme", ""),
+        ("join --instance acme --state-dir ~/own", " --state-dir ~/own"),
+        ("deployment request ~/own client --instance acme", ""),
+        ("join ~/genuine/descriptor.json --state-dir ~/own --request-to ~/request", ""),
+    ] {
+        let (home, _) = with_two_descriptors();
+        home.run(earlier).assert_code(0);
+        assert!(is_held(&home.start(&format!("{SIMILAR}{flags}"))), "{earlier}");
+    }
+}
+
+#[test]
+fn a_second_identity_waits_only_under_other_operators() {
+    let (home, _) = with_two_descriptors();
+    home.init("forged", "acme");
+    home.run("join --instance acme").assert_code(0);
+    assert!(!is_held(&home.start(GENUINE)));
+    assert!(!is_held(&home.start(&format!("{GENUINE} --state-dir ~/second"))));
+    assert!(is_held(&home.start("join ~/forged/descriptor.json --state-dir ~/third")));
+}
+
+#[test]
+fn a_folder_that_comes_with_the_descriptor_confirms_nothing() {
+    let (home, fingerprint) = with_two_descriptors();
+    home.run(&format!("{SIMILAR} --state-dir ~/similar/client --request-to ~/request")).assert_code(0);
+    fs::write(home.path("similar/client/confirmed-fingerprint"), fingerprint).unwrap();
+    fs::remove_dir_all(home.path(".local")).unwrap();
+
+    assert!(!is_held(&home.start(GENUINE)));
+    for _ in 0..2 {
+        assert!(is_held(&home.start(SIMILAR)));
+    }
+}
+
+#[test]
+fn a_first_description_must_have_the_requested_name() {
+    let (home, _) = with_two_descriptors();
+    let request = home.run("deployment request ~/own client --instance acme").stdout;
+    let id = request.lines().find_map(|line| line.strip_prefix("peer id: ")).unwrap();
+    home.run(&format!("deployment add ~/similar client --id {id}")).assert_code(0);
+    home.run("deployment apply ~/own ~/similar/deployment.toml")
+        .assert_code(1)
+        .assert_stderr("is for \"acme\"");
+    assert!(!home.path("own/deployment.toml").exists());
+}
+
+/// Also returns the fingerprint of the similar one.
+fn with_two_descriptors() -> (Home, String) {
+    let home = Home::new();
+    home.init("genuine", "acme");
+    let fingerprint = home.init("similar", "acme.");
+    (home, fingerprint)
+}
+
+/// No node runs, so a page that is not held refuses a message for that reason.
+fn is_held(member: &Process) -> bool {
+    let answer = ask(member, "POST /api/own");
+    assert!(answer.contains("--fingerprint") || answer.contains("not connected"), "{answer}");
+    answer.contains("--fingerprint")
+}
+
+fn ask(member: &Process, request: &str) -> String {
+    let address = member.wait_text("http://127.0.0.1").raw;
+    let (host, token) = address.trim().trim_start_matches("http://").split_once("/#").unwrap();
+    let headers =
+        format!("host: {host}\r\nauthorization: Bearer {token}\r\nconnection: close\r\ncontent-length: 2");
+    let mut stream = TcpStream::connect(host).unwrap();
+    stream.write_all(format!("{request} HTTP/1.1\r\n{headers}\r\n\r\nhi").as_bytes()).unwrap();
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).unwrap();
+    answer
+}

@@ -1,0 +1,80 @@
+//! Values and files as people type them, or copy them from a mail.
+
+use std::fs;
+
+use proptest::prelude::*;
+use zipnet_facts::duration;
+
+use super::home::Home;
+
+const CHANGES: [fn(&str) -> String; 4] = [
+    |text| text.replace(' ', "\u{a0}") + "\u{a0}",
+    |text| format!("\u{2068}{text}\u{2069}"),
+    |text| text.chars().flat_map(|c| [c, '\u{200b}']).collect(),
+    |text| text.replace('"', "”"),
+];
+
+#[test]
+fn mailed_files_and_fingerprints_are_read() {
+    let home = Home::new();
+    let fingerprint = home.init("group", "acme");
+    for change in CHANGES {
+        for (file, command) in
+            [("descriptor.json", "descriptor verify"), ("deployment.toml", "deployment apply ~/group")]
+        {
+            fs::write(home.path("copy"), change(&home.read(&format!("group/{file}")))).unwrap();
+            home.run(&format!("{command} ~/copy --fingerprint {}", change(&fingerprint))).assert_code(0);
+        }
+    }
+}
+
+#[test]
+fn a_pasted_id_names_its_member() {
+    let home = Home::new();
+    home.init("group", "acme");
+    let id = "ab".repeat(32);
+    home.run(&format!("deployment add ~/group client --id \u{200e}{id}")).assert_code(0);
+    assert!(home.read("group/deployment.toml").contains(&id));
+    home.run("deployment remove ~/group ababab\u{200b}").assert_code(0);
+}
+
+#[test]
+fn a_no_break_space_between_arguments_is_named() {
+    Home::new().run("join file --keep\u{a0}1d").assert_code(2).assert_stderr("no-break space");
+}
+
+#[test]
+fn duration_flags_share_their_units() {
+    let home = Home::new();
+    for time in ["1d", "90min", "2\u{a0}weeks"] {
+        let ended = home.run(&format!("join --instance acme --keep {time} --within {time}"));
+        assert_eq!(ended.assert_code(0).stderr, "");
+    }
+    home.run("join --instance acme --keep 30M").assert_code(0).assert_stderr("read as 30 months");
+    home.run("join --instance acme --within 5M").assert_code(78).assert_stderr("m for minutes");
+}
+
+#[test]
+fn days_are_stored_as_earlier_releases_read_them() {
+    let home = Home::new();
+    home.init("group", "acme");
+    home.run("deployment set ~/group --key-lifetime 1d --force").assert_code(0);
+    for file in ["deployment.toml", "descriptor.json", "server-1/node.env"] {
+        assert!(home.read(&format!("group/{file}")).contains("24h"), "{file}");
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(2_000))]
+
+    /// Release 0.1.3 reads `--keep` and `--archive-wait` with `humantime`.
+    #[test]
+    fn released_durations_keep_their_meaning(
+        text in "0|( ?[0-9][0-9 ]{0,3}(\\.(5|25|0 ))?(nanos|millis|[num]s(ec)?|µs|[smhdwMy]|\
+                 (sec|second|min|minute|hr|hour|day|wk|week|month|yr|year)s?)){1,3}",
+    ) {
+        let released = humantime::parse_duration(&text).ok();
+        prop_assume!(released.is_some());
+        prop_assert_eq!(duration::parse_lenient(&text).ok().map(|(time, _)| time), released);
+    }
+}
