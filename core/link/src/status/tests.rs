@@ -52,6 +52,14 @@ fn open(awaits: Awaits) -> Option<OpenRound> {
     round(18, 9000, awaits)
 }
 
+/// The client with a recent confirmed record that lists it.
+fn included(client: View) -> View {
+    View {
+        attendance: Attendance { was_included: true, is_recently_included: true, ..client.attendance },
+        ..client
+    }
+}
+
 fn causes(view: &View) -> Vec<String> {
     Status::of(view).readiness().err().unwrap_or_default()
 }
@@ -183,7 +191,7 @@ fn nobody_else_is_blamed_for_clients_that_stay_away() {
     }
     let folded = round(19, 200, Awaits::Servers(vec![peer(2)]));
     let over = View { abandoned: open(Awaits::Aggregate), open: folded, turnout: None, ..unattended() };
-    assert_eq!(names(&over), Vec::<&str>::new(), "the clients are back");
+    assert_eq!(names(&over), ["awaiting-round"], "the clients are back");
     // The aggregator says the same.
     let aggregator = View { me: peer(9), role: Role::Aggregator, servers: BTreeMap::new(), ..unattended() };
     let status = Status::of(&aggregator);
@@ -290,7 +298,7 @@ fn what_else_keeps_rounds_from_being_opened_has_a_name() {
     let silent = View { finalized: STALLED, unexplained: Duration::from_secs(3), ..healthy() };
     assert_eq!(names(&silent), ["no-rounds"]);
     let at_once = View { unexplained: Duration::from_secs(2), ..silent };
-    assert_eq!(names(&at_once), Vec::<&str>::new(), "the next round may be about to be opened");
+    assert_eq!(names(&at_once), ["awaiting-round"], "the next round may be about to be opened");
     // A leader without a majority is remembered by its followers.
     let lost = View { linked: [peer(9)].into(), ..healthy() };
     assert_eq!(names(&lost), Vec::<&str>::new(), "the leader may still reach the others");
@@ -332,7 +340,7 @@ fn until_a_round_is_late_it_is_what_the_last_one_waited_for() {
     let long_ago = View { open: None, abandoned: round(18, 60_000, partials()), ..next };
     assert_eq!(names(&long_ago), ["no-rounds"], "none was opened since");
     let first = View { open: round(18, 200, Awaits::HeaderSignatures(vec![peer(2)])), ..stalled };
-    assert_eq!(names(&first), Vec::<&str>::new(), "nothing is late yet");
+    assert_eq!(names(&first), ["awaiting-round"], "nothing is late yet");
 }
 
 #[test]
@@ -496,7 +504,8 @@ fn clients_and_aggregators_know_their_own_causes() {
         causes(&left_out)[0].starts_with("ConnectTimeout: an aggregator of instance acme.mainnet answers")
     );
     let client = View { enrolled: true, ..client };
-    assert_eq!(causes(&client), Vec::<String>::new());
+    assert_eq!(names(&client), ["awaiting-inclusion"]);
+    assert!(Status::of(&included(client.clone())).ready);
     let client = View { uptime: Duration::from_secs(60), ..client };
     let silent =
         "no broadcast was received within the expected time: see the status of a server or of the aggregator";
@@ -510,7 +519,8 @@ fn clients_and_aggregators_know_their_own_causes() {
     let lost = View { unbonded: CONNECT_TIMEOUT, ..reader.clone() };
     assert!(causes(&lost)[0].starts_with("ConnectTimeout: "), "{:?}", causes(&lost));
     let reader = View { linked: [peer(2)].into(), ..reader };
-    assert_eq!(causes(&reader), Vec::<String>::new());
+    assert_eq!(names(&reader), ["awaiting-round"]);
+    assert!(Status::of(&View { finalized: healthy().finalized, ..reader.clone() }).ready);
     assert!(notes(&reader)[0].starts_with("no aggregator is linked"));
     let reader = View { aggregator: Some(peer(2)), ..reader };
     assert!(notes(&reader)[0].starts_with("no server is linked"));
@@ -548,7 +558,7 @@ fn a_client_names_its_relays_until_it_has_tried_the_aggregator() {
     assert_eq!(names(&View { aggregator: None, ..relayed.clone() }), ["no-usable-relay"]);
     let tried = View { has_tried_aggregator: true, ..relayed };
     assert_eq!(names(&tried), ["no-usable-relay", "aggregator-unreachable"]);
-    assert_eq!(names(&View { linked: [peer(9)].into(), ..tried }), Vec::<&str>::new());
+    assert_eq!(names(&View { linked: [peer(9)].into(), ..tried }), ["awaiting-inclusion"]);
 }
 
 #[test]
@@ -858,7 +868,7 @@ fn data_for_scripts_is_stable() {
     assert_eq!(json["open_round"], serde_json::Value::Null);
     assert_eq!(json["parameters"]["num_slots"], 64);
     let names: Vec<_> = json.as_object().unwrap().keys().map(String::as_str).collect();
-    assert_eq!(names.len(), 32, "{names:?}");
+    assert_eq!(names.len(), 33, "{names:?}");
     let cause = serde_json::to_value(Diagnostic::of(&Cause::Election { far: Vec::new() })).unwrap();
     assert_eq!((&cause["name"], &cause["peers"]), (&"election".into(), &serde_json::json!([])));
 }

@@ -59,7 +59,7 @@ fn differing_lists_and_restored_servers_are_causes_only_of_stalls() {
 fn a_server_reports_a_precondition_only_if_it_stops_rounds() {
     let first = || View { finalized: None, uptime: Duration::ZERO, ..healthy() };
     assert_causes([
-        (first(), ""),
+        (first(), "awaiting-round"),
         (View { first_voters: 4, ..first() }, "first-voters"),
         (View { first_voters: 4, ..healthy() }, ""),
         (View { voters: peers(&[1, 2, 3, 4]), ..healthy() }, ""),
@@ -89,7 +89,7 @@ fn a_server_names_what_a_late_round_waits_for() {
         (waiting(Awaits::Servers(peers(&[2]))), "aggregate-not-applied 2"),
         (waiting(Awaits::LongerDeadline), "deadline-too-short"),
         (silent(waiting(Awaits::LongerDeadline)), "no-rounds"),
-        (View { aggregator_just_linked: true, ..waiting(Awaits::Aggregate) }, ""),
+        (View { aggregator_just_linked: true, ..waiting(Awaits::Aggregate) }, "awaiting-round"),
         (View { roster: vec![peer(2), peer(3)], ..waiting(Awaits::Aggregate) }, "no-rounds"),
         (unattended(), "too-few-envelopes 3"),
         (View { open: round(19, 9000, Awaits::Aggregate), ..unattended() }, "no-aggregate 9"),
@@ -117,7 +117,7 @@ fn aggregators_and_relays_report_some_causes_only_in_a_stall() {
 
 #[test]
 fn a_client_reports_why_it_cannot_publish() {
-    let client = || View { enrolled: true, ..linked_client() };
+    let client = || included(View { enrolled: true, ..linked_client() });
     let unlinked = || View { linked: peers(&[]), ..client() };
     let declines = |reason| {
         let declined = Some(Declined { reason, servers: 2, floor: 3, missing: peers(&[3]) });
