@@ -21,6 +21,8 @@ impl Writer {
 
         let Stored { mut file, unread, .. } = self.catalog.stored(log, number)?.unwrap_or_default();
         file.flaw = None;
+        let newest = file.entries().last().map(|entry| entry.round);
+        let has_newer = entries.iter().any(|entry| Some(entry.round) > newest);
         let added = entries.into_iter().filter_map(|entry| file.insert(entry)).count();
         if added == 0 {
             return Ok(0);
@@ -29,7 +31,11 @@ impl Writer {
         self.place_log(log, wanted.next_log);
         self.begin(&sample, &wanted.params)?;
         self.open.take_if(|open| (open.log, open.number) == (log, number));
-        let age = self.age_after_merge(wanted);
+        let age = match self.catalog.age(log, number) {
+            Some(own) if has_newer => own.min(self.claimed_age(wanted)),
+            Some(own) => own,
+            None => self.claimed_age(wanted),
+        };
         if unread > 0 {
             self.keep_damaged(log, number)?;
         }
@@ -64,8 +70,8 @@ impl Writer {
         }
     }
 
-    /// A peer's claim can neither make a file younger than the next one, nor make the records that it had expire sooner.
-    fn age_after_merge(&self, wanted: &WantedFile) -> Duration {
+    /// The age according to the peer, which cannot make a file younger than the next one.
+    fn claimed_age(&self, wanted: &WantedFile) -> Duration {
         let logs = self.catalog.logs.iter().skip_while(|log| log.id != wanted.log);
         let files =
             logs.flat_map(|log| log.files.iter().map(|(number, confirmed)| (log.id, *number, *confirmed)));
@@ -73,7 +79,6 @@ impl Writer {
             .filter(|&(log, number, confirmed)| confirmed && (log != wanted.log || number > wanted.number));
 
         let age_min = later.next().and_then(|(log, number, _)| self.catalog.age(log, number));
-        let age_max = self.catalog.age(wanted.log, wanted.number);
-        wanted.age.max(age_min.unwrap_or_default()).min(age_max.unwrap_or(Duration::MAX))
+        wanted.age.max(age_min.unwrap_or_default())
     }
 }
