@@ -608,6 +608,7 @@ fn escaped(value: &str) -> String {
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
+    use zipnet_link::status::{HistoryStatus, RoundRange};
 
     use zipnet_core::crypto::key::PublicKey;
     use zipnet_core::crypto::tree::Tree;
@@ -890,6 +891,10 @@ mod tests {
             Time(0),
             &Event::Core(Report::ClientsLeftOut { round: Round(3), count: 2, eligible: 16 }),
         );
+        let range = |first, last| RoundRange { log: String::new(), first, last };
+        let ranges = vec![range(70, 90), range(1, 30)];
+        let history = HistoryStatus { ranges, holes: vec![range(5, 9)], ..HistoryStatus::default() };
+        metrics.observe(Time(0), &Event::HistoryChecked(Box::new(history)));
         assert_eq!(metrics.render(Time(0)), include_str!("metrics/aggregator.txt"));
     }
 
