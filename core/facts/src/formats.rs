@@ -75,7 +75,7 @@ pub const DEPLOYMENT: Format<'static> = Format::new("deployment", 2).reads_from(
 pub const ARCHIVE: Format<'static> = Format::new("archive", archive::VERSION);
 const _: () = assert!(ARCHIVE.is_named_by(archive::HEADER.as_bytes()));
 /// The messages that `zipnet join` keeps.
-pub const CONVERSATION: Format<'static> = Format::new("conversation", 1);
+pub const CONVERSATION: Format<'static> = Format::new("conversation", 2).reads_from(1);
 /// Scenario files.
 pub const SCENARIO: Format<'static> = Format::new("scenario", 1);
 /// Traces of simulated runs. Version 1 has Rust debug text in place of typed effects.

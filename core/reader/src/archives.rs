@@ -16,7 +16,7 @@ use crate::layout::{
     INDEX, NEWEST, PARTIAL, QUEUE, SEALED, file_name, history_name, is_foreign_log, parameters_name,
     parse_history_at, parse_parameters,
 };
-use crate::{Downloader, FetchError, Io, Limits, Position, Settings};
+use crate::{Feed, FetchError, Io, Limits, Position, Settings};
 
 /// The pause after the first failure. It doubles up to the maximum.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(30));
@@ -38,6 +38,7 @@ const WARNINGS_MAX: usize = 256;
 #[derive(Debug)]
 pub(crate) struct Archives<I> {
     pub(crate) io: I,
+    feed: Arc<Feed>,
     sources: Vec<Source>,
     instance: String,
     params: RoundParams,
@@ -50,6 +51,11 @@ pub(crate) struct Archives<I> {
     own_queue: Option<usize>,
     /// Nothing is retried, until there is a sign that records are missing.
     pub(crate) asks_once: bool,
+    /// An archive without an index causes no warning, because no record is known to be missing.
+    pub(crate) may_be_absent: bool,
+    /// How many record files this catch-up has fetched, and their total size.
+    fetched_files: u64,
+    fetched_bytes: u64,
     /// The source that is tried first: the last one that worked.
     pub(crate) preferred: usize,
     cache: VecDeque<Arc<Fetched>>,
@@ -91,10 +97,11 @@ impl Fetched {
 }
 
 impl<I: Io> Archives<I> {
-    pub(crate) fn new(io: I, settings: &Settings) -> Self {
+    pub(crate) fn new(io: I, settings: &Settings, feed: Arc<Feed>) -> Self {
         let source = |name: &String| Source { name: name.clone(), ..Source::default() };
         Self {
             io,
+            feed,
             sources: settings.archives.iter().map(source).collect(),
             instance: settings.instance.clone(),
             params: settings.params,
@@ -103,6 +110,9 @@ impl<I: Io> Archives<I> {
             live_round: Round(0),
             own_queue: None,
             asks_once: false,
+            may_be_absent: false,
+            fetched_files: 0,
+            fetched_bytes: 0,
             preferred: 0,
             cache: VecDeque::new(),
             warned: BTreeSet::new(),
@@ -133,6 +143,11 @@ impl<I: Io> Archives<I> {
         self.own_queue.unwrap_or(self.sources.len()) == 0
     }
 
+    /// Whether a source has failed to answer in the current attempt.
+    pub(crate) fn is_any_down(&self) -> bool {
+        self.sources.iter().any(|source| source.is_down)
+    }
+
     pub(crate) fn is_foreign(&self, log: LogId) -> bool {
         is_foreign_log(&self.instance, log)
     }
@@ -147,6 +162,8 @@ impl<I: Io> Archives<I> {
         self.forget_answers();
         self.sources.iter_mut().for_each(|source| source.histories.clear());
         self.warned.clear();
+        self.fetched_files = 0;
+        self.fetched_bytes = 0;
         self.progressed();
     }
 
@@ -189,6 +206,7 @@ impl<I: Io> Archives<I> {
     pub(crate) async fn index(&mut self, source: usize) -> Option<Arc<Index>> {
         if self.sources[source].index.is_none() {
             let cause = match self.get(source, INDEX, Index::BYTES_MAX).await?.map(|it| Index::parse(&it)) {
+                Err(_) if self.may_be_absent => return None,
                 Err(cause) => format!("it has no index: {cause}"),
                 Ok(Err(flaw)) => format!("its index is unusable: {flaw}"),
                 Ok(Ok(index)) if !index.is_of(&self.instance) => {
@@ -211,7 +229,8 @@ impl<I: Io> Archives<I> {
         }
         let params = self.params(source, log).await?;
         let bytes_max = File::bytes_max(&params).min(File::bytes_max(&self.params).max(FOREIGN_BYTES_MAX));
-        let is_last = self.index(source).await?.files(log).is_some_and(|files| *files.end() == number);
+        let index = self.index(source).await?;
+        let is_last = index.files(log).is_some_and(|files| *files.end() == number);
         // A file may be sealed between two requests.
         let extensions = &[SEALED, PARTIAL, SEALED][usize::from(is_last)..];
         let (mut fetched, mut absent) = (Fetched { key, bytes: 0, file: File::default(), params }, None);
@@ -232,12 +251,28 @@ impl<I: Io> Archives<I> {
         if let Some(cause) = absent.or_else(|| fetched.file.flaw.map(|flaw| flaw.to_string())) {
             self.reject(&fetched, &cause);
         }
+        self.estimate_rest(&index, &fetched);
         self.cache.truncate(CACHE.0 - 1);
         while self.cache.iter().map(|cached| cached.bytes).sum::<usize>() > CACHE.1 {
             self.cache.pop_back();
         }
         self.cache.push_front(Arc::new(fetched));
         self.cache.front().cloned()
+    }
+
+    /// Tells the feed how large the files after this one probably are.
+    fn estimate_rest(&mut self, index: &Index, fetched: &Fetched) {
+        self.fetched_files += 1;
+        self.fetched_bytes += fetched.bytes as u64;
+
+        let (_, log, number) = fetched.key;
+        let mut files_left = 0_u64;
+        for (listed, files) in index.logs.iter().skip_while(|(listed, _)| *listed != log) {
+            let Some(files) = files else { continue };
+            let first = if *listed == log { number.saturating_add(1) } else { *files.start() };
+            files_left = files_left.saturating_add(files.end().saturating_add(1).saturating_sub(first));
+        }
+        self.feed.set_bytes_left(files_left.saturating_mul(self.fetched_bytes / self.fetched_files));
     }
 
     /// An archive's copy of an operator's history, if it has one.
@@ -328,9 +363,10 @@ impl<I: Io> Archives<I> {
         None
     }
 
-    /// Notes that these archives do not have a log's newest records yet. Returns true if waiting is useless, because all of
-    /// them wait like this one, and no other is unavailable.
-    pub(crate) async fn lag(&mut self, sources: &[usize], log: LogId) -> bool {
+    /// Notes the archives that may yet get records of a log: these `sources`, which lack its newest ones, and a history
+    /// that awaits the signatures of a `missing` one. Returns true if waiting is useless, because all of the sources wait
+    /// like this one, and no other is unavailable.
+    pub(crate) async fn lag(&mut self, sources: &[usize], log: LogId, missing: Option<Round>) -> bool {
         for source in sources {
             if !(self.has_queue() && self.waits_too(*source).await) {
                 self.may_pass = true;
@@ -340,26 +376,32 @@ impl<I: Io> Archives<I> {
                 );
             }
         }
+        if let Some(missing) = missing
+            && self.live == Some(log)
+        {
+            for source in self.order() {
+                if self.io.is_history(source) && self.may_gain(source, log, missing).await {
+                    self.may_pass = true;
+                }
+            }
+        }
         !sources.is_empty() && !self.may_pass
     }
 
-    /// Notes that the aggregator may yet add a record that its history lacks. It gets none that most servers have not signed,
-    /// and asks for it for as long as the servers keep it.
-    pub(crate) async fn await_signatures(&mut self, log: LogId, missing: Round) -> Option<()> {
-        let is_history = |source: &Source| source.name == Downloader::NAME;
-        let source = self.sources.iter().position(is_history).filter(|_| self.live == Some(log))?;
-        let files = self.index(source).await?.files(log)?;
-        let (first, mut later) = (self.io.file_size().file_of(missing).max(*files.start()), 0);
+    /// An aggregator gets no record that most servers have not signed, and asks for it for as long as they keep it.
+    async fn may_gain(&mut self, history: usize, log: LogId, missing: Round) -> bool {
+        let Some(files) = self.index(history).await.and_then(|index| index.files(log)) else { return false };
+        let first = self.io.file_size().file_of(missing).max(*files.start());
+        let mut later = 0;
         for number in first..=*files.end() {
-            let fetched = self.file(source, log, number).await?;
+            let Some(fetched) = self.file(history, log, number).await else { return false };
             later += fetched.file.entries().iter().filter(|entry| entry.round > missing).count();
             // An index can claim any number of files.
             if later >= RECORDS_KEPT || number - first >= RECORDS_KEPT as u64 {
-                return None;
+                return false;
             }
         }
-        self.may_pass = true;
-        Some(())
+        true
     }
 
     /// An outdated copy of an archive may show an earlier wait, so the position matters.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use zipnet_core::types::id::{LogId, Round};
 
-use crate::{Position, Positions};
+use crate::{Gap, Position, Positions};
 
 const PROVISIONAL_MAX: usize = 4_096;
 
@@ -62,15 +62,52 @@ impl Bookmark {
     /// Takes a confirmed record. Once no node keeps any of the [provisional](Self::provisional) rounds, it gives them up
     /// together, and returns them.
     pub fn confirm(&mut self, position: Position) -> Option<(usize, Round)> {
+        let given_up = self.give_up_at(position);
+        given_up.first().map(|(_, first)| (given_up.len(), *first))
+    }
+
+    /// Like [`Self::confirm`], with the range of those rounds in each log.
+    pub(crate) fn advance(&mut self, position: Position) -> Vec<Gap> {
+        ranges(self.give_up_at(position))
+    }
+
+    /// The range of the provisional rounds in each log.
+    pub(crate) fn awaited(&self) -> Vec<Gap> {
+        ranges(self.provisional.keys().copied())
+    }
+
+    /// The same for those that a later process will not read again.
+    pub(crate) fn passed(&self) -> Vec<Gap> {
+        let Some(resumed) = self.resume_at().current() else { return Vec::new() };
+        let passed = self.provisional.iter().filter(|((log, round), before)| {
+            if *log == resumed.log {
+                *round <= resumed.round
+            } else {
+                before.is_none_or(|it| it.log != resumed.log)
+            }
+        });
+        ranges(passed.map(|(place, _)| *place))
+    }
+
+    fn give_up_at(&mut self, position: Position) -> Vec<(LogId, Round)> {
         let (log, round, _) = position.parts();
         self.provisional.remove(&(log, round));
         self.reached.advance(position);
+
         let is_lost =
             |at: &(LogId, Round)| at.0 != log || at.1.0.saturating_add(Self::SIGNATURES_WAITED) < round.0;
-        let given_up = self
-            .provisional()
-            .filter(|(count, _)| *count == PROVISIONAL_MAX || self.provisional.keys().all(is_lost))?;
-        self.provisional.clear();
-        Some(given_up)
+        if self.provisional.len() < PROVISIONAL_MAX && !self.provisional.keys().all(is_lost) {
+            return Vec::new();
+        }
+        core::mem::take(&mut self.provisional).into_keys().collect()
     }
+}
+
+fn ranges(sorted: impl IntoIterator<Item = (LogId, Round)>) -> Vec<Gap> {
+    let mut ranges: Vec<Gap> = Vec::new();
+    for (log, round) in sorted {
+        let from = ranges.pop_if(|last| last.log == log).map_or(round, |last| last.from);
+        ranges.push(Gap { log, from, oldest: Round(round.0.saturating_add(1)) });
+    }
+    ranges
 }

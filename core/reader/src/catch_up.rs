@@ -1,7 +1,8 @@
 //! Orders a reader's live records, and fills the gaps between them.
 //!
 //! A record that does not follow the last one waits until it or a descendant is confirmed. Then `logs` finishes the logs
-//! before it, and `fill` fetches what is missing from its own. `confirm` checks the signers of older records.
+//! before it, and `fill` fetches what is missing from its own. `confirm` checks the signers of older records,
+//! and `member` adds what only `zipnet join` does.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -15,6 +16,7 @@ use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
 
+pub use self::member::{MemberStart, Notice, OperatorPins};
 use crate::archives::Archives;
 use crate::feed::Event;
 use crate::{Delivered, Feed, Gap, Io, Item, Position, Positions};
@@ -22,6 +24,7 @@ use crate::{Delivered, Feed, Gap, Io, Item, Position, Positions};
 mod confirm;
 mod fill;
 mod logs;
+mod member;
 
 /// The default of [`Settings::archive_wait`].
 pub const ARCHIVE_WAIT: Duration = Duration::from_secs(600);
@@ -67,6 +70,8 @@ pub struct CatchUp<I, C> {
     has_been_live: bool,
     /// See [`Self::with_previews`].
     previews: bool,
+    /// See [`Self::for_member`].
+    member: Option<MemberStart>,
 }
 
 /// How far a log was delivered.
@@ -121,7 +126,7 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
             }
         }
         Self {
-            archives: Archives::new(io, settings),
+            archives: Archives::new(io, settings, Arc::clone(&feed)),
             checks,
             feed,
             params: settings.params,
@@ -131,6 +136,7 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
             lacked_pin: None,
             has_been_live: false,
             previews: false,
+            member: None,
         }
     }
 
@@ -203,10 +209,11 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
         if self.is_replayed(log, round) {
             return;
         }
-        let is_current = *self.log.get_or_insert_with(|| {
+        if self.log.is_none() && !self.is_newcomer() {
             self.cursors.entry(log).or_insert(Cursor::new(Start::From(round)));
-            log
-        }) == log;
+            self.log = Some(log);
+        }
+        let is_current = self.log == Some(log);
         let cursor = self.cursors.get(&log);
         let is_old = cursor.is_some_and(|cursor| round < cursor.start.round());
         let is_next = |cursor: &Cursor| {
@@ -216,6 +223,9 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
         if is_current && cursor.is_some_and(is_next) {
             let is_authentic = live.confirmed;
             self.has_been_live = true;
+            if live.confirmed {
+                self.trust_current_operators().await;
+            }
             self.deliver(live, is_authentic).await;
         } else if !is_old && (live.confirmed || !self.checks.enforce(Check::GapsConfirmed)) {
             self.reach(live).await;
@@ -238,6 +248,9 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
             }
         }
         self.archives.live_round = chain[0].record.round;
+        if self.log.is_none() {
+            self.start_at_oldest(log, chain[0].record.round).await;
+        }
         // An archive that has followed the old log and sees the new one begin is unlikely to have missed anything.
         let sees_start = self.log != Some(log) && chain[0].record.previous == Digest::default();
         self.archives.asks_once = self.archives.has_queue() && self.has_been_live && sees_start;
@@ -246,6 +259,9 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
             for next in chain {
                 if next.record.round >= self.cursor(log).start.round() {
                     self.fill(log, Link::before(next.record.round, next.record.previous)).await;
+                    if next.confirmed {
+                        self.trust_current_operators().await;
+                    }
                     self.deliver(next, true).await;
                 }
             }

@@ -51,6 +51,8 @@ struct State {
     goal: Option<(LogId, Option<Delivered>)>,
     /// The last record that was given to the archive's queue.
     queued: Option<Digest>,
+    /// See [`Feed::bytes_left`].
+    bytes_left: Option<u64>,
     is_filling: bool,
     is_closed: bool,
 }
@@ -110,6 +112,16 @@ impl Feed {
         let state = lock(&self.state);
         let has_later_end = |at: Position| state.trust.end_of(at.log).is_some_and(|end| end.round > at.round);
         state.is_filling || state.lacking.is_some() || state.resumed.is_some_and(has_later_end)
+    }
+
+    /// About how much the current catch-up has yet to download, by an archive's index and its files so far.
+    #[must_use]
+    pub fn bytes_left(&self) -> Option<u64> {
+        lock(&self.state).bytes_left
+    }
+
+    pub(crate) fn set_bytes_left(&self, bytes: u64) {
+        lock(&self.state).bytes_left = Some(bytes);
     }
 
     /// Whether the node has ended.
@@ -172,6 +184,7 @@ impl Feed {
     pub(crate) fn set_filling(&self, is_filling: bool) {
         let mut state = lock(&self.state);
         (state.is_filling, state.resumed, state.goal) = (is_filling, None, None);
+        state.bytes_left = None;
     }
 
     /// Tells the node that it need not wait for the records up to this one.

@@ -3,6 +3,7 @@
 use core::time::Duration;
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::Report;
 use zipnet_core::signatures::checkpoint::Note;
@@ -10,8 +11,8 @@ use zipnet_core::types::id::{Digest, LogId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::Record;
 
-use crate::Position;
 use crate::layout::FileSize;
+use crate::{Notice, Position};
 
 /// The environment of a [`CatchUp`](crate::CatchUp).
 pub trait Io: Send {
@@ -30,6 +31,10 @@ pub trait Io: Send {
     fn deliver(&mut self, item: Item) -> impl Future<Output = ()> + Send;
     /// Reports a warning at once. Its name is `archive`, `unverified` or `ended-log`.
     fn warn(&mut self, name: &'static str, text: String);
+    /// Whether this archive is an aggregator's history, which can gain a record after later ones.
+    fn is_history(&self, _archive: usize) -> bool {
+        false
+    }
     /// The size of the archives' files. Only simulations change it.
     fn file_size(&self) -> FileSize {
         FileSize::default()
@@ -90,6 +95,8 @@ pub enum Item {
     Doubt(Box<Report>),
     /// This many items were dropped, because the application was too slow.
     Dropped(u64),
+    /// Only a [member](crate::CatchUp::for_member) gets these.
+    Notice(Notice),
 }
 
 /// A verified record.
@@ -116,7 +123,7 @@ impl Delivered {
 }
 
 /// Rounds whose records are unavailable. Some of them may have been abandoned.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gap {
     /// The log.
     pub log: LogId,

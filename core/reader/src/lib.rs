@@ -7,12 +7,15 @@
 //!                   └─▶ Queue ┘  archives
 //! ```
 //!
+//! A member gives the stream to its [`conversation`].
+//!
 //! Time, downloads and files come from [`Io`] and [`Store`], so production and the simulator run the same code.
 #![forbid(unsafe_code)]
 
 mod archives;
 mod bookmark;
 mod catch_up;
+pub mod conversation;
 mod download;
 mod feed;
 mod io;
@@ -25,7 +28,7 @@ mod verification;
 mod writer;
 
 pub use self::bookmark::Bookmark;
-pub use self::catch_up::{ARCHIVE_WAIT, CatchUp, Settings};
+pub use self::catch_up::{ARCHIVE_WAIT, CatchUp, MemberStart, Notice, OperatorPins, Settings};
 pub use self::download::Downloader;
 pub use self::feed::Feed;
 pub use self::io::{Delivered, FetchError, Gap, Io, Item, Limits};

@@ -29,8 +29,10 @@ use zipnet_link::host::lock;
 use super::*;
 use crate::trust::Trust;
 
+mod conversation;
 mod damage;
 mod filling;
+mod member;
 mod node_archive;
 mod queue;
 

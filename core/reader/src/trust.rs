@@ -7,6 +7,8 @@ use zipnet_core::signatures::descriptor::Operators;
 use zipnet_core::signatures::signed::SignedRecord;
 use zipnet_core::types::id::{LogId, PeerId, Round};
 
+use crate::OperatorPins;
+
 /// The servers that a reader pins.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Trust {
@@ -26,6 +28,12 @@ impl Trust {
             None if self.local.is_empty() => self.roster.clone(),
             None => self.local.iter().copied().collect(),
         }
+    }
+
+    /// The servers of each operator. Empty without a descriptor.
+    pub(crate) fn by_operator(&self) -> OperatorPins {
+        let Some(operators) = &self.operators else { return OperatorPins::new() };
+        operators.statements().map(|it| (it.operator, operators.servers_of(&it.operator))).collect()
     }
 
     /// The pinned servers that have not signed a record, by their operator. Local pins have none.

@@ -20,7 +20,8 @@ use zipnet_link::config::{
 };
 use zipnet_link::connection::transport::Address;
 use zipnet_link::status::CONNECT_TIMEOUT;
-use zipnet_reader::{ARCHIVE_WAIT, Downloader, Position, Positions, Settings};
+use zipnet_reader::conversation::Conversation;
+use zipnet_reader::{ARCHIVE_WAIT, Downloader, MemberStart, Position, Positions, Settings};
 use zipnet_transport::archive::Source;
 use zipnet_transport::attestation::Trust;
 use zipnet_transport::http::redacted;
@@ -40,6 +41,8 @@ pub struct Config {
     pub(crate) drops_at_suspension: bool,
     /// See [`Config::for_page`].
     pub(crate) is_for_page: bool,
+    /// See [`Config::for_member`].
+    pub(crate) member: Option<MemberStart>,
     pub(crate) from: Option<Round>,
     after: Option<Position>,
     earlier: Vec<Position>,
@@ -47,7 +50,7 @@ pub struct Config {
     archive_wait: Duration,
     /// The folder of the queue, if this is the reader of an archive.
     pub(crate) queue: Option<PathBuf>,
-    /// Where an archive resumes.
+    /// Where an archive or a member resumes.
     archived: Option<Positions>,
     /// The warnings about the variables, from before any setter was called.
     warnings: Vec<NodeWarning>,
@@ -130,6 +133,7 @@ impl Config {
             connect_timeout: CONNECT_TIMEOUT,
             drops_at_suspension: false,
             is_for_page: false,
+            member: None,
             from: None,
             after: None,
             earlier: Vec::new(),
@@ -390,6 +394,17 @@ impl Config {
             part.outlasts_refusals = true;
         }
         Self { is_for_page: true, ..self }
+    }
+
+    /// Like [`Self::for_page`], with a reader that continues this conversation. It is not part of the stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_member(self, conversation: &Conversation) -> Self {
+        Self {
+            member: Some(conversation.start()),
+            archived: Some(conversation.positions()),
+            ..self.for_page()
+        }
     }
 
     /// Puts the aggregator's history before the other archives, unless it is among them.

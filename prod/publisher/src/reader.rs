@@ -23,7 +23,7 @@ use zipnet_facts::variable::{DESCRIPTOR, SERVERS};
 use zipnet_link::config::{Config as NodeConfig, ConfigError};
 use zipnet_link::control::Handle;
 use zipnet_link::drivers::reader::Consumer as _;
-use zipnet_reader::{CatchUp, Delivered, Feed, Gap, Item, Position, Settings};
+use zipnet_reader::{CatchUp, Delivered, Feed, Gap, Item, MemberStart, Position, Settings};
 use zipnet_transport::archive::Source;
 use zipnet_transport::attestation::Trust;
 use zipnet_transport::client::Embedded;
@@ -69,6 +69,7 @@ pub(crate) struct Unstarted {
     pub(crate) feed: Arc<Feed>,
     is_archive: bool,
     gives_previews: bool,
+    member: Option<MemberStart>,
     warn: Warn,
 }
 
@@ -77,13 +78,25 @@ impl Unstarted {
         let (settings, sources) = config.catch_up();
         let feed = Arc::new(Feed::new(&settings).starting_at(config.from));
         let (is_archive, gives_previews) = (config.queue.is_some(), config.is_for_page);
-        Self { settings, sources, feed, is_archive, gives_previews, warn: config.warn.clone() }
+        Self {
+            settings,
+            sources,
+            feed,
+            is_archive,
+            gives_previews,
+            member: config.member.clone(),
+            warn: config.warn.clone(),
+        }
     }
 
     /// Starts the catch-up behind this node.
     pub(crate) fn follow(self, node: Handle) -> Result<Reader, ConnectError> {
         let (is_archive, gives_previews) = (self.is_archive, self.gives_previews);
-        self.spawn(Some(node), move |catch_up| {
+        let member = self.member.clone();
+        self.spawn(Some(node), move |mut catch_up| {
+            if let Some(start) = member {
+                catch_up = catch_up.for_member(start);
+            }
             let catch_up = if is_archive { catch_up.for_archive() } else { catch_up };
             if gives_previews { catch_up.with_previews() } else { catch_up }.run()
         })
@@ -190,6 +203,7 @@ impl Reader {
     /// Like [`Self::next_with_decoding`], for `zipnet join`. During a catch-up, it also gives the newest broadcasts at once,
     /// marked with `true`, and again in their turn. It is not part of the stable API.
     #[doc(hidden)]
+    #[deprecated = "use `next_item` and `feed`"]
     pub async fn next_or_preview(&mut self) -> Option<Result<(Broadcast, Option<Decoding>, bool), Doubt>> {
         let feed = Arc::clone(&self.feed);
         let (item, is_preview) = tokio::select! {
@@ -198,6 +212,19 @@ impl Reader {
             item = self.next_delivered() => (item?, false),
         };
         Some(item.map(Broadcast::of).map(|(broadcast, decoding)| (broadcast, decoding, is_preview)))
+    }
+
+    /// The next item of the catch-up, for `zipnet join`. Cancel-safe. It is not part of the stable API.
+    #[doc(hidden)]
+    pub async fn next_item(&mut self) -> Option<Item> {
+        self.items.recv().await
+    }
+
+    /// The queue of its live records, for `zipnet join`. It is not part of the stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn feed(&self) -> Arc<Feed> {
+        Arc::clone(&self.feed)
     }
 
     /// Whether its node has ended, although a catch-up may still be under way. It is not part of the stable API.
@@ -237,13 +264,11 @@ impl Reader {
                 Item::Record(delivered) => Ok(delivered),
                 Item::Gap(Gap { log, from, oldest }) => Err(Doubt::Missing { log, from, oldest }),
                 Item::Dropped(lost) => Err(Doubt::Behind { lost }),
-                Item::Doubt(report) => match *report {
-                    Report::RecordContradicted { log, round, seen, other, servers, evidence } => {
-                        Err(Doubt::Contradicted { log, round, seen, other, servers, evidence })
-                    }
-                    Report::Refused { reason, from: Some(from), .. } => Err(Doubt::Refused { reason, from }),
-                    _ => continue,
+                Item::Doubt(report) => match Doubt::of_report(*report) {
+                    Some(doubt) => Err(doubt),
+                    None => continue,
                 },
+                Item::Notice(_) => continue,
                 Item::NewLog { old, new } => {
                     let (old, new) = (old.short(), new.short());
                     let text =
@@ -410,6 +435,21 @@ pub enum Doubt {
         /// How many items were lost.
         lost: u64,
     },
+}
+
+impl Doubt {
+    /// The doubt in a node's report, for `zipnet join`. It is not part of the stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_report(report: Report) -> Option<Self> {
+        match report {
+            Report::RecordContradicted { log, round, seen, other, servers, evidence } => {
+                Some(Self::Contradicted { log, round, seen, other, servers, evidence })
+            }
+            Report::Refused { reason, from: Some(from), .. } => Some(Self::Refused { reason, from }),
+            _ => None,
+        }
+    }
 }
 
 /// The rounds of a gap. `oldest` need not have a record, because the log may end before it.

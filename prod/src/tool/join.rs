@@ -1,7 +1,8 @@
 //! `zipnet join`: keeps a member's client connected, and serves a page on which the member reads and writes.
 //!
 //! The library decides everything about rounds. `session` runs its publisher and reader, `board` holds what the page
-//! shows, `page` serves it, and `memory` keeps its messages. `location` finds the member's `folder`, `consent` guards the descriptor in it,
+//! shows, `page` serves it, and `memory` keeps its messages for the `period` that `keep` sets.
+//! `location` finds the member's `folder`, `consent` guards the descriptor in it,
 //! and `confirmation` guards a folder that adds to the user's `memberships`.
 //! `settings` configures the client, and `service` installs the command for systemd.
 
@@ -9,10 +10,12 @@ mod board;
 mod confirmation;
 mod consent;
 mod folder;
+mod keep;
 pub(super) mod location;
 mod memberships;
 mod memory;
 pub(super) mod page;
+mod period;
 mod service;
 pub(super) mod session;
 mod settings;
@@ -25,7 +28,6 @@ use clap::{Arg, ArgMatches, Command};
 use zipnet_core::types::instance::{Instance, InstanceError};
 use zipnet_facts::pasted;
 use zipnet_node::descriptor::Descriptor;
-use zipnet_transport::system::wall_clock;
 
 pub(super) use self::board::Membership;
 use self::confirmation::Unconfirmed;
@@ -96,8 +98,7 @@ pub(super) fn command() -> Command {
         )
         .arg(
             flags::lenient_duration_option("keep")
-                .default_value("7d")
-                .help("How long the group's messages stay on this computer; 0s deletes them, and keeps none"),
+                .help("How long the group's messages stay on this computer; 0s deletes them, and keeps none. The choice is stored, and a running program follows it [default: the last choice, or 7d]"),
         )
         .args(settings::arguments())
 }
@@ -106,10 +107,13 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let asked = signals::termination()?;
     let [source, given, copy] =
         ["descriptor", "state-dir", "request-to"].map(|name| matches.get_one::<PathBuf>(name));
+    let period = matches.get_one::<Duration>("keep").copied();
     let Some(source) = source else {
         let instance: &String = matches.get_one("instance").expect("clap requires it without a descriptor");
         let locations = Locations::new(environment, instance);
-        return request(&locations, &locations.choose(given, None)?, instance, copy);
+        let path = locations.choose(given, None)?;
+        request(&locations, &path, instance, copy)?;
+        return keep::change(&path, period, environment).await.map(|()| 0);
     };
     let descriptor = descriptor::read(source, Descriptor::parse)?;
     let instance = descriptor.operators.instance().name();
@@ -131,6 +135,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
             folder.keep(&descriptor, unconfirmed.as_ref())?;
         }
         confirmation::confirm(&path, expected)?;
+        keep::change(&path, period, environment).await?;
         return request(&locations, &path, instance, copy);
     }
 
@@ -144,6 +149,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let mut locked = MemberFolder::lock(&path)?;
     if locked.is_none() && !installs {
         confirmation::confirm(&path, expected)?;
+        keep::change(&path, period, environment).await?;
         return show_running(&path, &descriptor).await;
     }
     let warnings = settings.check(&descriptor)?;
@@ -157,6 +163,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
             path.display()
         );
     };
+    let period = keep::at_start(&path, period, environment).await;
     folder.keep(&descriptor, unconfirmed.as_ref())?;
     confirmation::confirm(&path, expected)?;
     let (secret, peer) = folder.identity()?;
@@ -168,7 +175,10 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     } else {
         introduce(&descriptor, expected.is_some());
     }
-    show_request(&folder.write_request(&membership.request)?);
+    match folder.write_request(&membership.request) {
+        Ok(request) => show_request(&request),
+        Err(error) => warn(&error.to_string()),
+    }
 
     say("Keep this program running, also when you are not writing. Who takes part in a round is public, so \
          leaving soon after you write can identify you.");
@@ -176,7 +186,9 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     warn_of_remote_use(environment);
 
     if installs {
-        warnings.iter().for_each(|warning| terminal::to_stderr(&fill(warning, "warning: ", "")));
+        warnings.iter().for_each(|warning| warn(warning));
+        // The service knows only the stored period.
+        period.store(&path).path_context("failed to store the period in", &path)?;
         let arguments = [service_arguments(matches, &folder), settings.words()?].concat();
         drop(folder);
         let unit = service::install(peer, &arguments, environment).await?;
@@ -194,14 +206,16 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     }
 
     core_dumps::turn_off().context("failed to turn off core dumps")?;
-    let keep = *matches.get_one("keep").expect("it has a default");
-    let (memory, conversation) = Memory::open(folder.files(), keep, wall_clock())?;
     let page = Page::bind(matches.get_one("port").copied().unwrap_or(0)).await?;
-    folder.write_page(&page.address())?;
-    show_page(&page.address());
+    let address = page.address();
+    let is_noted = folder.write_page(&address).inspect_err(|error| warn(&error.to_string())).is_ok();
+    show_page(&address);
 
-    let kept = Kept { memory, conversation, unconfirmed };
-    session::run(page, config, membership, kept, within, asked).await.map(|()| 0)
+    let kept = Kept { memory: Some(Memory::new(folder.files(), period)), unconfirmed };
+    tokio::select! {
+        ended = session::run(page, config, membership, kept, within, asked) => ended.map(|()| 0),
+        never = folder.retry_page(&address), if !is_noted => match never {},
+    }
 }
 
 /// Whether this is a member's folder, or that of the member's client in it.
@@ -250,7 +264,7 @@ async fn show_running(path: &Path, descriptor: &Descriptor) -> Outcome {
         );
     }
     say(&format!(
-        "zipnet join is running already, and keeps its descriptor and settings until it is started again. {DISCARDS}"
+        "zipnet join is running already, and keeps its descriptor and all settings but --keep until it is started again. {DISCARDS}"
     ));
     show_page(&address);
     Ok(0)
@@ -259,7 +273,7 @@ async fn show_running(path: &Path, descriptor: &Descriptor) -> Outcome {
 /// The arguments of this command besides its settings, with the folder's own copy of the descriptor.
 fn service_arguments(matches: &ArgMatches, folder: &MemberFolder) -> Vec<PathBuf> {
     let mut words = vec!["join".into(), folder.descriptor(), "--state-dir".into(), folder.path().to_owned()];
-    for flag in ["port", "within", "keep"] {
+    for flag in ["port", "within"] {
         for value in matches.get_raw(flag).into_iter().flatten() {
             words.extend([format!("--{flag}").into(), value.into()]);
         }
@@ -283,6 +297,10 @@ fn show_request(request: &Path) {
         "If the operators have not admitted you yet, send them this file under your name. It holds no secret:",
     );
     terminal::to_stdout(&format!("  {}\n\n", word(request)));
+}
+
+fn warn(paragraph: &str) {
+    terminal::to_stderr(&fill(paragraph, "warning: ", ""));
 }
 
 fn say(paragraph: &str) {

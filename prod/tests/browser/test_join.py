@@ -62,7 +62,8 @@ def mock_systemctl() -> Path:
 def kept_messages(home):
     _, *lines = (OUT / home / ".local/state/zipnet/readers.club/member/conversation").read_text().splitlines()
     entries = [entry for line in lines for entry in json.loads(line).get("entries", [])]
-    return [entry | {"id": 0, "arrived": 0} for entry in entries if entry["kind"] == "message"]
+    times = dict.fromkeys(["id", "arrived", "fetched", "after", "follows_absence"])
+    return [entry | times for entry in entries if entry["kind"] == "message"]
 
 
 class Program:
@@ -221,6 +222,14 @@ class Join(unittest.TestCase):
         expect(his).to_have_title(re.compile(r"^\([1-5]\) zipnet"))
         expect(his.get_by_role("status")).to_have_text("Taking part in rounds")
         expect(his.locator("#entries .gap")).to_have_count(0)
+        expect(his.locator("#entries .return").first).to_contain_text(re.compile("Bob is asleep.*between .* and "))
+        self.look(his, "missed")
+
+        # A newcomer gets the messages that only the history still has.
+        grace = self.member("grace")
+        oldest = self.open(grace.address()).locator("#entries .message").last
+        expect(oldest).to_contain_text(re.compile("Shall we meet.*before "))
+        self.assertEqual(grace.stop(), 0)
 
         # His program crashes, and the next one has the same conversation.
         texts = his.locator("#entries .text").all_inner_texts()
@@ -330,6 +339,49 @@ class Join(unittest.TestCase):
         self.assertEqual(status, 200)
         self.assertIn("Thursday", state)
         self.assertNotIn("intruder", state)
+
+    def test_a_long_conversation_is_listed_whole_and_can_be_deleted(self) -> None:
+        """The folder is one of release 0.1.3, which has no stored period."""
+        file = OUT / "heidi/.local/state/zipnet/readers.club/member/conversation"
+        file.parent.mkdir(parents=True)
+        common = {"arrived": int(time.time()) - 30 * 86_400, "kind": "message", "log": "01" * 32}
+        entries = [common | {"id": index, "round": index + 1, "text": f"text {index}"} for index in range(10_000)]
+        line = {"entries": entries, "positions": [f"{'01' * 32}:r10000:{'00' * 32}"]}
+        file.write_text(f"zipnet conversation 1\n{json.dumps(line)}\n")
+
+        page = self.open(self.member("heidi").address())
+        texts = page.locator("#entries .text")
+        expect(page.locator("#storage")).to_contain_text("begins to delete messages that are older than 7 days")
+        self.assertEqual(texts.all_text_contents(), [entry["text"] for entry in reversed(entries)])
+        # Each element that the browser watches or lays out adds to the cost of a key press.
+        self.assertFalse(texts.last.evaluate("it => it.parentNode.checkVisibility({contentVisibilityAuto: true})"))
+
+        zipnet("join", DESCRIPTOR, "--keep", "90d", home="heidi")
+        expect(page.locator("#kept")).to_have_text("Kept on this computer for 90 days")
+        expect(page.locator("#storage")).to_be_empty()
+        zipnet("join", DESCRIPTOR, "--keep", "0s", home="heidi")
+        expect(page.locator("#kept")).to_have_text("Not kept when the program stops")
+        expect(texts).to_have_count(0)
+        until("the file's removal", lambda: not file.exists())
+
+    def test_a_member_starts_although_it_cannot_write(self) -> None:
+        """Folders in the place of the temporary files make every replacement fail."""
+        ivan = self.member("ivan")
+        expect(self.open(ivan.address()).locator("#kept")).to_contain_text("7 days")
+        ivan.stop()
+        folder = OUT / "ivan/.local/state/zipnet/readers.club/member"
+        names = ["conversation", "descriptor.json", "member.request", "page-address"]
+        for name in names:
+            (folder / f"{name}.unfinished").mkdir()
+
+        address = self.member("ivan").address()
+        page = self.open(address)
+        expect(page.locator("#storage")).to_contain_text("not being saved")
+        self.look(page, "not-saved")
+        for name in names:
+            (folder / f"{name}.unfinished").rmdir()
+        expect(page.locator("#storage")).to_be_empty()
+        self.assertIn(address, zipnet("join", DESCRIPTOR, home="ivan"))
 
     def test_a_local_instance_has_the_page(self):
         local = Program(self, "local", [BIN / "zipnet", "local", "--page", "--period", "500ms"])
@@ -483,6 +535,7 @@ class Join(unittest.TestCase):
         [unit] = (OUT / home / ".config/systemd/user").iterdir()
         self.assertIn(f"disable --now {unit.stem}", printed)
         self.assertIn('"--send-delay" "7"', unit.read_text())
+        self.assertNotIn("--keep", unit.read_text())
         if shutil.which("systemd-analyze"):
             done = subprocess.run(["systemd-analyze", "verify", shutil.copy(unit, tools)], capture_output=True)
             self.assertEqual((done.returncode, done.stderr), (0, b""))

@@ -15,6 +15,7 @@
 //! | `history` | in the end, each history and each member has every confirmed record that it could have got |
 //! | `confirmation` | a record does not stay provisional if its source had all signatures |
 //! | `archive` | an archive soon stores its confirmed records, ends up with all that the nodes offered it, keeps them, seals only complete files, and notices damage |
+//! | `list` | a member's list has each message of its confirmed records exactly once, and marks whatever may be missing |
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use litemap::LiteMap;
 use zipnet_core::committee::RECORDS_KEPT;
 use zipnet_core::machine::Effect;
-use zipnet_core::signatures::descriptor::Statement;
+use zipnet_core::signatures::descriptor::{Operators, Statement};
 use zipnet_core::step::Step;
 use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::types::time::Time;
@@ -33,6 +34,8 @@ use zipnet_link::event::Event;
 use self::completeness::{Completeness, Member};
 use self::durability::Durability;
 use self::holdings::Holdings;
+use self::listing::Listing;
+pub use self::listing::MemberList;
 use self::nodes::Nodes;
 use self::owed::Owed;
 use self::requests::Requests;
@@ -41,6 +44,7 @@ use super::{Property, Seen, Subject};
 mod completeness;
 mod durability;
 mod holdings;
+mod listing;
 mod nodes;
 mod owed;
 mod requests;
@@ -81,6 +85,10 @@ pub enum Read<'a> {
         /// Fully signed records of these rounds, in archives whose web servers are at worst slow or down.
         archived: &'a [Record],
     },
+    /// A member that has read nothing yet begins at this round.
+    StartsAt(LogId, Round),
+    /// A member's list, when it starts and when the run ends.
+    Lists(&'a MemberList),
     /// The reader reports that this log comes next.
     Enters(LogId),
     /// It has durably stored a confirmed record or its position.
@@ -172,6 +180,9 @@ struct Reader {
     durability: Option<Durability>,
     holdings: Holdings,
     requests: Requests,
+    listing: Listing,
+    /// The statements that were in force whenever it got a descriptor with a further operator.
+    former: Vec<Vec<Statement>>,
     /// Whether it shares a client's links. Its node then logs the client's records, and not its own.
     is_member: bool,
 }
@@ -214,6 +225,23 @@ impl Reading {
         let ends: Vec<_> = self.in_force(reader).map(|it| it.declares.ended_logs.get(&log)).collect();
         let first = (*ends.first()?)?;
         ends.iter().all(|end| *end == Some(first)).then_some(first.0)
+    }
+
+    /// The last finalized round of a log, unless an operator has declared an earlier end.
+    fn last_round(&self, log: LogId) -> Option<Round> {
+        let ((_, last), _) = self.finalized.range((log, Round(0))..=(log, Round(u64::MAX))).next_back()?;
+        let declared = self.statements.iter().filter_map(|it| it.declares.ended_logs.get(&log));
+        declared.map(|(round, _)| *round).chain([*last]).min()
+    }
+
+    /// Remembers whom a node has trusted, if this descriptor adds an operator.
+    fn note_former_operators(&mut self, node: usize, operators: &Operators) {
+        let Some(reader) = self.readers.get(&node) else { return };
+        let former = Vec::from_iter(self.in_force(reader).cloned());
+        if !former.is_empty() && operators.statements().any(|it| !reader.sequences.contains_key(&it.operator))
+        {
+            self.readers.entry(node).or_default().former.push(former);
+        }
     }
 
     /// Runs a check on a node's reader, and remembers the rule that it breaks.
@@ -343,6 +371,9 @@ impl Reading {
             }
             Read::Record { record, confirmed, signers } => {
                 self.cases += 1;
+                if confirmed && reader.is_member {
+                    reader.listing.receive(record);
+                }
                 if confirmed {
                     self.judge_confirmed(reader, record, signers)?
                 } else {
@@ -378,6 +409,11 @@ impl Reading {
                 let is_back = reader.logs.contains_key(&new) && self.is_ended(reader, new);
                 need(!is_back, "ended-log", || format!("goes back into the ended log {}", new.short()))
             }
+            Read::StartsAt(log, round) => {
+                reader.logs.entry(log).or_default().last.0 = Round(round.0.saturating_sub(1));
+                Ok(())
+            }
+            Read::Lists(list) => reader.listing.check(list, |log| self.last_round(log)),
             Read::Saved(log, round) => {
                 reader.saved = Some((log, round));
                 Ok(())
@@ -430,8 +466,15 @@ impl Reading {
             };
             own(usize::MAX).filter(counts).any(|it| it.declares.servers.iter().all(has_signed))
         };
+        // A member may rely on its former operators for a genuine record that it has missed.
+        let was_vouched = |former: &Statement| {
+            is_vouched(self.in_force(reader).find(|it| it.operator == former.operator).unwrap_or(former))
+        };
+        let is_inherited = reader.is_member
+            && reader.former.iter().any(|former| former.iter().all(was_vouched))
+            && self.genuine.contains_key(&record.digest());
         let is_signed = record.servers.iter().chain(&reader.pins).all(has_signed)
-            && self.in_force(reader).all(is_vouched);
+            && (is_inherited || self.in_force(reader).all(is_vouched));
         need(is_signed, "confirmed", || {
             format!("calls {round} confirmed, which a pinned server has not signed")
         })?;
@@ -521,6 +564,9 @@ impl Property for Reading {
         {
             owed.follow(now, fact, *log, &self.nodes);
         }
+        if let Seen::Described { operators, .. } = seen {
+            self.note_former_operators(subject.node, operators);
+        }
         let mut accept = |operator: PeerId, sequence: u64, mut servers: BTreeSet<PeerId>| {
             let reader = self.readers.entry(subject.node).or_default();
             reader.held.insert((operator, sequence));
@@ -551,6 +597,7 @@ impl Property for Reading {
                 self.faulty.insert(subject.peer);
                 let reader = self.readers.entry(subject.node).or_default();
                 (reader.saved, reader.sequences, reader.durability, reader.holdings) = Default::default();
+                reader.listing = Listing::default();
             }
             (Seen::Read(read), _) => self.check(subject, |all, reader| {
                 all.check_completeness(subject.node, reader, now, read).map_err(|text| ("history", text))?;

@@ -29,8 +29,8 @@ use zipnet_properties::reading::Read;
 use zipnet_properties::remembered::Remembering;
 use zipnet_reader::layout::{FileSize, QUEUE, history_name};
 use zipnet_reader::{
-    Bookmark, Catalog, CatchUp, Delivered, Downloader, Feed, FetchError, Io, Item, Limits, Position,
-    Positions, Queue, Settings, Writer,
+    Catalog, CatchUp, Delivered, Downloader, Feed, FetchError, Io, Item, Limits, Notice, Position, Positions,
+    Queue, Settings, Writer,
 };
 use zipnet_scenarios_format::words::Metric;
 use zipnet_sim_engine::site::cast::NodeId;
@@ -41,6 +41,7 @@ use zipnet_sim_world::runtime::{SimRuntime, now};
 use zipnet_sim_world::util::lock;
 
 pub(super) use self::counters::Counters;
+use self::member::Member;
 pub(super) use self::sizes::Sizes;
 use crate::archive::{Archive, Folder};
 use crate::collector::Collector;
@@ -48,6 +49,7 @@ use crate::machines::Machines;
 
 mod corruption;
 mod counters;
+mod member;
 mod sizes;
 
 /// The readers' `--archive-wait`. It is short, so that runs reach it.
@@ -71,12 +73,14 @@ pub(super) struct Progress {
     /// Every position that it has written to its file.
     history: Vec<Position>,
     gaps: u64,
+    member: Option<Member>,
 }
 
 impl Progress {
     /// The disk is lost.
     pub(super) fn forget(&mut self) {
         self.saved = Positions::default();
+        self.member = None;
     }
 }
 
@@ -144,9 +148,12 @@ impl Machines {
         }
     }
 
-    /// Shows the properties what each archive has stored.
+    /// Shows the properties what each archive has stored, and what each member lists.
     pub(super) fn show_archives(&self) {
         for (node, machine) in self.machines.iter().enumerate() {
+            if let Some(member) = &lock(&machine.progress).member {
+                member.show(|read| self.collector.look(node, now(), Seen::Read(read)));
+            }
             if let Some(archive) = &machine.archive {
                 self.collector.look(node, now(), Seen::Read(&Read::Holds(&archive.held())));
             }
@@ -224,8 +231,7 @@ impl Application {
             None if self.resumes => {
                 Positions::parse(&text(POSITION_FILE)?, &text(EARLIER_FILE)?).map_err(io::Error::other)?
             }
-            // `zipnet join` keeps them in a file of its own.
-            None if self.downloader.is_some() => lock(&self.progress).saved.clone(),
+            None if self.downloader.is_some() => self.restart_member(),
             None => Positions::default(),
         };
         let loaded = Vec::from_iter(positions.iter().map(|position| position.parts()));
@@ -257,7 +263,10 @@ impl Application {
             progress.saved.clone_from(&settings.positions);
         }
         let (failed, failure) = oneshot::channel();
-        let queuing = pin!(fill_queue(feed.clone(), Arc::clone(&queue), self.collector.clone(), self.node));
+        let member = lock(&self.progress).member.as_ref().map(Member::start);
+        let progress = Arc::clone(&self.progress);
+        let queuing =
+            pin!(fill_queue(feed.clone(), Arc::clone(&queue), progress, self.collector.clone(), self.node));
         let failure = select(failure, queuing.map(Ok)).map(|either| either.factor_first().0);
         let process = Process {
             application: self,
@@ -267,11 +276,10 @@ impl Application {
             queue,
             feed: feed.clone(),
             overflows: 0,
-            bookmark: is_member.then(|| Bookmark::new(settings.positions.clone())),
             failed: Some(failed),
         };
         let catch_up = CatchUp::new(&settings, feed, process, checks.clone());
-        let catch_up = if is_member { catch_up.with_previews() } else { catch_up };
+        let catch_up = if let Some(start) = member { catch_up.for_member(start) } else { catch_up };
         let catch_up = pin!(if is_archive { catch_up.for_archive() } else { catch_up }.run());
         match select(zipnet_sim_node::run(world.clone(), checks, config, controls), select(failure, catch_up))
             .await
@@ -280,6 +288,14 @@ impl Application {
             Either::Right((Either::Left((Ok(error), _)), _)) => Err(error),
             Either::Right((_, node)) => Ok(node.await),
         }
+    }
+
+    /// Loads a member's list, and returns where it continues.
+    fn restart_member(&self) -> Positions {
+        let mut progress = lock(&self.progress);
+        let member = Member::after(progress.member.take());
+        member.show(|read| self.show(read));
+        progress.member.insert(member).positions()
     }
 
     /// Counts the states in which an archive starts.
@@ -300,16 +316,17 @@ impl Application {
     }
 }
 
-/// Adds live records to an archive's queue, until that fails.
+/// Adds live records to an archive's queue, until that fails. A member previews them.
 async fn fill_queue(
     feed: Arc<Feed>,
     queue: Arc<Mutex<Option<Queue>>>,
+    progress: Arc<Mutex<Progress>>,
     collector: Collector,
     node: NodeId,
 ) -> io::Error {
     loop {
         let live = feed.next_to_queue().await;
-        // A member only shows it.
+        lock(&progress).member.iter_mut().for_each(|member| member.preview(&live));
         let Some(added) = lock(&queue).as_mut().map(|queue| queue.add(&live)) else { continue };
         if let Err(error) = added {
             return error;
@@ -327,8 +344,6 @@ struct Process {
     feed: Arc<Feed>,
     /// How many of the feed's overflows were counted.
     overflows: u64,
-    /// Where a member continues.
-    bookmark: Option<Bookmark>,
     failed: Option<oneshot::Sender<io::Error>>,
 }
 
@@ -381,17 +396,7 @@ impl Process {
         }
         let mut progress = lock(&application.progress);
         let saved = confirmed.then(|| progress.reached.advance(delivered.position())).flatten();
-        progress.saved = match &mut self.bookmark {
-            Some(bookmark) if *confirmed => {
-                bookmark.confirm(delivered.position());
-                bookmark.resume_at()
-            }
-            Some(bookmark) => {
-                bookmark.wait_for(record.log, record.round);
-                bookmark.resume_at()
-            }
-            None => progress.reached.clone(),
-        };
+        progress.saved = progress.member.as_ref().map_or_else(|| progress.reached.clone(), Member::positions);
         let Some(saved) = saved else {
             application.counters.add(if *confirmed {
                 Metric::ReaderLateConfirmations
@@ -406,7 +411,7 @@ impl Process {
             self.world.disk().write(POSITION_FILE, &saved.current)?;
             progress.history.push(delivered.position());
         }
-        if application.resumes || self.writer.is_some() || self.bookmark.is_some() {
+        if application.resumes || self.writer.is_some() || progress.member.is_some() {
             let (log, round, _) = progress.saved.current().expect("it has just advanced").parts();
             application.show(&Read::Saved(log, round));
         }
@@ -459,6 +464,7 @@ impl Io for Process {
 
     async fn deliver(&mut self, item: Item) {
         self.count_overflows();
+        lock(&self.application.progress).member.iter_mut().for_each(|member| member.take(&item));
         match item {
             Item::Record(delivered) => {
                 if let Err(error) = self.take(&delivered).await {
@@ -485,7 +491,10 @@ impl Io for Process {
                 self.show_served(old, &(Round(1)..Round(u64::MAX)));
                 self.application.show(&Read::Enters(new));
             }
-            Item::Doubt(_) | Item::Dropped(_) => {}
+            Item::Notice(Notice::StartsAt { log, round }) => {
+                self.application.show(&Read::StartsAt(log, round))
+            }
+            Item::Doubt(_) | Item::Dropped(_) | Item::Notice(_) => {}
         }
     }
 
@@ -495,6 +504,10 @@ impl Io for Process {
         }
         self.application.show(&Read::Warns(&text));
         self.world.observe(Event::Warned(text));
+    }
+
+    fn is_history(&self, archive: usize) -> bool {
+        archive == 0 && self.application.downloader.is_some()
     }
 
     fn file_size(&self) -> FileSize {

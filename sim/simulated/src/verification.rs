@@ -82,7 +82,9 @@ impl Io for &mut Offline {
             Item::Gap(gap) => {
                 self.verification.doubt(format!("it has a gap at {} of log {}", gap.from, gap.log.short()));
             }
-            Item::Doubt(_) | Item::Dropped(_) => self.verification.doubt(format!("{item:?}")),
+            Item::Doubt(_) | Item::Dropped(_) | Item::Notice(_) => {
+                self.verification.doubt(format!("{item:?}"))
+            }
             Item::NewLog { .. } => {}
         }
     }

@@ -28,29 +28,41 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
             missing = self.feed.trust(|trust| trust.missing_signers(signed));
             missing.retain(|(operator, _)| !vouching.contains(operator));
         }
-        if !missing.is_empty() {
-            let names = Vec::from_iter(missing.iter().map(|(_, server)| server.short())).join(", ");
-            let files = Vec::from_iter(operators(&missing).into_iter().map(history_name)).join(" and ");
-            let remedy = if files.is_empty() {
-                String::new()
-            } else {
-                format!(
-                    ". If other servers were pinned then, an archive needs {files} with those rounds, which the \
-                     operator signs with zipnet descriptor history"
-                )
-            };
-            let log = signed.record.log.short();
-            let text = format!(
-                "some archived records of log {log} stay provisional: they are not signed by {names}{remedy}"
-            );
-            self.archives.warn("unverified", text);
+
+        if missing.is_empty() {
+            self.trust_current_operators().await;
+            return true;
         }
-        missing.is_empty()
+        if self.former_operators_confirm(signed, &missing, source).await {
+            return true;
+        }
+
+        let names = Vec::from_iter(missing.iter().map(|(_, server)| server.short())).join(", ");
+        let files = Vec::from_iter(operators(&missing).into_iter().map(history_name)).join(" and ");
+        let remedy = if files.is_empty() {
+            String::new()
+        } else {
+            format!(
+                ". If other servers were pinned then, an archive needs {files} with those rounds, which the \
+                 operator signs with zipnet descriptor history"
+            )
+        };
+        let log = signed.record.log.short();
+        let text = format!(
+            "some archived records of log {log} stay provisional: they are not signed by {names}{remedy}"
+        );
+        self.archives.warn("unverified", text);
+        false
     }
 
     /// Whether any archive has a history of this operator whose servers of that time have signed. Only the record's own
     /// archive is awaited, because the history may not exist.
-    async fn history_vouches(&mut self, operator: PeerId, signed: &SignedRecord, supplier: usize) -> bool {
+    pub(super) async fn history_vouches(
+        &mut self,
+        operator: PeerId,
+        signed: &SignedRecord,
+        supplier: usize,
+    ) -> bool {
         let round = if self.checks.enforce(Check::TermsBounded) { signed.record.round } else { Round(1) };
         loop {
             let mut is_answered = false;

@@ -43,8 +43,7 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
             let anchor = beyond.anchor.unwrap_or(goal);
             let walk = self.walk(log, anchor).await;
             if let Progress::Needs(missing) = walk.progress() {
-                self.archives.lag(&beyond.lagging, log).await;
-                self.archives.await_signatures(log, missing.round).await;
+                self.archives.lag(&beyond.lagging, log, Some(missing.round)).await;
                 if self.retry().await {
                     continue;
                 }
@@ -119,6 +118,7 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
                 let pins = Some(self.feed.trust(Trust::anchors)).filter(|pins| !pins.is_empty())?;
                 match entry.open_confirmed(&pins, &fetched.params, &self.checks) {
                     Ok(Some(signed)) if follows(start, entry.round, entry.previous) => {
+                        self.trust_current_operators().await;
                         self.deliver_archived(signed, true, fetched.params).await;
                         (searched, missing) = (0, 0);
                     }

@@ -9,7 +9,7 @@ use zipnet_core::types::id::{LogId, Round};
 
 use super::{CatchUp, Cursor, after};
 use crate::trust::Trust;
-use crate::{Gap, Io, Item};
+use crate::{Gap, Io, Item, Notice};
 
 /// The most logs that are read between two others. An index can invent them, and each one costs the reader time.
 const LOGS_MAX: usize = 64;
@@ -31,27 +31,32 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
         self.feed.set_filling(false);
     }
 
-    /// The oldest record that any archive lists. If its file is lost, the first round of that file.
     async fn oldest(&mut self) -> Option<(LogId, Round)> {
-        let mut oldest: Option<(LogId, Round)> = None;
         loop {
-            for source in self.archives.order() {
-                let Some(index) = self.archives.index(source).await else { continue };
-                let first = index.logs.iter().find_map(|(log, files)| Some((*log, *files.as_ref()?.start())));
-                let Some((log, number)) = first else { continue };
-                let Some(fetched) = self.archives.file(source, log, number).await else { continue };
-                let listed = self.archives.io.file_size().first_round(number);
-                let round = fetched.file.entries().first().map_or(listed, |entry| entry.round);
-                let is_later =
-                    |(known, from)| if known == log { from > round } else { index.files(known).is_some() };
-                if oldest.is_none_or(is_later) {
-                    oldest = Some((log, round));
-                }
-            }
+            let oldest = self.oldest_listed().await;
             if oldest.is_some() || !self.retry().await {
                 return oldest;
             }
         }
+    }
+
+    /// The oldest record that any archive lists. If its file is lost, the first round of that file.
+    pub(super) async fn oldest_listed(&mut self) -> Option<(LogId, Round)> {
+        let mut oldest: Option<(LogId, Round)> = None;
+        for source in self.archives.order() {
+            let Some(index) = self.archives.index(source).await else { continue };
+            let first = index.logs.iter().find_map(|(log, files)| Some((*log, *files.as_ref()?.start())));
+            let Some((log, number)) = first else { continue };
+            let Some(fetched) = self.archives.file(source, log, number).await else { continue };
+            let listed = self.archives.io.file_size().first_round(number);
+            let round = fetched.file.entries().first().map_or(listed, |entry| entry.round);
+            let is_later =
+                |(known, from)| if known == log { from > round } else { index.files(known).is_some() };
+            if oldest.is_none_or(is_later) {
+                oldest = Some((log, round));
+            }
+        }
+        oldest
     }
 
     /// Whether a live record belongs to an ended log that this reader is not in. A new reader accepts a round after the
@@ -92,6 +97,10 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
             // A statement may have arrived during those requests.
             if self.feed.trust(|trust| trust.end_of(old)) != end {
                 continue;
+            }
+            if end.is_none() {
+                let from = self.cursor(old).start.round();
+                self.notify(Notice::EndUndeclared { log: old, from }).await;
             }
             old = loop {
                 let Some((log, dissenter)) = between.next() else { return };
@@ -155,6 +164,10 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
                     "log {} has ended, but was not read, and no archive lists it before this reader's logs or between them",
                     ended.short()
                 ));
+                // A newcomer's first catch-up begins with the oldest log that is kept.
+                if self.has_been_live || !self.is_newcomer() {
+                    self.notify(Notice::LogUnread).await;
+                }
             }
         }
         // An archive that lags has no opinion.
@@ -187,7 +200,7 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
             self.archives.asks_once &= has_all;
             beyond.is_final |= self.archives.asks_once;
             if end.is_none() && !(beyond.is_final && has_all) {
-                beyond.is_final |= self.archives.lag(&beyond.lagging, log).await;
+                beyond.is_final |= self.archives.lag(&beyond.lagging, log, None).await;
                 if !(beyond.is_final && has_all) && self.retry().await {
                     continue;
                 }

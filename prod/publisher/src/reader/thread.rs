@@ -91,6 +91,10 @@ impl Io for RealIo {
         }
     }
 
+    fn is_history(&self, archive: usize) -> bool {
+        self.sources.get(archive).is_some_and(Option::is_none)
+    }
+
     fn warn(&mut self, name: &'static str, text: String) {
         self.warn.tell(&Warning::new(name, text));
     }

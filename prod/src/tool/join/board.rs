@@ -1,26 +1,25 @@
 //! What a member's page shows. It does no I/O, gets the time from its caller, and has a bounded size.
 
-mod conversation;
 mod outbox;
 #[cfg(test)]
 pub(super) mod tests;
-mod wording;
+pub(super) mod wording;
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::{Value, json};
 use zipnet::{Doubt, PeerId};
 use zipnet_link::status::Standing;
 use zipnet_node::descriptor::Descriptor;
+use zipnet_reader::Item;
+use zipnet_reader::conversation::{Conversation, Moment};
 
-use self::conversation::Kind;
-pub(super) use self::conversation::{Conversation, Entry, Update};
 use self::outbox::Outbox;
 pub(super) use self::outbox::{Interruption, Refusal};
 pub(super) use self::wording::Phase;
+use super::period::Period;
 use crate::tool::deployment::rules::request::member_request;
 use crate::tool::descriptor::show::sequences;
 use crate::tool::invisible::displayed;
@@ -74,8 +73,9 @@ impl SharedBoard {
 /// Times are seconds since 1970 by this machine's clock, which goes on while the machine is suspended.
 pub(super) struct Board {
     membership: Membership,
-    /// How long the conversation is kept on disk, if it is.
-    keep: Option<Duration>,
+    pub(super) period: Period,
+    /// Why the conversation is not being saved.
+    pub(super) save_failure: Option<String>,
     started: u64,
     standing: Standing,
     has_connected: bool,
@@ -84,6 +84,8 @@ pub(super) struct Board {
     has_just_joined: bool,
     /// Since when the reader has been behind, and the bytes that it had downloaded before and has now.
     behind: Option<(u64, [u64; 2])>,
+    /// About how much it has yet to download.
+    bytes_left: Option<u64>,
     /// The first contradiction between signed records. It stays, however many entries follow.
     contradiction: Option<String>,
     warnings: VecDeque<String>,
@@ -94,15 +96,11 @@ pub(super) struct Board {
 }
 
 impl Board {
-    pub(super) fn new(
-        now: u64,
-        membership: Membership,
-        conversation: Conversation,
-        keep: Option<Duration>,
-    ) -> Self {
+    pub(super) fn new(now: u64, membership: Membership) -> Self {
         Self {
             membership,
-            keep,
+            period: Period::default(),
+            save_failure: None,
             started: now,
             standing: Standing::Disconnected,
             has_connected: false,
@@ -110,33 +108,33 @@ impl Board {
             causes: Vec::new(),
             has_just_joined: true,
             behind: None,
+            bytes_left: None,
             contradiction: None,
             warnings: VecDeque::new(),
             hold: None,
-            conversation,
+            conversation: Conversation::new(displayed),
             outbox: Outbox::default(),
         }
     }
 
     /// Everything for the page, with the entries from this id on. Only the newest entry can change.
     pub(super) fn snapshot(&self, now: u64, from: u64) -> Value {
-        let (Conversation { list, ahead, newest, .. }, phase) = (&self.conversation, self.phase(now));
+        let list = self.conversation.list();
+        let newest = self.conversation.newest();
+        let phase = self.phase(now);
         let has_just_joined = self.has_just_joined || self.standing != Standing::TakingPart;
         // The page shows one notice: an alert, or else the advice.
         let is_calm = phase.advice().is_empty() && !has_just_joined;
-        let unconfirmed = self.conversation.unconfirmed().filter(|_| is_calm);
-        let alert = self
-            .contradiction
-            .clone()
-            .or(unconfirmed.map(|(count, first)| wording::unconfirmed(count, first)));
+        let unconfirmed = if is_calm { self.conversation.unconfirmed().next() } else { None };
+        let alert = self.contradiction.clone().or(unconfirmed.map(|(_, sentence)| sentence));
         let advice = if phase.advice().is_empty() && has_just_joined {
             wording::JUST_JOINED.to_owned()
         } else {
             phase.advice()
         };
-        let progress = self
-            .catching_up(now)
-            .map(|bytes| wording::progress(self.conversation.reached(), newest.map(|it| it.round), bytes));
+        let progress = self.catching_up(now).map(|bytes| {
+            wording::progress(self.conversation.reached(), newest.map(|it| it.round), bytes, self.bytes_left)
+        });
         let mut snapshot = json!({
             "membership": self.membership,
             "phase": phase.name(),
@@ -145,16 +143,18 @@ impl Board {
             "alerts": Vec::from_iter(alert),
             "knowledge": wording::knowledge(newest.map(|it| (it.participants, now.saturating_sub(it.arrived)))),
             "floor": wording::floor(self.membership.floor),
-            "kept": wording::kept(self.keep),
+            "kept": wording::kept(self.period),
+            "storage": self.storage_warnings(now).join(" "),
             "progress": progress.unwrap_or_default(),
             "shows_request": self.standing == Standing::Excluded || !self.has_taken_part,
             "has_just_joined": has_just_joined,
             "causes": self.causes,
             "warnings": self.warnings,
             "first": list.first_id(),
-            "entries": Vec::from_iter(list.entries.iter().filter(|entry| entry.id >= from)),
-            "ahead": ahead.entries,
-            "message_count": self.conversation.message_count,
+            "entries": Vec::from_iter(list.entries_from(from)),
+            "entry_count": list.entries().len(),
+            "ahead": Vec::from_iter(self.conversation.ahead().entries()),
+            "message_count": self.conversation.message_count(),
             "own": self.outbox.listed,
         });
 
@@ -166,6 +166,13 @@ impl Board {
             snapshot["membership"]["fingerprint"] = json!("not confirmed");
         }
         snapshot
+    }
+
+    fn storage_warnings(&self, now: u64) -> Vec<String> {
+        let mut warnings = Vec::from_iter(self.save_failure.as_deref().map(wording::not_saved));
+        warnings.extend(self.conversation.calendar_warning().map(str::to_owned));
+        warnings.extend(wording::default_period(self.period, now));
+        warnings
     }
 
     pub(super) fn phase(&self, now: u64) -> Phase {
@@ -199,18 +206,29 @@ impl Board {
         self.causes = causes.iter().map(|text| displayed(text)).collect();
         (self.standing, self.has_just_joined) = (standing, has_just_joined);
         self.has_taken_part |= standing == Standing::TakingPart;
-        self.has_connected |= !matches!(
-            standing,
+        self.has_connected |= self.is_connected();
+    }
+
+    const fn is_connected(&self) -> bool {
+        !matches!(
+            self.standing,
             Standing::Disconnected
                 | Standing::OutdatedDescriptor
                 | Standing::ConnectedElsewhere
                 | Standing::Refused(_)
-        );
+        )
     }
 
     /// `bytes` is what the reader has downloaded since its start.
-    pub(super) fn set_progress(&mut self, now: u64, (is_behind, bytes): (bool, u64)) {
-        let (since, [before, _]) = self.behind.unwrap_or((now, [bytes; 2]));
+    pub(super) fn set_progress(
+        &mut self,
+        now: Moment,
+        (is_behind, bytes): (bool, u64),
+        bytes_left: Option<u64>,
+    ) {
+        self.conversation.tick(now, !is_behind && self.is_connected());
+        self.bytes_left = bytes_left;
+        let (since, [before, _]) = self.behind.unwrap_or((now.date, [bytes; 2]));
         self.behind = is_behind.then_some((since, [before, bytes]));
     }
 
@@ -225,18 +243,15 @@ impl Board {
         true
     }
 
-    pub(super) fn doubt(&mut self, now: u64, doubt: &Doubt) {
-        match doubt {
-            Doubt::Missing { from, oldest, .. } => {
-                self.conversation.note(now, Kind::Gap, wording::gap(*from, *oldest))
+    pub(super) fn take(&mut self, now: Moment, item: Item) {
+        self.conversation.take(now, &item);
+        if let Item::Doubt(report) = item
+            && let Some(doubt) = Doubt::of_report(*report)
+        {
+            if let Doubt::Contradicted { round, .. } = doubt {
+                self.contradiction.get_or_insert_with(|| wording::contradiction(round));
             }
-            Doubt::Behind { .. } => self.conversation.note(now, Kind::Gap, wording::BEHIND.to_owned()),
-            Doubt::Contradicted { round, .. } => {
-                self.contradiction.get_or_insert_with(|| wording::contradiction(*round));
-                self.warn(&doubt.to_string());
-            }
-            // Any peer can cause these, so they must not push messages out of the list.
-            Doubt::Refused { .. } => _ = self.warn(&doubt.to_string()),
+            self.warn(&doubt.to_string());
         }
     }
 }

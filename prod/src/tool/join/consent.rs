@@ -48,8 +48,8 @@ fn show(old: &Descriptor, new: &Descriptor) {
     }
     if staying < after.len() {
         say(
-            "Earlier messages that the entering operators' servers have not signed become provisional, so the page does \
-             not show them. The earlier descriptor still confirms them in an archive.",
+            "The page shows the messages that you have missed if your earlier operators' servers have signed them, and \
+             the rounds of these operators continue them. It marks any others as missing.",
         );
     }
 }

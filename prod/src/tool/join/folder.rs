@@ -1,5 +1,6 @@
 //! A member's folder. None of its files depends on whether or what the member writes.
 
+use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ use crate::tool::secret::{fresh_secret, identity};
 use crate::tool::shell::word;
 use crate::{files, terminal};
 
+const CLIENT: &str = "client";
 const SECRET: &str = "secret";
 pub(super) const REQUEST: &str = "member.request";
 /// The address of the page, with its token. It is valid only while the folder is locked.
@@ -21,6 +23,8 @@ const PAGE: &str = "page-address";
 
 /// How long a program that was just started may take to serve its page.
 const START: Duration = Duration::from_secs(30);
+/// The pause before the address is written again after a failure.
+const RETRY: Duration = Duration::from_secs(5);
 
 /// The folder, locked until this is dropped.
 pub(super) struct MemberFolder(StateFolder);
@@ -55,7 +59,7 @@ impl MemberFolder {
 
     /// The state folder of the member's client.
     pub(super) fn client(&self) -> PathBuf {
-        self.path().join("client")
+        self.path().join(CLIENT)
     }
 
     /// A copy with another fingerprint is set aside, because it may be the only one that confirms earlier records.
@@ -67,9 +71,14 @@ impl MemberFolder {
         if let Some(unconfirmed) = unconfirmed {
             unconfirmed.store()?;
         }
-        if let Ok(Some(old)) = joined_with(self.path())
-            && old.fingerprint() != descriptor.fingerprint()
-        {
+        if let Ok(Some(old)) = joined_with(self.path()) {
+            if old.fingerprint() == descriptor.fingerprint() {
+                // The old copy records the same consent, so a full disk need not stop the member.
+                if let Err(error) = self.write(descriptor::FILE, &descriptor.text()) {
+                    super::warn(&error.to_string());
+                }
+                return Ok(());
+            }
             let path = self.write(&format!("descriptor-{}.json", old.fingerprint().short()), &old.text())?;
             terminal::to_stdout(&format!("The earlier descriptor is kept as:\n  {}\n\n", word(&path)));
         }
@@ -93,13 +102,25 @@ impl MemberFolder {
         self.write(PAGE, &format!("{address}\n")).map(drop)
     }
 
+    /// Writes the address once the disk has room. A service's member has no other way to learn it.
+    pub(super) async fn retry_page(&self, address: &str) -> Infallible {
+        while self.write_page(address).is_err() {
+            tokio::time::sleep(RETRY).await;
+        }
+        std::future::pending().await
+    }
+
     fn forget_page(&self) {
-        // Usually there is no such file. One that cannot be removed cannot be replaced either, which is an error.
+        // Usually there is no such file. One that cannot be removed cannot be replaced either, which is reported.
         drop(std::fs::remove_file(self.path().join(PAGE)));
     }
 
     fn write(&self, name: &str, text: &str) -> Result<PathBuf, CliError> {
         let path = self.path().join(name);
+        // A link is replaced, because its target could change without the member's consent.
+        if !path.is_symlink() && self.0.read(name).is_ok_and(|stored| stored.as_deref() == Some(text)) {
+            return Ok(path);
+        }
         self.0.write(name, text).path_context("failed to write", &path).map(|()| path)
     }
 }
@@ -108,6 +129,11 @@ impl Drop for MemberFolder {
     fn drop(&mut self) {
         self.forget_page();
     }
+}
+
+/// Whether the member's client has ever started with this folder.
+pub(super) fn has_run(folder: &Path) -> bool {
+    folder.join(CLIENT).exists()
 }
 
 /// A folder that has lost its secret counts, so that its member is told to restore it.
@@ -147,7 +173,11 @@ pub(super) async fn await_page(folder: &Path) -> Result<String, CliError> {
         }
     };
     tokio::time::timeout(START, waiting).await.map_err(|_| {
-        format!("the program that uses {} served no page within {} s", folder.display(), START.as_secs())
-            .into()
+        format!(
+            "the program that uses {} served no page within {} s, or its disk is full",
+            folder.display(),
+            START.as_secs()
+        )
+        .into()
     })
 }

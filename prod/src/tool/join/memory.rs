@@ -1,161 +1,236 @@
-//! The file in which a member's conversation survives restarts and crashes.
+//! Keeps a member's conversation in its folder, and deletes it from there.
 //!
-//! It has a header line, and then one line of JSON for each update. A line has its messages together with the position
-//! after them, so a crash loses only updates that the reader will deliver again. Nothing in it depends on who wrote.
+//! No failure here ends the program, because a member who leaves can be identified, and can stall the others.
 
-use std::fs::OpenOptions;
-use std::io::{self, Write as _};
+use std::fs::{self, OpenOptions};
+use std::io::{self, ErrorKind, Write as _};
+use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-use zipnet::Position;
+use zipnet_core::types::time::Time;
 use zipnet_facts::formats::CONVERSATION;
-use zipnet_reader::Positions;
-use zipnet_transport::folder::StateFolder;
+use zipnet_reader::conversation::{Journal, Moment, VERSION, Write, version_of};
+use zipnet_transport::clock::Clock;
+use zipnet_transport::folder::{StateFolder, UNFINISHED};
+use zipnet_transport::system::wall_clock;
 
-use super::board::{Conversation, Entry, Update};
-use crate::error::{CliError, Context as _, bail};
+use super::board::SharedBoard;
+use super::folder::has_run;
+use super::period::Period;
+use crate::files;
 
-const FILE: &str = "conversation";
-const HEADER: &str = "zipnet conversation";
-/// How many seconds may pass before a position without new entries is saved, and before expired entries are dropped.
-const POSITION_S: u64 = 30;
-/// How many bytes are appended before the file is written anew. With the bounds of the list, that bounds the file.
-const APPENDED_BYTES_MAX: usize = 1 << 20;
+pub(super) const FILE: &str = "conversation";
+const _: () = assert!(CONVERSATION.version == VERSION);
+/// The most seconds between two sweeps. A sweep that deletes anything writes the whole file.
+const SWEEP_S: u64 = 30;
 /// No file that the program writes is this large.
 const FILE_BYTES_MAX: u64 = 64 << 20;
 
-#[derive(Serialize, Deserialize)]
-struct Line {
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    entries: Vec<Entry>,
-    positions: Vec<String>,
-}
-
 pub(in crate::tool) struct Memory {
     folder: StateFolder,
-    pub(super) keep: Duration,
-    /// The positions of the last update, and its time.
-    saved: (Positions, u64),
-    /// `None` if the file has to be written anew, because its last line may be incomplete.
-    appended_bytes: Option<usize>,
+    period: Period,
+    /// What the folder had at the last look. It differs from `period` until that can be stored.
+    stored_period: Option<Period>,
+    journal: Journal,
+    file: FileState,
+    /// The elapsed time at which the next sweep is due.
+    sweep_at: u64,
 }
 
-/// A change of the file.
-pub(super) struct Write {
-    folder: StateFolder,
-    text: String,
-    is_whole: bool,
+#[derive(PartialEq, Eq)]
+enum FileState {
+    Absent,
+    /// It is this conversation's, so its disappearance means that the member has deleted it.
+    Present,
+    /// It may be intact, so it is not overwritten. With the reason.
+    Unreadable(String),
 }
 
 impl Memory {
-    /// Reads what an earlier process has kept. If `keep` is zero, it deletes that instead, and keeps nothing.
-    pub(super) fn open(
-        folder: StateFolder,
-        keep: Duration,
-        now: u64,
-    ) -> Result<(Option<Self>, Conversation), CliError> {
-        let path = folder.path().join(FILE);
-        let found = if keep.is_zero() {
-            std::fs::remove_file(&path).map(|()| Vec::new())
+    pub(super) fn new(folder: StateFolder, period: Period) -> Self {
+        let stored_period = Period::stored(folder.path());
+        Self {
+            folder,
+            period,
+            stored_period,
+            journal: Journal::default(),
+            file: FileState::Absent,
+            sweep_at: 0,
+        }
+    }
+
+    /// Puts what an earlier process has kept on a new board. Call it before the client starts.
+    pub(super) fn load(&mut self, now: Moment, board: &SharedBoard) {
+        if self.period.length.is_zero() {
+            return;
+        }
+        let conversation = &mut board.lock().conversation;
+        if !self.is_file_gone() {
+            let restored = zipnet_input::bytes(&self.path(), FILE_BYTES_MAX).and_then(|bytes| {
+                Journal::restore(now, &files::decode(&bytes), conversation).map_err(io::Error::other)
+            });
+            self.file = match restored {
+                Ok(()) => FileState::Present,
+                Err(reason) => FileState::Unreadable(reason.to_string()),
+            };
+        } else if has_run(self.folder.path()) {
+            conversation.delete(now);
+        }
+    }
+
+    /// Follows the member's changes to the folder, and sweeps and saves if that is due. It blocks.
+    pub(super) fn maintain(&mut self, now: Moment, board: &SharedBoard, is_last: bool) -> io::Result<()> {
+        self.follow_member(now, board);
+        let swept = if now.elapsed >= self.sweep_at || is_last { self.sweep(now, board) } else { Ok(()) };
+        let saved = self.save(now, board, is_last);
+        if let Err(reason) = &saved {
+            board.lock().save_failure = Some(reason.to_string());
+        }
+        saved.and(swept)
+    }
+
+    fn follow_member(&mut self, now: Moment, board: &SharedBoard) {
+        let mut is_deleted = self.file != FileState::Absent && self.is_file_gone();
+        let stored = Period::stored(self.folder.path());
+        if let Some(period) = stored
+            && stored != self.stored_period
+            && period != self.period
+        {
+            is_deleted |= period.length.is_zero();
+            self.period = period;
+            self.sweep_at = 0;
+        }
+        self.stored_period = stored;
+
+        let mut board = board.lock();
+        board.period = self.period;
+        if is_deleted {
+            board.conversation.delete(now);
+            board.save_failure = None;
+            self.journal = Journal::default();
+            self.file = FileState::Absent;
+        }
+    }
+
+    /// Deletes whatever has passed the period. The next save takes expired entries out of the file.
+    fn sweep(&mut self, now: Moment, board: &SharedBoard) -> io::Result<()> {
+        let keep = self.period.length;
+        self.sweep_at = now.elapsed + (keep.as_secs() / 10).clamp(1, SWEEP_S);
+        if self.stored_period != Some(self.period) {
+            // The start has warned of this, and the next sweep tries again.
+            drop(self.period.store(self.folder.path()));
+        }
+        if keep.is_zero() {
+            return delete_files(self.folder.path());
+        }
+
+        let keep = if self.period.notice_left(now.date).is_some() { Duration::MAX } else { keep };
+        board.lock().conversation.sweep(now, keep);
+        if matches!(self.file, FileState::Unreadable(_)) && age(&self.path(), now)? > keep {
+            remove(&self.path())?;
+            self.file = FileState::Absent;
+        }
+        remove(&unfinished(self.folder.path()))
+    }
+
+    fn save(&mut self, now: Moment, board: &SharedBoard, is_last: bool) -> io::Result<()> {
+        if let FileState::Unreadable(reason) = &self.file {
+            return Err(io::Error::other(format!(
+                "the file {FILE} cannot be read, so move it away: {reason}"
+            )));
+        }
+        if self.period.length.is_zero() {
+            return Ok(());
+        }
+        let Some(write) = self.journal.next_write(now, &mut board.lock().conversation, is_last) else {
+            return Ok(());
+        };
+
+        let written = match &write {
+            Write::Replace(text) => self.folder.write(FILE, text),
+            Write::Append(text) => append(&self.path(), text),
+        };
+        if written.is_ok() {
+            self.file = FileState::Present;
+            board.lock().save_failure = None;
         } else {
-            zipnet_input::bytes(&path, FILE_BYTES_MAX)
-        };
-        let bytes = match found {
-            Err(reason) if reason.kind() == io::ErrorKind::NotFound => Vec::new(),
-            found => found.path_context("failed to use", &path)?,
-        };
-        let Some((mut conversation, is_damaged)) = parse(&String::from_utf8_lossy(&bytes)) else {
-            bail!(
-                "{} is damaged, not UTF-8, or from a newer release: move it away, or pass --keep 0s to delete it",
-                path.display()
-            );
-        };
-        if is_damaged {
-            conversation.note_damage(now);
-        }
-        conversation.expire(now.saturating_sub(keep.as_secs()));
-        let memory = Self { folder, keep, saved: Default::default(), appended_bytes: None };
-        Ok(((!keep.is_zero()).then_some(memory), conversation))
-    }
-
-    /// The write that is due, if any. `is_last` saves even a position that has moved only a little.
-    pub(super) fn next_write(
-        &mut self,
-        now: u64,
-        conversation: &mut Conversation,
-        is_last: bool,
-    ) -> Option<Write> {
-        let is_due = is_last || now.abs_diff(self.saved.1) >= POSITION_S;
-        let has_expired = is_due && conversation.expire(now.saturating_sub(self.keep.as_secs()));
-        let appended = self.appended_bytes.filter(|bytes| *bytes < APPENDED_BYTES_MAX && !has_expired);
-        let has_news = conversation.has_changed() || is_due && conversation.positions() != self.saved.0;
-        if appended.is_some() && !has_news {
-            return None;
-        }
-        let Update { entries, positions } = conversation.update(appended.is_none());
-        let text = match appended {
-            Some(_) => line(entries, &positions),
-            // With a line for each entry, damage costs only that one.
-            None => {
-                let lines = entries.into_iter().map(|entry| line(vec![entry], &Positions::default()));
-                format!(
-                    "{HEADER} {}\n{}{}",
-                    CONVERSATION.version,
-                    String::from_iter(lines),
-                    line(Vec::new(), &positions)
-                )
+            self.journal.failed();
+            if self.file == FileState::Present {
+                self.erase_in_place(board)?;
             }
-        };
-        (self.saved, self.appended_bytes) =
-            ((positions, now), Some(appended.map_or(0, |bytes| bytes + text.len())));
-        Some(Write { folder: self.folder.clone(), text, is_whole: appended.is_none() })
-    }
-
-    /// The last write has failed.
-    pub(super) const fn failed(&mut self) {
-        self.appended_bytes = None;
-    }
-}
-
-impl Write {
-    /// Blocks until it is durable.
-    pub(super) fn run(self) -> io::Result<()> {
-        if self.is_whole {
-            return self.folder.write(FILE, &self.text);
         }
-        let mut file = OpenOptions::new().append(true).open(self.folder.path().join(FILE))?;
-        file.write_all(self.text.as_bytes())?;
-        file.sync_data()
+        written
     }
-}
 
-fn line(entries: Vec<Entry>, positions: &Positions) -> String {
-    let line = Line { entries, positions: positions.iter().map(|position| position.to_string()).collect() };
-    serde_json::to_string(&line).expect("it is plain data") + "\n"
-}
-
-/// The conversation, and whether a line is damaged. An incomplete last line is what a crash leaves. `None` if the text
-/// has another format.
-fn parse(text: &str) -> Option<(Conversation, bool)> {
-    let (mut conversation, mut is_damaged) = (Conversation::default(), false);
-    let mut lines =
-        text.trim_start_matches('\u{feff}').split_inclusive('\n').filter(|line| !line.trim().is_empty());
-    if lines.next().is_some_and(|header| header.trim() != format!("{HEADER} {}", CONVERSATION.version)) {
-        return None;
-    }
-    for text in lines {
-        let update = serde_json::from_str(text).ok().and_then(|Line { entries, positions }| {
-            let positions =
-                positions.iter().map(|text| text.parse::<Position>().ok()).collect::<Option<_>>()?;
-            Some(Update { entries, positions })
-        });
-        match update {
-            Some(update) => conversation.restore(update),
-            None => is_damaged |= text.ends_with('\n'),
+    /// Takes deleted entries out of a file that cannot be replaced.
+    fn erase_in_place(&mut self, board: &SharedBoard) -> io::Result<()> {
+        let stored = zipnet_input::bytes(&self.path(), FILE_BYTES_MAX)?;
+        let erased = Journal::erase_deleted(&stored, &board.lock().conversation);
+        if erased == stored {
+            return Ok(());
+        }
+        let mut file = self.folder.open_file(FILE)?;
+        match file.write_all(&erased).and_then(|()| file.sync_data()) {
+            // A copy-on-write file system needs room even for this. The other entries are saved again from memory.
+            Err(reason) if matches!(reason.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => {
+                self.file = FileState::Absent;
+                remove(&self.path())
+            }
+            result => result,
         }
     }
-    Some((conversation, is_damaged))
+
+    /// The program never leaves it empty.
+    fn is_file_gone(&self) -> bool {
+        match fs::metadata(self.path()) {
+            Ok(file) => file.is_file() && file.len() == 0,
+            Err(reason) => reason.kind() == ErrorKind::NotFound,
+        }
+    }
+
+    fn path(&self) -> PathBuf {
+        self.folder.path().join(FILE)
+    }
+}
+
+pub(super) fn now() -> Moment {
+    static CLOCK: LazyLock<Clock> = LazyLock::new(Clock::start);
+    Moment { date: wall_clock(), elapsed: CLOCK.now().since(Time(0)).as_secs() }
+}
+
+/// Removes every file into which the program writes messages.
+pub(super) fn delete_files(folder: &Path) -> io::Result<()> {
+    remove(&unfinished(folder)).and(remove(&folder.join(FILE)))
+}
+
+/// Whether release 0.1.3 has last written the file. A running program of that release follows no stored period.
+pub(super) fn is_first_version(folder: &Path) -> bool {
+    let bytes = zipnet_input::bytes(&folder.join(FILE), FILE_BYTES_MAX).unwrap_or_default();
+    version_of(&files::decode(&bytes)) == Some(1)
+}
+
+/// The copy that a crash during a replacement leaves.
+fn unfinished(folder: &Path) -> PathBuf {
+    folder.join(format!("{FILE}{UNFINISHED}"))
+}
+
+fn age(path: &Path, now: Moment) -> io::Result<Duration> {
+    let written = fs::metadata(path)?.modified()?.duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
+    Ok(Duration::from_secs(now.date).saturating_sub(written))
+}
+
+fn append(path: &Path, text: &str) -> io::Result<()> {
+    let mut file = OpenOptions::new().append(true).open(path)?;
+    file.write_all(text.as_bytes())?;
+    file.sync_data()
+}
+
+fn remove(path: &Path) -> io::Result<()> {
+    match fs::remove_file(path) {
+        Err(reason) if reason.kind() == ErrorKind::NotFound => Ok(()),
+        result => result,
+    }
 }
 
 #[cfg(test)]

@@ -11,9 +11,9 @@ use tokio::time::MissedTickBehavior;
 use zipnet::{Config, Publisher, Reader, Receipt, SendError, Settled, Warning};
 use zipnet_transport::system::wall_clock;
 
-use super::board::{Board, Conversation, Interruption, Membership, Refusal, SharedBoard};
+use super::board::{Board, Interruption, Membership, Refusal, SharedBoard};
 use super::confirmation::Unconfirmed;
-use super::memory::Memory;
+use super::memory::{Memory, now};
 use super::page::{Action, Page};
 use crate::error::CliError;
 use crate::terminal;
@@ -21,16 +21,14 @@ use crate::terminal;
 /// How often the client's status is copied to the board, and new messages are saved. Polls of the page never reach the client.
 const STATUS_PERIOD: Duration = Duration::from_millis(500);
 
-/// What a member's folder has. By default, there is no conversation yet, and nothing is kept.
+/// What a member's folder has. By default, nothing is kept.
 #[derive(Default)]
 pub(in crate::tool) struct Kept {
     pub(super) memory: Option<Memory>,
-    pub(super) conversation: Conversation,
     pub(super) unconfirmed: Option<Unconfirmed>,
 }
 
-/// Takes part in rounds and serves the page until `stop` completes. A message may wait for `within`. `kept` has
-/// the conversation so far, and the file that keeps it.
+/// Takes part in rounds and serves the page until `stop` completes. A message may wait for `within`.
 ///
 /// # Errors
 /// If the publisher or the reader cannot start, or ends by itself.
@@ -42,17 +40,17 @@ pub(in crate::tool) async fn run(
     within: Duration,
     stop: impl Future<Output = ()>,
 ) -> Result<(), CliError> {
-    let Kept { mut memory, conversation, unconfirmed } = kept;
-    let config = conversation
-        .positions()
-        .iter()
-        .fold(config, |config, at| config.earlier_position(at).resume_after(at));
-    let keep = memory.as_ref().map(|memory| memory.keep);
-    let board = SharedBoard::new(Board::new(wall_clock(), membership, conversation, keep));
+    let Kept { mut memory, unconfirmed } = kept;
+    let board = SharedBoard::new(Board::new(wall_clock(), membership));
+    if let Some(memory) = &mut memory {
+        memory.load(now(), &board);
+    }
+    maintain(&board, &mut memory, false).await;
     board.lock().hold = unconfirmed.as_ref().map(Unconfirmed::explanation);
+
+    let config = config.for_member(&board.lock().conversation);
     let warned = board.clone();
-    let config =
-        config.for_page().drop_at_suspension(true).on_warning(move |warning| report(&warned, warning));
+    let config = config.drop_at_suspension(true).on_warning(move |warning| report(&warned, warning));
     let (publisher, reader) = Publisher::connect_with_reader(config).await?;
     let (actions, requested) = mpsc::channel(1);
     // Reading ends with the publisher.
@@ -155,21 +153,23 @@ async fn send(
 
 /// Lists what the reader delivers, until its node has ended.
 async fn read(mut reader: Reader, board: &SharedBoard, memory: &mut Option<Memory>) {
+    let feed = reader.feed();
     let mut look = tokio::time::interval(STATUS_PERIOD);
     look.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
             biased;
             _ = look.tick() => {
-                board.lock().set_progress(wall_clock(), reader.progress());
-                save(board, memory, false).await;
+                board.lock().set_progress(now(), reader.progress(), feed.bytes_left());
+                maintain(board, memory, false).await;
+                // A slow disk must leave time for reading.
+                look.reset();
             }
-            item = reader.next_or_preview() => match item {
+            preview = feed.next_to_queue() => board.lock().conversation.preview(now(), &preview),
+            item = reader.next_item() => match item {
                 // A catch-up that has lost its node reports gaps that the next process can fill.
                 _ if reader.has_ended() => {}
-                Some(Ok((broadcast, _, true))) => board.lock().conversation.preview(wall_clock(), &broadcast),
-                Some(Ok((broadcast, decoding, false))) => board.lock().conversation.receive(wall_clock(), &broadcast, decoding),
-                Some(Err(doubt)) => board.lock().doubt(wall_clock(), &doubt),
+                Some(item) => board.lock().take(now(), item),
                 None => break,
             },
         }
@@ -177,26 +177,23 @@ async fn read(mut reader: Reader, board: &SharedBoard, memory: &mut Option<Memor
             break;
         }
     }
-    save(board, memory, true).await;
+    maintain(board, memory, true).await;
 }
 
-/// A member whose disk is full still takes part, because leaving could identify it and stall the others.
-async fn save(board: &SharedBoard, memory: &mut Option<Memory>, is_last: bool) {
-    let Some(memory) = memory else { return };
-    let Some(write) = memory.next_write(wall_clock(), &mut board.lock().conversation, is_last) else {
-        return;
-    };
-    if let Err(reason) =
-        tokio::task::spawn_blocking(|| write.run()).await.unwrap_or_else(|reason| Err(reason.into()))
-    {
-        memory.failed();
+async fn maintain(board: &SharedBoard, memory: &mut Option<Memory>, is_last: bool) {
+    let Some(mut taken) = memory.take() else { return };
+    let shared = board.clone();
+    let work = move || (taken.maintain(now(), &shared, is_last), taken);
+    let (result, taken) =
+        tokio::task::spawn_blocking(work).await.expect("the task neither panics nor is cancelled");
+    *memory = Some(taken);
+    if let Err(reason) = result {
         warn(board, &format!("failed to save the conversation: {reason}"));
     }
 }
 
 fn report(board: &SharedBoard, warning: &Warning) {
-    let is_on_page =
-        ["stalled", "resumed", "just-joined", "short-lived", "new-log"].contains(&warning.name());
+    let is_on_page = ["stalled", "resumed", "just-joined", "short-lived"].contains(&warning.name());
     if !is_on_page {
         warn(board, &super::settings::with_flags(warning.to_string()));
     }

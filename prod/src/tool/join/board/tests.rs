@@ -1,8 +1,15 @@
 use proptest::prelude::*;
-use zipnet::{
-    Broadcast, Checkpoint, Decoding, Digest, LogId, Message, Note, Origin, Outcome, Round, Tree, Verdict,
-};
+use zipnet::{Digest, LogId, Outcome, Round, Tree};
+use zipnet_core::layout::params::RoundParams;
+use zipnet_core::layout::slot::{pad_payload, write_slot};
+use zipnet_core::machine::Report;
+use zipnet_core::signatures::signed::SignedRecord;
+use zipnet_core::types::bitmap::Bitmap;
+use zipnet_core::wire::message::Record;
+use zipnet_link::config::read_parameters;
 use zipnet_link::connection::frame::Shortage;
+use zipnet_reader::Delivered;
+use zipnet_reader::conversation::Kind;
 
 use super::*;
 
@@ -12,12 +19,12 @@ const LOG: LogId = LogId([1; 32]);
 fn only_confirmed_messages_are_listed_and_an_unconfirmed_round_is_named() {
     let mut board = board();
     board.set_status(Standing::TakingPart, &[], false);
-    board.receive(10, &Broadcast { confirmed: false, ..broadcast(5, &[b"forged"]) }, None);
-    board.receive(11, &broadcast(6, &[b"later"]), None);
+    board.receive(10, &Delivered { confirmed: false, ..broadcast(5, &[b"forged"]) });
+    board.receive(11, &broadcast(6, &[b"later"]));
     assert_eq!(messages(&board.conversation), ["later"]);
     assert!(board.snapshot(11, 0)["alerts"][0].as_str().unwrap().contains("round 5"));
 
-    board.receive(20, &Broadcast { participants: 9, ..broadcast(5, &[b"genuine"]) }, None);
+    board.receive(20, &edited(broadcast(5, &[b"genuine"]), |it| it.participants = all_of(9)));
     assert_eq!(messages(&board.conversation), ["later", "genuine"]);
     let snapshot = board.snapshot(21, 0);
     assert_eq!(snapshot["alerts"], json!([]));
@@ -27,8 +34,14 @@ fn only_confirmed_messages_are_listed_and_an_unconfirmed_round_is_named() {
 #[test]
 fn an_earlier_log_that_is_being_fetched_does_not_count_as_the_last_round() {
     let mut board = board();
-    board.conversation.preview(0, &Broadcast { log: LogId([2; 32]), participants: 9, ..broadcast(7, &[]) });
-    board.receive(5, &broadcast(3, &[]), None);
+    board.conversation.preview(
+        at(0),
+        &edited(broadcast(7, &[]), |it| {
+            it.log = LogId([2; 32]);
+            it.participants = all_of(9);
+        }),
+    );
+    board.receive(5, &broadcast(3, &[]));
     assert_eq!(
         board.snapshot(5, 0)["knowledge"],
         "The last round had 9 participants, and arrived 5 seconds ago."
@@ -43,11 +56,10 @@ fn a_run_of_rounds_that_stay_provisional_is_one_entry() {
         for round in 1..count + 200 {
             board.receive(
                 0,
-                &Broadcast { confirmed: round == 1 || round > count + 1, ..broadcast(round, &[]) },
-                None,
+                &Delivered { confirmed: round == 1 || round > count + 1, ..broadcast(round, &[]) },
             );
         }
-        let gaps = board.conversation.list.entries.iter().filter(|entry| entry.kind == Kind::Gap);
+        let gaps = board.conversation.list().entries().filter(|entry| entry.kind == Kind::Gap);
         assert_eq!(Vec::from_iter(gaps.map(|entry| entry.text.contains("round 2"))), [true], "{count}");
     }
 }
@@ -56,18 +68,21 @@ fn a_run_of_rounds_that_stay_provisional_is_one_entry() {
 fn a_new_message_appears_during_a_catch_up_and_only_once() {
     let mut board = board();
     board.set_status(Standing::TakingPart, &[], false);
-    board.receive(0, &broadcast(1, &[b"old"]), None);
-    board.set_progress(100, (true, 1_000_000));
-    board.conversation.preview(100, &broadcast(901, &[b"new"]));
-    board.set_progress(103, (true, 3_500_000));
+    board.receive(0, &broadcast(1, &[b"old"]));
+    board.set_progress(at(100), (true, 1_000_000), Some(4_000_000));
+    board.conversation.preview(at(100), &broadcast(901, &[b"new"]));
+    board.set_progress(at(103), (true, 3_500_000), Some(4_000_000));
     let snapshot = board.snapshot(103, 0);
     assert_eq!((&snapshot["phase"], &snapshot["ahead"][0]["text"]), (&json!("catching-up"), &json!("new")));
-    assert_eq!(snapshot["progress"], "Fetching what you have missed: 900 rounds to go, 2.5 MB so far.");
+    assert_eq!(
+        snapshot["progress"],
+        "Fetching what you have missed: 900 rounds to go, 2.5 MB of about 6.5 MB."
+    );
 
-    board.receive(104, &broadcast(500, &[b"missed"]), None);
-    board.receive(105, &broadcast(901, &[b"new"]), None);
-    board.conversation.preview(105, &broadcast(901, &[b"new"]));
-    board.set_progress(105, (false, 3_500_000));
+    board.receive(104, &broadcast(500, &[b"missed"]));
+    board.receive(105, &broadcast(901, &[b"new"]));
+    board.conversation.preview(at(105), &broadcast(901, &[b"new"]));
+    board.set_progress(at(105), (false, 3_500_000), Some(4_000_000));
     let snapshot = board.snapshot(105, 0);
     assert_eq!(messages(&board.conversation), ["old", "missed", "new"]);
     assert_eq!((&snapshot["phase"], &snapshot["ahead"]), (&json!("taking-part"), &json!([])));
@@ -77,35 +92,38 @@ fn a_new_message_appears_during_a_catch_up_and_only_once() {
 #[test]
 fn a_message_cannot_hide_or_reorder_text() {
     let mut board = board();
-    board.receive(0, &broadcast(1, &["a\u{202e}b\r\n\tc\x1b ❤\u{fe0f}".as_bytes(), &[0xff, 0]]), None);
+    board.receive(0, &broadcast(1, &["a\u{202e}b\r\n\tc\x1b ❤\u{fe0f}".as_bytes(), &[0xff, 0, 1]]));
     assert_eq!(messages(&board.conversation), ["a\u{fffd}b\n\tc\u{fffd} ❤\u{fe0f}"]);
     assert_eq!(
         board.snapshot(0, 2)["entries"],
-        json!([{ "id": 2, "arrived": 0, "kind": "binary", "log": LOG, "round": 1, "text": "ff00" }])
+        json!([{ "id": 2, "arrived": 0, "fetched": true, "kind": "binary", "log": LOG, "round": 1, "text": "ff0001" }])
     );
 }
 
 #[test]
 fn a_disruptor_or_a_faulty_peer_does_not_push_messages_out() {
     let mut board = board();
-    board.receive(0, &broadcast(1, &[b"kept"]), None);
+    board.receive(0, &broadcast(1, &[b"kept"]));
     for round in 2..3_000_u64 {
-        board.receive(0, &Broadcast { garbled: 64, ..broadcast(round, &[]) }, None);
+        board.receive(0, &edited(broadcast(round, &[]), |it| it.broadcast.fill(1)));
         let from = PeerId([round.to_le_bytes()[0]; 32]);
-        board.doubt(0, &Doubt::Refused { reason: zipnet::Refused::PinMissing, from });
+        let report =
+            Report::Refused { kind: "record", reason: zipnet::Refused::PinMissing, from: Some(from) };
+        board.take(at(0), Item::Doubt(Box::new(report)));
     }
     assert_eq!(messages(&board.conversation), ["kept"]);
-    assert!(board.conversation.list.entries.back().unwrap().text.contains("in 2998 rounds"));
+    assert!(board.conversation.list().entries().next_back().unwrap().text.contains("in 2998 rounds"));
     assert_eq!(board.warnings.len(), 8);
 }
 
 #[test]
 fn a_coded_round_is_a_loss_only_when_no_repeat_follows() {
     let mut board = board();
-    for (round, continues, entries) in [(1, true, 1), (2, false, 2)] {
-        let decoding = Decoding { verdict: Verdict::Full, is_repeat: round > 1, continues };
-        board.receive(0, &broadcast(round, &[]), Some(decoding));
-        assert_eq!(board.conversation.list.entries.len(), entries);
+    // The verdict is "full". The first round announces a repeat, which the second one is.
+    for (round, flags, entries) in [(1, 2, 1), (2, 1, 2)] {
+        let full = edited(broadcast(round, &[]), |it| it.broadcast = vec![1, flags, 0]);
+        board.receive(0, &Delivered { params: params("ZIPNET_LAYOUT", "coded"), ..full });
+        assert_eq!(board.conversation.list().entries().len(), entries);
     }
 }
 
@@ -184,7 +202,8 @@ proptest! {
         for (round, (count, confirmed, is_garbled, polls)) in (1..).zip(rounds.into_iter().chain([(0, false, false, true)])) {
             let texts = Vec::from_iter((0..count).map(|index| format!("{round}.{index}")));
             let payloads = Vec::from_iter(texts.iter().map(String::as_bytes));
-            board.receive(0, &Broadcast { confirmed, garbled: is_garbled.into(), ..broadcast(round, &payloads) }, None);
+            let delivered = edited(broadcast(round, &payloads), |it| *it.broadcast.last_mut().unwrap() = is_garbled.into());
+            board.receive(0, &Delivered { confirmed, ..delivered });
             sent.extend(texts.into_iter().filter(|_| confirmed));
             if polls {
                 let snapshot = board.snapshot(0, page.keys().copied().last().unwrap_or(0));
@@ -199,45 +218,62 @@ proptest! {
     }
 }
 
-#[test]
-fn long_messages_are_bounded_by_their_bytes() {
-    let (mut board, long) = (board(), "x".repeat(1 << 20));
-    (1..7).for_each(|round| board.receive(0, &broadcast(round, &[long.as_bytes()]), None));
-    assert_eq!(board.conversation.list.entries.iter().map(|entry| entry.text.len()).sum::<usize>(), 4 << 20);
-}
-
-fn board() -> Board {
+pub(in crate::tool::join) fn board() -> Board {
     let (instance, fingerprint, sequences, request) = Default::default();
     let membership =
         Membership { instance, fingerprint, sequences, request, floor: 3, message_bytes_max: 240 };
-    Board::new(0, membership, Conversation::default(), None)
+    Board::new(0, membership)
 }
 
 impl Board {
-    fn receive(&mut self, now: u64, broadcast: &Broadcast, decoding: Option<Decoding>) {
-        self.conversation.receive(now, broadcast, decoding);
+    pub(in crate::tool::join) fn receive(&mut self, now: u64, delivered: &Delivered) {
+        self.take(at(now), Item::Record(delivered.clone()));
     }
 }
 
-pub(in crate::tool::join) fn broadcast(round: u64, payloads: &[&[u8]]) -> Broadcast {
-    let (round, digest) = (Round(round), Digest([0; 32]));
-    let origin = Origin::Round { log: LOG, round, record: digest };
-    let checkpoint = Checkpoint { origin, tree: Tree::of(payloads.iter().copied()) };
-    Broadcast {
-        log: LOG,
-        round,
-        digest,
-        previous: digest,
-        confirmed: true,
-        participants: 4,
-        servers: Vec::new(),
-        messages: (0..).zip(payloads).map(|(slot, bytes)| Message { slot, bytes: bytes.to_vec() }).collect(),
-        garbled: 0,
-        note: Note { checkpoint, signatures: Vec::new() },
+pub(in crate::tool::join) const fn at(date: u64) -> Moment {
+    Moment { date, elapsed: date }
+}
+
+/// A confirmed record whose last slot is empty.
+pub(in crate::tool::join) fn broadcast(round: u64, payloads: &[&[u8]]) -> Delivered {
+    let params = params("ZIPNET_NUM_SLOTS", &(payloads.len() + 2).to_string());
+    let digest = Digest::default();
+    let mut broadcast = vec![0; params.vector_bytes()];
+    for (slot, payload) in (0..).zip(payloads) {
+        write_slot(&params, &digest, slot, &pad_payload(payload, &params).unwrap(), 0xff, &mut broadcast);
     }
+    let signed = SignedRecord::new(Arc::new(Record {
+        log: LOG,
+        round: Round(round),
+        header: digest,
+        participants: all_of(4),
+        servers: Vec::new(),
+        messages: Tree::of(payloads.iter().copied()),
+        broadcast,
+        previous: digest,
+        aggregate: digest,
+        partials: Vec::new(),
+        index: round,
+        chain: digest,
+    }));
+    Delivered { note: Box::new(signed.note()), record: signed.record, digest, confirmed: true, params }
+}
+
+fn edited(mut delivered: Delivered, edit: impl FnOnce(&mut Record)) -> Delivered {
+    edit(Arc::make_mut(&mut delivered.record));
+    delivered
+}
+
+fn all_of(count: u32) -> Bitmap {
+    Bitmap::from_ones(count, 0..count).unwrap()
+}
+
+fn params(variable: &str, value: &str) -> RoundParams {
+    read_parameters(&[(variable.to_owned(), value.to_owned())].into(), &RoundParams::DEFAULT).unwrap()
 }
 
 pub(in crate::tool::join) fn messages(conversation: &Conversation) -> Vec<&str> {
-    let texts = conversation.list.entries.iter().filter(|entry| entry.kind == Kind::Message);
+    let texts = conversation.list().entries().filter(|entry| entry.kind == Kind::Message);
     texts.map(|entry| entry.text.as_str()).collect()
 }

@@ -1,13 +1,12 @@
 //! The sentences of a member's page. They state what the client knows, and never promise that writing is safe.
 
-use std::time::Duration;
-
 use zipnet::{Outcome, Round};
 use zipnet_link::connection::frame::Shortage;
 use zipnet_link::status::Standing;
 
 use super::Interruption;
 use crate::tool::join::DISCARDS;
+use crate::tool::join::period::Period;
 
 /// What the page says about the program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -137,11 +136,6 @@ pub(super) const RETURNED: &str = "Not sent, because your computer slept while t
      again at once: a message that appears just as you return points to you.";
 const UNREVEALED: &str =
     "It was not revealed, so you can send it again, but not just after you return or rounds resume.";
-pub(super) const NEW_LOG: &str = "The instance has started a new log, so its rounds count from 1 again.";
-pub(super) const DAMAGED: &str =
-    "The saved conversation was damaged, so some earlier messages may be missing.";
-pub(super) const BEHIND: &str =
-    "Some rounds are missing here, because they arrived faster than they were read.";
 
 /// `last` is the number of participants of the last confirmed round, and the seconds since it arrived.
 pub(super) fn knowledge(last: Option<(u32, u64)>) -> String {
@@ -164,20 +158,44 @@ pub(super) fn floor(floor: u32) -> String {
     }
 }
 
-pub(super) fn kept(keep: Option<Duration>) -> String {
-    match keep {
-        Some(keep) => format!("Kept on this computer for {}", age(keep.as_secs())),
-        None => "Not kept when the program stops".to_owned(),
+pub(in crate::tool::join) fn kept(period: Period) -> String {
+    if period.length.is_zero() {
+        return "Not kept when the program stops".to_owned();
     }
+    format!("Kept on this computer for {}", age(period.length.as_secs()))
+}
+
+/// The notice before a period that the member has not chosen deletes anything.
+pub(in crate::tool::join) fn default_period(period: Period, today: u64) -> Option<String> {
+    Some(format!(
+        "In {}, the program begins to delete messages that are older than {}. To choose the period yourself, repeat \
+         your zipnet join command once with --keep, such as --keep 90d.",
+        age(period.notice_left(today)?),
+        age(period.length.as_secs())
+    ))
+}
+
+pub(super) fn not_saved(reason: &str) -> String {
+    format!("New messages are not being saved on this computer: {reason}.")
 }
 
 /// `reached` is the last round that has arrived in its turn, and `newest` the last one of all.
-pub(super) fn progress(reached: Option<Round>, newest: Option<Round>, bytes: u64) -> String {
+pub(super) fn progress(
+    reached: Option<Round>,
+    newest: Option<Round>,
+    bytes: u64,
+    bytes_left: Option<u64>,
+) -> String {
     let place = match reached.zip(newest).filter(|(reached, newest)| reached < newest) {
         Some((Round(reached), Round(newest))) => format!("{} to go, ", count(newest - reached, "round")),
         None => String::new(),
     };
-    format!("Fetching what you have missed: {place}{:.1} MB so far.", bytes as f64 / 1e6)
+    let megabytes = |bytes: u64| format!("{:.1} MB", bytes as f64 / 1e6);
+    let total = match bytes_left {
+        Some(left) => format!("of about {}", megabytes(bytes.saturating_add(left))),
+        None => "so far".to_owned(),
+    };
+    format!("Fetching what you have missed: {place}{} {total}.", megabytes(bytes))
 }
 
 pub(super) fn outcome(
@@ -218,33 +236,6 @@ pub(super) fn removed(characters: usize) -> String {
         "The program removed {} from your message. Such characters can mark your copy of a document, and so can \
          its wording.",
         count(characters as u64, "hidden character")
-    )
-}
-
-pub(super) fn beginning(Round(round): Round) -> String {
-    format!("This list begins with round {round}.")
-}
-
-/// `next` is the round after the last missing one, or `from` if the extent is unknown.
-pub(super) fn gap(Round(from): Round, Round(next): Round) -> String {
-    match next.saturating_sub(from) {
-        0 => format!("Rounds from {from} on may be missing here, with any messages that they had."),
-        1 => format!("Round {from} is missing here, with any messages that it had."),
-        _ => format!("Rounds {from} to {} are missing here, with any messages that they had.", next - 1),
-    }
-}
-
-pub(super) fn lost(rounds: u64, Round(last): Round) -> String {
-    match rounds {
-        1 => format!("Messages collided or were garbled in round {last}."),
-        _ => format!("Messages collided or were garbled in {rounds} rounds, most recently in round {last}."),
-    }
-}
-
-pub(super) fn unconfirmed(rounds: usize, Round(first): Round) -> String {
-    let (more, whose) = if rounds == 1 { ("", "its") } else { (" and some later ones", "their") };
-    format!(
-        "The servers that you rely on have not all signed round {first}{more}, so {whose} messages are not shown."
     )
 }
 

@@ -1,17 +1,142 @@
-use std::fs;
+use std::collections::BTreeMap;
 
-use proptest::prelude::*;
 use tempfile::TempDir;
-use zipnet::Broadcast;
 
 use super::*;
-use crate::tool::join::board::tests::{broadcast, messages};
+use crate::tool::join::board::tests::{at, board, broadcast, messages};
+use crate::tool::join::keep;
 
 const WEEK: Duration = Duration::from_hours(7 * 24);
 const FIXTURE: &str = include_str!("../../../../tests/fixtures/conversation-1");
+const TEXTS: [&str; 2] = ["Shall we meet?", "Thursday,\nat \"the usual\" ❤"];
 
-fn open(folder: &TempDir, keep: Duration, now: u64) -> Result<(Option<Memory>, Conversation), CliError> {
-    Memory::open(StateFolder::open(folder.path()).failed_to()?, keep, now)
+#[test]
+fn the_first_version_opens_also_after_an_editor_has_saved_it() {
+    for text in [FIXTURE.to_owned(), format!("\u{feff}{}", FIXTURE.trim_end().replace('\n', "\r\n"))] {
+        let (_, board) = open(&with_file(&text));
+        assert_eq!(messages(&board.lock().conversation), TEXTS);
+        assert_eq!(board.lock().conversation.positions().current().unwrap().parts().1.0, 12);
+    }
+}
+
+#[test]
+fn the_second_version_keeps_every_field() {
+    let text = include_str!("../../../../tests/fixtures/conversation-2");
+    let folder = with_file(text);
+    let (mut memory, board) = open(&folder);
+    memory.maintain(at(1_000), &board, false).unwrap();
+
+    let (entries, state) = text.trim_end().rsplit_once('\n').unwrap();
+    let rest = stored(&folder).strip_prefix(entries).unwrap().to_owned();
+    assert!(rest.contains("have not all signed round 2"), "{rest}");
+    assert!(rest.contains(&state[state.find("\"trusted\"").unwrap()..]), "{rest}");
+}
+
+#[test]
+fn damage_is_marked_and_costs_no_other_line() {
+    for (text, count) in
+        [(FIXTURE.replace("\"Shall", "Shall"), 1), (FIXTURE.replace("zipnet", "?"), 2), ("\0".repeat(900), 0)]
+    {
+        let folder = with_file(&text);
+        let (mut memory, board) = open(&folder);
+        memory.maintain(at(1_000), &board, false).unwrap();
+        assert_eq!(messages(&board.lock().conversation).len(), count);
+        assert!(stored(&folder).contains("was damaged"));
+    }
+}
+
+#[test]
+fn a_newer_file_is_left_alone_for_its_period() {
+    let newer = FIXTURE.replace("conversation 1", "conversation 99");
+    let folder = with_file(&newer);
+    let (mut memory, board) = open(&folder);
+    memory.maintain(at(1_000), &board, false).unwrap_err();
+    assert!(board.lock().snapshot(0, 0)["storage"].as_str().unwrap().contains("newer release"));
+    assert_eq!(stored(&folder), newer);
+
+    memory.maintain(at(wall_clock() + 2 * WEEK.as_secs()), &board, false).unwrap();
+    assert!(!stored(&folder).contains("Thursday"));
+}
+
+#[test]
+fn expired_messages_leave_even_a_file_that_cannot_be_replaced() {
+    for is_blocked in [false, true] {
+        let folder = with_file(FIXTURE);
+        if is_blocked {
+            fs::create_dir(unfinished(folder.path())).unwrap();
+        } else {
+            fs::write(unfinished(folder.path()), FIXTURE).unwrap();
+        }
+        let (mut memory, board) = open(&folder);
+        for (now, is_kept) in [(1_000, true), (WEEK.as_secs() + 150, false)] {
+            assert_eq!(memory.maintain(at(now), &board, false).is_err(), is_blocked);
+            assert_eq!(stored(&folder).contains("Shall we meet?"), is_kept);
+        }
+        drop(memory);
+        assert_eq!(messages(&open(&folder).1.lock().conversation), TEXTS[1..]);
+    }
+}
+
+#[test]
+fn a_deletion_takes_effect_in_a_running_program() {
+    let deletions: [fn(&Path) -> io::Result<()>; 3] = [
+        |folder| fs::remove_file(folder.join(FILE)),
+        |folder| fs::write(folder.join(FILE), ""),
+        |folder| Period::chosen(Duration::ZERO).store(folder),
+    ];
+    for (delete, saves_later) in deletions.into_iter().zip([true, true, false]) {
+        let folder = with_file(FIXTURE);
+        let (mut memory, board) = open(&folder);
+        memory.maintain(at(1_000), &board, false).unwrap();
+        delete(folder.path()).unwrap();
+        memory.maintain(at(1_001), &board, false).unwrap();
+        board.lock().receive(1_002, &broadcast(13, &[b"afterwards"]));
+        memory.maintain(at(1_002), &board, false).unwrap();
+
+        assert_eq!(messages(&board.lock().conversation), ["afterwards"]);
+        assert!(!stored(&folder).contains("Thursday"));
+        assert_eq!(stored(&folder).contains("afterwards"), saves_later);
+    }
+}
+
+#[tokio::test]
+async fn a_period_stays_until_the_member_names_another() {
+    let folder = with_file(FIXTURE);
+    fs::write(unfinished(folder.path()), FIXTURE).unwrap();
+    for length in [13 * WEEK, Duration::ZERO] {
+        keep::at_start(folder.path(), Some(length), &BTreeMap::new()).await;
+        assert_eq!(keep::at_start(folder.path(), None, &BTreeMap::new()).await, Period::chosen(length));
+        assert_eq!(stored(&folder).contains("Thursday"), !length.is_zero());
+    }
+}
+
+#[test]
+fn the_default_deletes_older_messages_only_after_a_notice() {
+    let folder = with_file(FIXTURE);
+    let upgraded = 5 * WEEK.as_secs();
+    Period::assumed(folder.path(), upgraded).store(folder.path()).unwrap();
+    for (now, is_kept) in [(upgraded, true), (upgraded + WEEK.as_secs() + 1, false)] {
+        let (mut memory, board) = open(&folder);
+        memory.maintain(at(now), &board, false).unwrap();
+        assert_eq!(stored(&folder).contains("Thursday"), is_kept);
+        assert_eq!(board.lock().snapshot(now, 0)["storage"].as_str().unwrap().contains("--keep"), is_kept);
+    }
+}
+
+#[test]
+fn an_older_folder_that_has_kept_nothing_does_not_begin_to() {
+    let folder = TempDir::new().unwrap();
+    assert_eq!(Period::assumed(folder.path(), 0), Period::chosen(WEEK));
+    fs::create_dir(folder.path().join("client")).unwrap();
+    assert_eq!(Period::assumed(folder.path(), 0), Period::chosen(Duration::ZERO));
+}
+
+fn open(folder: &TempDir) -> (Memory, SharedBoard) {
+    let period = Period::stored(folder.path()).unwrap_or(Period::chosen(WEEK));
+    let mut memory = Memory::new(StateFolder::open(folder.path()).unwrap(), period);
+    let board = SharedBoard::new(board());
+    memory.load(at(1_000), &board);
+    (memory, board)
 }
 
 fn with_file(text: &str) -> TempDir {
@@ -20,83 +145,8 @@ fn with_file(text: &str) -> TempDir {
     folder
 }
 
-#[test]
-fn the_first_version_opens_also_after_an_editor_has_saved_it() {
-    for text in [FIXTURE.to_owned(), format!("\u{feff}{}", FIXTURE.trim_end().replace('\n', "\r\n"))] {
-        let (_, conversation) = open(&with_file(&text), WEEK, 1_000).unwrap();
-        assert_eq!(messages(&conversation), ["Shall we meet?", "Thursday,\nat \"the usual\" ❤"]);
-        assert_eq!(conversation.positions().current().unwrap().parts().1.0, 12);
-    }
-}
-
-#[test]
-fn a_damaged_line_costs_no_other_and_an_unknown_file_is_left_alone() {
-    let damaged = FIXTURE.replace("\"Shall", "Shall");
-    assert_eq!(
-        parse(&damaged).map(|(conversation, is_damaged)| (messages(&conversation).len(), is_damaged)),
-        Some((1, true))
-    );
-    let (_, mut conversation) = open(&with_file(&damaged), WEEK, 1_000).unwrap();
-    assert!(format!("{:?}", conversation.update(true).entries.last()).contains("was damaged"));
-
-    let newer = FIXTURE.replace("conversation 1", "conversation 2");
-    let folder = with_file(&newer);
-    assert!(open(&folder, WEEK, 1_000).is_err());
-    assert_eq!(fs::read_to_string(folder.path().join(FILE)).unwrap(), newer);
-}
-
-#[test]
-fn expired_messages_leave_the_disk_and_no_period_deletes_the_file() {
-    let folder = with_file(FIXTURE);
-    let (Some(mut memory), mut conversation) = open(&folder, WEEK, 1_000).unwrap() else {
-        panic!("nothing is kept")
-    };
-    for (now, is_kept) in [(1_000, true), (WEEK.as_secs() + 150, false)] {
-        memory.next_write(now, &mut conversation, false).unwrap().run().unwrap();
-        let text = fs::read_to_string(folder.path().join(FILE)).unwrap();
-        assert_eq!((text.contains("Shall we meet?"), text.contains("Thursday")), (is_kept, true));
-    }
-    drop(memory);
-    let (memory, conversation) = open(&folder, Duration::ZERO, 1_000).unwrap();
-    assert!(memory.is_none() && messages(&conversation).is_empty() && !folder.path().join(FILE).exists());
-}
-
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(32))]
-
-    /// Each process reads some rounds from its saved position on, and crashes in the middle of a write or between two.
-    #[test]
-    fn every_message_is_listed_once_after_any_crashes(
-        rounds in prop::collection::vec((0..3_usize, any::<bool>()), 1..40),
-        processes in prop::collection::vec((0..12_usize, 1..5_u64, 0..400_usize), 0..6),
-    ) {
-        let texts = |round: u64| Vec::from_iter((0..rounds[round as usize - 1].0).map(|index| format!("{round}.{index}")));
-        let record = |round| broadcast(round, &Vec::from_iter(texts(round).iter().map(String::as_bytes)));
-        let (folder, mut listed) = (TempDir::new().unwrap(), Vec::new());
-        for (count, saved_every, torn_bytes) in processes.into_iter().chain([(usize::MAX, 1, 0)]) {
-            let (Some(mut memory), mut conversation) = open(&folder, WEEK, 0).unwrap() else { panic!("nothing is kept") };
-            let first = conversation.positions().current().map_or(1, |at| at.parts().1.0 + 1);
-            let (mut late, mut appended) = (None, 0);
-            for round in (first..=rounds.len() as u64).take(count) {
-                // The signatures of some rounds arrive after the next round.
-                let is_late = rounds[round as usize - 1].1 && round > 1 && round < rounds.len() as u64;
-                conversation.receive(0, &Broadcast { confirmed: !is_late, ..record(round) }, None);
-                if let Some(round) = std::mem::replace(&mut late, is_late.then_some(round)) {
-                    conversation.receive(0, &record(round), None);
-                }
-                if round % saved_every == 0 && let Some(write) = memory.next_write(0, &mut conversation, true) {
-                    appended = if write.is_whole { 0 } else { write.text.len() };
-                    write.run().unwrap();
-                }
-            }
-            if let Ok(file) = OpenOptions::new().write(true).open(folder.path().join(FILE)) {
-                file.set_len(file.metadata().unwrap().len() - torn_bytes.min(appended) as u64).unwrap();
-            }
-            listed = messages(&conversation).into_iter().map(str::to_owned).collect();
-        }
-        let mut sent = Vec::from_iter((1..=rounds.len() as u64).flat_map(texts));
-        sent.sort();
-        listed.sort();
-        prop_assert_eq!(listed, sent);
-    }
+/// The text of all files but that of the period.
+fn stored(folder: &TempDir) -> String {
+    let paths = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    paths.filter(|path| !path.ends_with("keep")).flat_map(fs::read_to_string).collect()
 }

@@ -1,18 +1,22 @@
 // A member's page. It talks only to the program that served it, stores nothing, and inserts all data as text.
 
 /**
- * @typedef {{ id: number, arrived: number, kind: string, round?: number, text: string }} Entry
+ * @typedef {{ id: number, arrived: number, kind: string, round?: number, text: string, fetched?: boolean,
+ *   after?: number, follows_absence?: boolean }} Entry
  * @typedef {{ id: number, text: string, outcome: string | null, state: string, notice: string }} Own
  * @typedef {{ instance: string, fingerprint: string, sequences: string, request: string,
  *   message_bytes_max: number }} Membership
  * @typedef {{
  *   membership: Membership, phase: string, title: string, advice: string, alerts: string[], knowledge: string,
  *   floor: string, kept: string, progress: string, shows_request: boolean, causes: string[], warnings: string[],
- *   first: number, entries: Entry[], ahead: Entry[], message_count: number, own: Own[],
+ *   first: number, entries: Entry[], entry_count: number, ahead: Entry[], message_count: number, own: Own[],
+ *   storage: string,
  * }} State
  */
 
 const MESSAGE_KINDS = ["message", "binary"];
+/** Entries are laid out in groups of this many ids, so that the cost of a key press does not grow with the list. */
+const GROUP_SIZE = 100;
 const POLL_MS = 1000;
 const TIMEOUT_MS = 10000;
 const UNCONNECTED = ["connecting", "disconnected"];
@@ -183,9 +187,9 @@ function show(state) {
   const { instance, fingerprint, sequences, request } = state.membership;
   own = state.own;
   bytesMax = state.membership.message_bytes_max;
-  const { knowledge, floor, kept, progress } = state;
+  const { knowledge, floor, kept, storage, progress } = state;
   const notice = state.alerts[0] ?? state.advice;
-  const texts = { instance, fingerprint, sequences, request, knowledge, floor, kept, progress, notice };
+  const texts = { instance, fingerprint, sequences, request, knowledge, floor, kept, storage, progress, notice };
   for (const [id, text] of Object.entries(texts)) setText(byId(id), text);
   showPhase(state.phase, state.title);
   const warnings = state.warnings.map((text) => `Earlier warning: ${text}`);
@@ -194,13 +198,40 @@ function show(state) {
   byId("form").hidden = state.phase === "needs-fingerprint";
   byId("admission").hidden = !state.shows_request;
   byId("trimmed").hidden = state.first === 0;
-  update(byId("entries"), state.entries, entryItem, (id) => id >= state.first);
+  showEntries(state);
   update(byId("ahead"), state.ahead, entryItem, (id) => state.ahead.some((entry) => entry.id === id));
   messageCount = state.message_count;
   showTitle();
   showOwn();
-  newest = state.entries.at(-1)?.id ?? newest;
   showLength();
+}
+
+/** @type {(state: State) => void} */
+function showEntries({ entries, first, entry_count: expected }) {
+  const parent = byId("entries");
+  const groupOf = (id) => Math.floor(id / GROUP_SIZE);
+  const groups = new Map([...parent.children].map((list) => [Number(list.dataset.group), list]));
+  const changed = new Set(entries.map(({ id }) => groupOf(id)));
+  for (const group of changed) {
+    if (groups.has(group)) continue;
+    const list = element("ol", "");
+    list.dataset.group = group;
+    groups.set(group, list);
+    parent.prepend(list);
+  }
+
+  const received = new Set(entries.map(({ id }) => id));
+  const isKept = (id) => received.has(id) || (id >= first && id < newest);
+  let count = 0;
+  for (const [group, list] of groups) {
+    if (group <= groupOf(first) || group >= groupOf(newest)) {
+      update(list, entries.filter(({ id }) => groupOf(id) === group), entryItem, isKept);
+    }
+    count += list.childElementCount;
+    if (!list.firstChild) list.remove();
+  }
+  // If an entry in the middle has expired, the next poll asks for all.
+  newest = count === expected ? (entries.at(-1)?.id ?? newest) : 0;
 }
 
 /**
@@ -269,15 +300,32 @@ function update(list, items, render, isKept) {
 }
 
 /** @type {(entry: Entry) => HTMLElement} */
-function entryItem({ arrived, kind, round, text }) {
-  const date = new Date(arrived * 1000);
-  const time = element("time", "", times.format(date));
-  time.dateTime = date.toISOString();
-  if (!MESSAGE_KINDS.includes(kind)) {
-    return element("li", kind, element("p", "", text), element("p", "quiet", time));
+function entryItem(entry) {
+  const { kind, round, text } = entry;
+  const about = element("p", "quiet", ...dates(entry));
+  if (!MESSAGE_KINDS.includes(kind)) return element("li", kind, element("p", "", text), about);
+
+  about.append(` · round ${round}${kind === "binary" ? " · not text, so shown in hexadecimal" : ""}`);
+  const item = element("li", "message", element("p", `text ${kind === "binary" ? kind : ""}`, text), about);
+  if (entry.follows_absence) {
+    item.classList.add("return");
+    item.append(element("p", "return-label", "First message since you went offline"));
   }
-  const about = ` · round ${round}${kind === "binary" ? " · not text, so shown in hexadecimal" : ""}`;
-  return element("li", "message", element("p", `text ${kind === "binary" ? kind : ""}`, text), element("p", "quiet", time, about));
+  return item;
+}
+
+/** @type {(entry: Entry) => (Node | string)[]} */
+function dates({ arrived, fetched, after }) {
+  if (!fetched) return [time(arrived)];
+  if (after === undefined) return ["before ", time(arrived)];
+  return ["between ", time(after), " and ", time(arrived)];
+}
+
+/** @type {(seconds: number) => HTMLElement | string} */
+function time(seconds) {
+  const date = new Date(seconds * 1000);
+  if (Number.isNaN(date.getTime())) return "an unknown time";
+  return Object.assign(element("time", "", times.format(date)), { dateTime: date.toISOString() });
 }
 
 /** @type {(own: Own) => HTMLElement} */

@@ -1,0 +1,103 @@
+use super::*;
+
+const ENTERED: u8 = 3;
+
+#[test]
+fn a_newcomer_begins_with_the_oldest_record_without_a_gap() {
+    let (old, new) = (pinned(1, 1..=4), pinned(2, 1..=2));
+    let mut world = World::new([archive(old[2..].iter().chain(&new))]);
+    let stream = read(&mut world, newcomer(), &operators(&[&old[3]]), &[], &new[1]);
+    assert_eq!(stream, "StartsAt Trusts r3 r4 log2 r1 r2");
+    assert_eq!(world.read(&[], &[&new[1]], &[]), "r2");
+}
+
+#[test]
+fn a_newcomer_needs_no_history_but_is_told_of_an_unavailable_one() {
+    let log = pinned(1, 1..=2);
+    let mut world = World::new([Files::new()]);
+    assert_eq!(read(&mut world, newcomer(), &operators(&[]), &[], &log[1]), "StartsAt Trusts r2");
+    assert_eq!((world.now, world.warnings.as_str()), (Time(0), ""));
+
+    world.busy_until = Time::NEVER;
+    assert_eq!(
+        read(&mut world, newcomer(), &operators(&[]), &[], &log[1]),
+        "StartUnknown StartsAt Trusts r2"
+    );
+}
+
+#[test]
+fn only_a_member_is_told_of_an_undeclared_end() {
+    let (old, new) = (pinned(1, 1..=3), pinned(2, 1..=1));
+    let mut world = World::new([archive(old[..2].iter().chain(&new))]);
+    let after = [old[0].position()];
+    assert_eq!(
+        read(&mut world, trusting(100, PINNED), &operators(&[]), &after, &new[0]),
+        "r2 EndUndeclared log2 r1"
+    );
+    assert_eq!(world.read(&after, &[&new[0]], &[]), "r2 log2 r1");
+}
+
+#[test]
+fn former_operators_count_until_the_current_ones_confirm_a_record() {
+    let log = history(1, (1..).zip([RETIRED, RETIRED, ENTERED, PINNED, RETIRED, PINNED]));
+    let mut world = World::new([archive(&log)]);
+    let mut stream = |start| read(&mut world, start, &operators(&[]), &[log[0].position()], &log[5]);
+    assert_eq!(stream(trusting(101, RETIRED)), "r2 r3? Trusts r4 r5? r6");
+    // The same operator's former server needs a history, and a member without former operators has no others.
+    assert_eq!(stream(trusting(100, RETIRED)), "r2? r3? Trusts r4 r5? r6");
+    assert_eq!(stream(MemberStart::default()), "r2? r3? Trusts r4 r5? r6");
+}
+
+#[test]
+fn former_operators_confirm_nothing_outside_the_verified_chain() {
+    let (old, new) = (history(1, [(1, RETIRED), (2, RETIRED)]), pinned(2, 1..=1));
+    let mut world = World::new([archive(old.iter().chain(&new))]);
+    let mut stream =
+        |operators| read(&mut world, trusting(101, RETIRED), &operators, &[old[0].position()], &new[0]);
+    assert_eq!(stream(operators(&[])), "r2..r3 EndUndeclared log2 Trusts r1");
+    assert_eq!(stream(operators(&[&old[1]])), "r2 log2 Trusts r1");
+}
+
+#[test]
+fn the_rest_of_a_download_is_estimated_from_the_index() {
+    let log = pinned(1, [1, 1025, 2049, 3073]);
+    let id = log[0].record.log;
+    let mut world = World::new([archive(&log)]);
+    let (_, first) = world.archives[0].iter().find(|(name, _)| name.contains("/00000000.")).unwrap();
+    let size = first.len() as u64;
+
+    let settings = settings(params(), &[], 1);
+    let feed = Arc::new(Feed::new(&settings));
+    let mut archives = archives::Archives::new(&mut world, &settings, Arc::clone(&feed));
+    archives.file(0, id, 0).now_or_never().unwrap().unwrap();
+    assert_eq!(feed.bytes_left(), Some(3 * size));
+}
+
+fn newcomer() -> MemberStart {
+    MemberStart { is_newcomer: true, ..MemberStart::default() }
+}
+
+fn trusting(operator: u8, server: u8) -> MemberStart {
+    MemberStart { is_newcomer: false, trusted: [(key(operator).peer(), [key(server).peer()].into())].into() }
+}
+
+/// A member's stream, with only the names of notices.
+fn read(
+    world: &mut World,
+    start: MemberStart,
+    operators: &Operators,
+    after: &[Position],
+    live: &Delivered,
+) -> String {
+    let settings = settings(params(), after, world.archives.len());
+    let feed = Arc::new(Feed::new(&settings));
+    let Delivered { record, digest, confirmed, note, .. } = live.clone();
+    feed.statements(operators, &[]);
+    feed.report(&Report::RecordSeen { record, digest, confirmed, note });
+    feed.close();
+    CatchUp::new(&settings, feed, &mut *world, Strict).for_member(start).run().now_or_never().unwrap();
+
+    let name =
+        |item: String| item.trim_start_matches("Notice(").split([' ', '(', ')']).next().unwrap().to_owned();
+    Vec::from_iter(world.items.drain(..).map(name)).join(" ")
+}

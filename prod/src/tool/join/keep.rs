@@ -1,0 +1,69 @@
+//! What `--keep` does, at a start and beside a running program.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use zipnet_transport::folder::StateFolder;
+use zipnet_transport::system::wall_clock;
+
+use super::board::wording;
+use super::period::Period;
+use super::{DISCARDS, folder, memory, say, service, warn};
+use crate::error::{CliError, Context as _, bail};
+
+/// The period of a program that starts with this folder. `given` is that of the flag.
+pub(super) async fn at_start(
+    path: &Path,
+    given: Option<Duration>,
+    environment: &BTreeMap<String, String>,
+) -> Period {
+    let today = wall_clock();
+    let of_service = || service::period(folder::read_identity(path).ok()?.1, environment).map(Period::chosen);
+    let known = given.map(Period::chosen).or_else(|| Period::stored(path)).or_else(of_service);
+    let period = known.unwrap_or_else(|| Period::assumed(path, today)).corrected(today);
+
+    if let Some(notice) = wording::default_period(period, today) {
+        warn(&notice);
+    } else if known.is_none() && period.length.is_zero() {
+        warn(
+            "This folder has kept no messages, and still keeps none. To keep them for a week, pass --keep 7d once.",
+        );
+    }
+    if let Err(error) = apply(path, period, environment).await {
+        warn(&format!("{error}. Repeat any --keep at the next start."));
+    }
+    period
+}
+
+/// Sets the period without starting the program. One that runs follows within a second.
+pub(super) async fn change(
+    path: &Path,
+    given: Option<Duration>,
+    environment: &BTreeMap<String, String>,
+) -> Result<(), CliError> {
+    let Some(period) = given.map(Period::chosen) else { return Ok(()) };
+    if memory::is_first_version(path) && StateFolder::check_free(path).is_err() {
+        bail!(
+            "the running zipnet join cannot change its period: stop it first, or update\nits service with --install-service.\n{DISCARDS}"
+        );
+    }
+    apply(path, period, environment).await?;
+    say(&format!("The group's messages are {}.", wording::kept(period).to_lowercase()));
+    Ok(())
+}
+
+async fn apply(path: &Path, period: Period, environment: &BTreeMap<String, String>) -> Result<(), CliError> {
+    // Deleting comes first, because it may be what makes room.
+    if period.length.is_zero() {
+        memory::delete_files(path).path_context("failed to delete the conversation in", path)?;
+    }
+    period.store(path).path_context("failed to store the period in", path)?;
+
+    if let Ok((_, member)) = folder::read_identity(path)
+        && service::period(member, environment).is_some_and(|named| named != period.length)
+    {
+        service::remove_period(member, environment).await.context("failed to update the service")?;
+    }
+    Ok(())
+}

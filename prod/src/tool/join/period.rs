@@ -1,0 +1,69 @@
+//! How long a member keeps the group's messages. The choice stays in its folder, and a running program follows it.
+
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+use zipnet_facts::duration::{canonical, parse_lenient};
+
+use super::{folder, memory};
+use crate::files;
+
+const FILE: &str = "keep";
+const DEFAULT: Duration = Duration::from_hours(7 * 24);
+/// For how many seconds a member is told of the default, before that deletes what was kept under an unknown period.
+const NOTICE_S: u64 = DEFAULT.as_secs();
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Period {
+    /// Zero if nothing is stored.
+    pub(super) length: Duration,
+    /// The date before which nothing expires.
+    applies_from: Option<u64>,
+}
+
+impl Period {
+    pub(super) const fn chosen(length: Duration) -> Self {
+        Self { length, applies_from: None }
+    }
+
+    /// For a folder without a stored period, which may be from release 0.1.3 or earlier.
+    pub(super) fn assumed(folder: &Path, today: u64) -> Self {
+        if folder.join(memory::FILE).exists() {
+            Self { length: DEFAULT, applies_from: Some(today.saturating_add(NOTICE_S)) }
+        } else if folder::has_run(folder) {
+            Self::chosen(Duration::ZERO)
+        } else {
+            Self::chosen(DEFAULT)
+        }
+    }
+
+    /// `None` if the file is absent or damaged.
+    pub(super) fn stored(folder: &Path) -> Option<Self> {
+        let text = files::decode(&zipnet_input::bytes(&folder.join(FILE), zipnet_input::MIB).ok()?);
+        let mut lines = text.trim().lines().map(str::trim);
+        let (length, _) = parse_lenient(lines.next()?).ok()?;
+        let applies_from = lines.next().map(str::parse).transpose().ok()?;
+        Some(Self { length, applies_from })
+    }
+
+    /// It needs no lock.
+    pub(super) fn store(self, folder: &Path) -> io::Result<()> {
+        if Self::stored(folder) == Some(self) {
+            return Ok(());
+        }
+        let mut text = format!("{}\n", canonical(self.length));
+        text.extend(self.applies_from.map(|date| format!("{date}\n")));
+        files::replace_privately(folder, &folder.join(FILE), &text)
+    }
+
+    /// Shortens a notice that began while the calendar was ahead.
+    pub(super) fn corrected(self, today: u64) -> Self {
+        Self { applies_from: self.applies_from.map(|date| date.min(today.saturating_add(NOTICE_S))), ..self }
+    }
+
+    /// The seconds until it applies, unless it does already.
+    pub(super) fn notice_left(self, today: u64) -> Option<u64> {
+        self.applies_from?.checked_sub(today)
+    }
+}

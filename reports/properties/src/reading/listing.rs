@@ -1,0 +1,151 @@
+//! A member's list has each message of each confirmed record that was delivered to it exactly once, and marks whatever may
+//! be missing.
+//!
+//! Messages are compared with the tree that the servers have signed, and holes are found from the records' hash chain.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use zipnet_core::crypto::tree::Tree;
+use zipnet_core::types::id::{Digest, LogId, Round};
+use zipnet_core::wire::message::Record;
+
+use super::{Verdict, need};
+
+/// The manual lets a list drop its oldest entries beyond 10,000 or 4 MiB. Notes and hexadecimal take some of that room.
+const MESSAGES_KEPT: usize = 5_000;
+const BYTES_KEPT: usize = 1 << 20;
+
+/// What a member's page shows.
+#[derive(Debug, Default)]
+pub struct MemberList {
+    /// The listed messages of each round, in their order.
+    pub messages: BTreeMap<(LogId, Round), Vec<Vec<u8>>>,
+    /// The rounds that it calls missing or unconfirmed.
+    pub marks: Vec<(LogId, Range<Round>)>,
+    /// The round of each log up to which it will not read again, with the current log last.
+    pub positions: Vec<(LogId, Round)>,
+}
+
+/// The confirmed records that any process of one member has received.
+#[derive(Debug, Default)]
+pub(super) struct Listing {
+    records: BTreeMap<(LogId, Round), Received>,
+    first_log: Option<LogId>,
+}
+
+#[derive(Debug)]
+struct Received {
+    /// How many records came before it.
+    index: usize,
+    digest: Digest,
+    previous: Digest,
+    messages: Tree,
+}
+
+impl Listing {
+    pub(super) fn receive(&mut self, record: &Record) {
+        let index = self.records.len();
+        let received =
+            Received { index, digest: record.digest(), previous: record.previous, messages: record.messages };
+        self.records.entry((record.log, record.round)).or_insert(received);
+        self.first_log.get_or_insert(record.log);
+    }
+
+    /// `last_round` gives the true end of a log, if it is known.
+    pub(super) fn check(&self, list: &MemberList, last_round: impl Fn(LogId) -> Option<Round>) -> Verdict {
+        if let Some((_, round)) = list.messages.keys().find(|place| !self.records.contains_key(place)) {
+            return Err(("list", format!("lists messages of {round}, which it has not confirmed")));
+        }
+
+        let first_kept = self.first_kept(list);
+        for (place, record) in self.records.iter().filter(|(_, record)| record.index >= first_kept) {
+            let listed = list.messages.get(place).into_iter().flatten().map(Vec::as_slice);
+            need(Tree::of(listed) == record.messages, "list", || {
+                format!("does not list each message of {} exactly once", place.1)
+            })?;
+        }
+
+        for &(log, position) in &list.positions {
+            // A member may begin anywhere in its first log.
+            let mut before = (self.first_log != Some(log)).then_some((Round(0), Digest::default()));
+            let mut is_kept = false;
+            for (&(_, round), record) in self.records.range((log, Round(0))..=(log, position)) {
+                is_kept = record.index >= first_kept;
+                if let Some((last, digest)) = before
+                    && is_kept
+                    && record.previous != digest
+                {
+                    list.check_marked(log, last.next()..round)?;
+                }
+                before = Some((round, record.digest));
+            }
+
+            let has_left = list.positions.last() != Some(&(log, position));
+            if let Some(last) = last_round(log)
+                && has_left
+                && is_kept
+            {
+                list.check_marked(log, position.next()..last.next())?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The index of the first record that the list must have whole.
+    fn first_kept(&self, list: &MemberList) -> usize {
+        let messages = || list.messages.values().flatten();
+        if messages().count() < MESSAGES_KEPT && messages().map(Vec::len).sum::<usize>() < BYTES_KEPT {
+            return 0;
+        }
+        list.messages.keys().map(|place| self.records[place].index + 1).min().unwrap_or_default()
+    }
+}
+
+impl MemberList {
+    /// Some rounds of a hole may have been abandoned, so a mark need not cover all.
+    fn check_marked(&self, log: LogId, hole: Range<Round>) -> Verdict {
+        let is_marked =
+            self.marks.iter().any(|(of, mark)| *of == log && mark.start < hole.end && hole.start < mark.end);
+        need(hole.is_empty() || is_marked, "list", || {
+            format!("lacks records from {} of log {}, and its list marks no gap", hole.start, log.short())
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sample::record;
+
+    #[test]
+    fn a_message_is_listed_exactly_once() {
+        let record = Record { messages: Tree::of([&b"hello"[..]]), ..record(1, Digest::default()).0 };
+        let mut listing = Listing::default();
+        listing.receive(&record);
+        for copies in 0..3 {
+            let messages = [((record.log, record.round), vec![b"hello".to_vec(); copies])].into();
+            let list = MemberList { messages, ..MemberList::default() };
+            assert_eq!(listing.check(&list, |_| None).is_ok(), copies == 1);
+            assert!(Listing::default().check(&list, |_| None).is_err());
+        }
+    }
+
+    #[test]
+    fn a_hole_and_an_unread_end_each_need_a_mark() {
+        let mut listing = Listing::default();
+        for round in [1, 3] {
+            listing
+                .receive(&Record { messages: Tree::of([&b""[..]; 0]), ..record(round, Digest([7; 32])).0 });
+        }
+        let log = listing.first_log.expect("it has records");
+        for (marked, holds) in [(&[2, 4][..], true), (&[2], false), (&[4], false)] {
+            let list = MemberList {
+                marks: marked.iter().map(|round| (log, Round(*round)..Round(round + 1))).collect(),
+                positions: vec![(log, Round(3)), (LogId([99; 32]), Round(1))],
+                ..MemberList::default()
+            };
+            assert_eq!(listing.check(&list, |_| Some(Round(4))).is_ok(), holds, "{marked:?}");
+        }
+    }
+}
