@@ -1,14 +1,11 @@
 //! File helpers of both tools: atomic replacement, secret files, and decoding text.
 
-use std::fs::{self, Metadata, OpenOptions, Permissions};
+use std::fs::{self, Metadata, OpenOptions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
 use std::path::Path;
 
-use zipnet_transport::folder::sync;
-
-/// The permissions of an ordinary file, before the umask.
-const PUBLIC: u32 = 0o666;
+use zipnet_input::Replacement;
 
 /// Creates or replaces a file atomically. If the folder does not allow that, or the path is a pipe or a device, it is
 /// written in place.
@@ -32,11 +29,7 @@ pub(crate) fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
 /// Replaces a file in this folder with one that only its owner can read. A symbolic link is replaced, and not followed.
 pub(crate) fn replace_privately(folder: &Path, path: &Path, text: &str) -> io::Result<()> {
     fs::create_dir_all(folder)?;
-    let mut file = tempfile::NamedTempFile::new_in(folder)?;
-    file.write_all(text.as_bytes())?;
-    file.as_file().sync_all()?;
-    file.persist(path)?;
-    sync(folder)
+    Replacement::of(path).private().write(text.as_bytes())
 }
 
 /// Decodes UTF-8, or UTF-16 with a byte order mark as PowerShell redirects output, and drops the mark.
@@ -62,17 +55,13 @@ fn needs_in_place_write(reason: &io::Error) -> bool {
 }
 
 fn put_beside(path: &Path, content: &[u8], earlier: Option<&Metadata>) -> io::Result<()> {
-    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let mut file =
-        tempfile::Builder::new().permissions(Permissions::from_mode(PUBLIC)).tempfile_in(folder)?;
-    if let Some(earlier) = earlier {
-        fchown(&file, Some(earlier.uid()), Some(earlier.gid()))?;
-        file.as_file().set_permissions(earlier.permissions())?;
-    }
-    file.write_all(content)?;
-    file.as_file().sync_all()?;
-    file.persist(path)?;
-    sync(folder)
+    Replacement::of(path).write_with(|mut file| {
+        if let Some(earlier) = earlier {
+            fchown(&file, Some(earlier.uid()), Some(earlier.gid()))?;
+            file.set_permissions(earlier.permissions())?;
+        }
+        file.write_all(content)
+    })
 }
 
 /// Writes a secret to a new file that only its owner can read.
@@ -89,6 +78,9 @@ pub(crate) fn create_secret(path: &Path, content: &[u8]) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs::Permissions;
+    use std::os::unix::fs::PermissionsExt as _;
+
     use super::*;
 
     #[test]

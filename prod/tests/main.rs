@@ -6,6 +6,7 @@ mod format_versions;
 mod hostile;
 mod migration;
 mod process;
+mod replacement;
 mod secrets;
 mod stored_formats;
 mod support;

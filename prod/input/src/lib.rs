@@ -1,11 +1,17 @@
 //! Reads the files that users name. Nodes, the library and all commands use it, so they have one limit and give the same
 //! errors. A file that exceeds its limit is refused without being read to its end.
+//!
+//! [`Replacement`] is how all of them replace a file.
 
 #![forbid(unsafe_code)]
+
+mod atomic;
 
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
+
+pub use self::atomic::Replacement;
 
 /// One mebibyte.
 pub const MIB: u64 = 1 << 20;

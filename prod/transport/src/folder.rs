@@ -6,6 +6,7 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use zipnet_input::Replacement;
 use zipnet_link::host::Files;
 
 use crate::activity::{Activity, report};
@@ -61,7 +62,7 @@ fn advice(reason: &io::Error) -> &'static str {
 }
 
 impl StateFolder {
-    /// Locks the folder, creating it with mode 0700 if necessary.
+    /// Locks the folder, creating it with mode 0700 if necessary, and deletes the [`UNFINISHED`] files in it.
     ///
     /// # Errors
     /// If another process holds the lock, or the folder is not writable.
@@ -76,6 +77,7 @@ impl StateFolder {
             .map_err(unusable)?;
         let lock = writable().create(true).open(path.join(LOCK)).map_err(unusable)?;
         let lock = locked(path, FileLock::exclusive(lock))?;
+        remove_unfinished(path);
         Ok(Self(Arc::new(Held { path: path.to_owned(), lock })))
     }
 
@@ -133,14 +135,11 @@ impl StateFolder {
     /// If `fill` or the file system reports an error.
     pub fn replace(&self, name: &str, fill: impl FnOnce(File) -> io::Result<()>) -> io::Result<()> {
         let unfinished = self.0.path.join(format!("{name}{UNFINISHED}"));
-        // A leftover with this name may be a hard or symbolic link, so it is removed rather than truncated.
-        match fs::remove_file(&unfinished) {
-            Err(reason) if reason.kind() != io::ErrorKind::NotFound => return Err(reason),
-            Ok(()) | Err(_) => fill(writable().create_new(true).open(&unfinished)?)?,
-        }
-        sync(&unfinished)?;
-        fs::rename(unfinished, self.0.path.join(name))?;
-        sync(&self.0.path)
+        Replacement::of(&self.0.path.join(name)).private().through(&unfinished).write_with(fill)?;
+        // Both the file and the folder were synced.
+        report(Activity::Synced);
+        report(Activity::Synced);
+        Ok(())
     }
 
     /// Opens an existing file for reading and writing.
@@ -169,6 +168,16 @@ impl Files for StateFolder {
 pub fn sync(path: &Path) -> io::Result<()> {
     report(Activity::Synced);
     File::open(path)?.sync_all()
+}
+
+/// Deletes what interrupted writes have left. It takes up space, and may hold data that its owner has deleted since.
+fn remove_unfinished(folder: &Path) {
+    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+        if entry.file_name().to_string_lossy().ends_with(UNFINISHED) {
+            // The next write of that file reports a failure.
+            drop(fs::remove_file(entry.path()));
+        }
+    }
 }
 
 /// Options for reading and writing that do not follow symbolic links.

@@ -98,7 +98,8 @@ impl Content {
             }
             let finished = text.strip_suffix(UNFINISHED).unwrap_or(&text);
             let database = DATABASES.contains(&finished);
-            if kind.is_dir() || kind.is_symlink() || !(database || FILES.contains(&finished)) {
+            let is_known = database || FILES.contains(&finished) || text.ends_with(UNFINISHED);
+            if kind.is_dir() || kind.is_symlink() || !is_known {
                 content.foreign.push(name);
                 continue;
             }

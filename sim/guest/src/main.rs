@@ -16,6 +16,7 @@ use std::time::UNIX_EPOCH;
 use clap::error::ErrorKind;
 use clap::{Parser, Subcommand};
 use zipnet_core::types::id::Role;
+use zipnet_input::Replacement;
 use zipnet_node::attestation::{Platform, Quoting};
 use zipnet_prod::{flags, process};
 use zipnet_tdx::date::Date;
@@ -119,11 +120,7 @@ fn read(path: &Path) -> Result<Placement, String> {
 
 /// Replaces a file atomically, because other processes may read or write it at the same time.
 fn replace(path: &Path, bytes: &[u8]) -> Result<(), String> {
-    let own = path.with_extension(std::process::id().to_string());
-    fs::write(&own, bytes).and_then(|()| fs::rename(&own, path)).map_err(|reason| {
-        drop(fs::remove_file(&own));
-        format!("write {}: {reason}", path.display())
-    })
+    Replacement::of(path).write(bytes).map_err(|reason| format!("write {}: {reason}", path.display()))
 }
 
 /// The platform of this process. The guest and the machine are fixed at startup, but whether quotes succeed may change.

@@ -19,6 +19,7 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 use tokio::sync::watch;
 use zipnet_facts::guest::overridden_setting;
+use zipnet_input::Replacement;
 
 use crate::{FILE_BYTES_MAX, GREETING, is_audit_log, is_file_name, is_reloaded};
 
@@ -117,8 +118,7 @@ impl Channel {
         let Some(content) = content else { return Ok(fs::remove_file(path)?) };
         let temporary = self.access.files.with_extension("new");
         fs::create_dir_all(path.parent().unwrap_or(&self.access.files))?;
-        fs::write(&temporary, content)?;
-        Ok(fs::rename(temporary, path)?)
+        Ok(Replacement::of(&path).through(&temporary).write(content)?)
     }
 
     fn audit_log(&self, name: &str) -> Result<PathBuf, Failure> {

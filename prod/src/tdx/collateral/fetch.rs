@@ -7,10 +7,10 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, ArgMatches, Command};
+use zipnet_input::Replacement;
 use zipnet_tdx::collateral::{Collateral, PckCa, Validity, Verified};
 use zipnet_tdx::measurement::Fmspc;
 use zipnet_tdx::verifier::{Verifier, platform_of};
-use zipnet_transport::folder::sync;
 use zipnet_world::attestation::is_early;
 
 use self::http::Client;
@@ -240,13 +240,11 @@ fn replace(path: &Path, text: &str) -> io::Result<()> {
     let missing = Vec::from_iter(folder.ancestors().take_while(|folder| !folder.exists()));
     fs::create_dir_all(folder)?;
     missing.iter().try_for_each(|folder| fs::set_permissions(folder, Permissions::from_mode(0o755)))?;
-    // Nodes read only *.json, and run as other users.
-    let mut file = tempfile::Builder::new().prefix(".fetch-").suffix(".tmp").tempfile_in(folder)?;
-    file.write_all(text.as_bytes())?;
-    file.as_file().set_permissions(Permissions::from_mode(0o644))?;
-    file.as_file().sync_all()?;
-    file.persist(&path)?;
-    sync(folder)
+    Replacement::of(&path).private().write_with(|mut file| {
+        file.write_all(text.as_bytes())?;
+        // Nodes run as other users.
+        file.set_permissions(Permissions::from_mode(0o644))
+    })
 }
 
 #[cfg(test)]

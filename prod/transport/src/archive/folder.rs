@@ -9,6 +9,7 @@ use zipnet_link::config::parse_peer;
 use zipnet_reader::layout::{EXTENTS, HISTORIES, INDEX};
 use zipnet_reader::{Space, Store};
 
+use crate::activity::{Activity, report};
 use crate::file_lock::FileLock;
 use crate::folder::sync;
 
@@ -86,11 +87,9 @@ impl Store for Folder {
             fs::create_dir(parent)?;
             sync(&parent.join(".."))?;
         }
-        let mut file = File::create(&temporary)?;
-        file.write_all(bytes)?;
-        file.sync_all()?;
-        fs::rename(temporary, &path)?;
-        sync(parent)
+        zipnet_input::Replacement::of(&path).through(&temporary).write(bytes)?;
+        report(Activity::Synced);
+        Ok(())
     }
 
     fn set_age(&self, name: &str, age: Duration) -> io::Result<()> {

@@ -6,6 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use zipnet_core::types::time::Time;
+use zipnet_input::Replacement;
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::node::Role;
 use zipnet_sim_engine::site::cast::{Cast, NodeId};
@@ -123,7 +124,6 @@ impl Guests {
         if fs::read_to_string(&path).is_ok_and(|old| old == text) {
             return Ok(());
         }
-        fs::write(&new, text)?;
-        fs::rename(&new, &path)
+        Replacement::of(&path).through(&new).write(text.as_bytes())
     }
 }

@@ -7,6 +7,7 @@ use std::{fs, io};
 
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_facts::variable::{ALLOWED_SERVERS, DESCRIPTOR};
+use zipnet_input::Replacement;
 use zipnet_node::descriptor::statement_text;
 use zipnet_scenarios_format::node::Role;
 use zipnet_sim_engine::site::cast::NodeId;
@@ -18,10 +19,8 @@ impl Machines<'_> {
     /// Replaces a file next to a node's state folder, and returns its path.
     pub(super) fn put_file(&self, node: NodeId, name: &str, text: &str) -> io::Result<PathBuf> {
         let path = self.get(node).state.with_extension(name.to_lowercase());
-        let draft = path.with_added_extension("new");
         fs::create_dir_all(path.parent().unwrap_or(&path))?;
-        fs::write(&draft, text)?;
-        fs::rename(draft, &path)?;
+        Replacement::of(&path).write(text.as_bytes())?;
         Ok(path)
     }
 

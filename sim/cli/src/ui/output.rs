@@ -2,11 +2,11 @@
 
 use core::time::Duration;
 use std::collections::BTreeSet;
-use std::fs::{self, File, OpenOptions, Permissions, TryLockError};
+use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Write as _};
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
+use zipnet_input::Replacement;
 use zipnet_reports::Exit;
 use zipnet_reports::input::link_target;
 
@@ -76,15 +76,15 @@ pub(crate) fn create_parent(file: &Path) -> io::Result<()> {
 pub(crate) fn replace(path: &Path, text: &str) -> io::Result<()> {
     let path = link_target(path)?;
     let old = fs::metadata(&path).ok();
-    let Some(folder) = path.parent().filter(|_| old.as_ref().is_none_or(fs::Metadata::is_file)) else {
+    if old.as_ref().is_some_and(|old| !old.is_file()) {
         return fs::write(&path, text);
-    };
-    let mut new = tempfile::Builder::new().permissions(Permissions::from_mode(0o666)).tempfile_in(folder)?;
-    old.map_or(Ok(()), |old| new.as_file().set_permissions(old.permissions()))?;
-    new.write_all(text.as_bytes())?;
-    new.as_file().sync_all()?;
-    new.persist(&path)?;
-    Ok(())
+    }
+    Replacement::of(&path).write_with(|mut file| {
+        if let Some(old) = old {
+            file.set_permissions(old.permissions())?;
+        }
+        file.write_all(text.as_bytes())
+    })
 }
 
 /// Runs `update`, which reads a file and [replaces](replace) it, while no other sweep does the same. The lock is on the
