@@ -5,6 +5,7 @@ mod allow_list;
 mod coded;
 mod containers;
 mod durability;
+mod full_disk;
 mod mistakes;
 mod relays;
 mod without_proc;

@@ -128,3 +128,9 @@ pub async fn with_files<R: AsyncRuntime, F: Files, T: Send + 'static>(
 pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().expect("another thread panicked while it held the lock")
 }
+
+/// Whether a write has failed for lack of space on the disk, or in the user's quota.
+#[must_use]
+pub fn is_disk_full(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+}

@@ -13,6 +13,7 @@ use tokio::task::JoinHandle;
 use zipnet_core::crypto::key::Identity;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_facts::{ExitCode, Fact};
+use zipnet_link::host::is_disk_full;
 use zipnet_node::config::{Config, Part};
 use zipnet_node::event::Event;
 use zipnet_node::metrics::{BuildInfo, Metrics};
@@ -304,6 +305,9 @@ async fn serve(
     let Ground { config, folder, link, me, passing, criteria, .. } = ground;
     addresses::leave_note(&folder, me, &link.address())
         .map_err(|reason| NoStart::failed_to("write the state folder", &reason))?;
+    for text in folder.take_warnings() {
+        journal.tell(Fact::Warning { text });
+    }
 
     let observed = start_metrics(&config, me, &handle);
     let departed = Arc::new(OnceLock::new());
@@ -318,7 +322,7 @@ async fn serve(
         ),
         Role::Aggregator | Role::Client => None,
     };
-    start_endpoints(&config, &folder, &link, observed, refusals.clone(), started).await?;
+    start_endpoints(&config, &folder, &link, observed, refusals.clone(), started, journal).await?;
     let watching = tokio::spawn(watch_folder(folder.clone(), journal.clone()));
     if let Some(refusals) = refusals {
         drop(tokio::spawn(refusals.watch(warn_in(journal.clone()))));
@@ -415,6 +419,7 @@ async fn start_endpoints(
     observed: Observed,
     refusals: Option<Refusals>,
     started: Started,
+    journal: &Journal,
 ) -> Result<(), NoStart> {
     let mut listening =
         Listening { udp_port: link.local_address().ok().map(|local| local.port()), metrics_port: None };
@@ -424,8 +429,19 @@ async fn start_endpoints(
         listening.metrics_port = listener.local_addr().ok().map(|local| local.port());
         drop(tokio::spawn(observation::serve(listener, pages().with_state(observed.clone()))));
     }
-    let socket =
-        admin::open(folder.path()).map_err(|reason| NoStart::failed_to("open the admin socket", &reason))?;
+
+    let socket = match admin::open(folder.path()) {
+        Ok(socket) => socket,
+        Err(reason) if is_disk_full(&reason) && config.role() != Role::Server => {
+            let text = format!(
+                "failed to open the admin socket: {reason}; the zipnet command cannot reach this node until you free \
+                 some space and restart it"
+            );
+            journal.tell(Fact::Warning { text });
+            return Ok(());
+        }
+        Err(reason) => return Err(NoStart::failed_to("open the admin socket", &reason)),
+    };
     drop(tokio::spawn(observation::serve(
         socket,
         admin::routes(observed, refusals).merge(listening.route()).merge(started.route()),

@@ -17,6 +17,7 @@ use crate::network::{Limits, QuicLink};
 ///
 /// # Errors
 /// A message for the operator if the address cannot be resolved or bound, or the port cannot be saved.
+/// A full disk only causes a [warning](StateFolder::take_warnings).
 pub fn listen(
     identity: &Identity,
     folder: &StateFolder,
@@ -45,7 +46,7 @@ pub(crate) fn listen_with(
     let local = link.local_address().map_err(|reason| format!("failed to listen on {wanted}: {reason}"))?;
     if let Some(folder) = folder.filter(|_| wanted.port() == 0 && saved != Some(local.port())) {
         folder
-            .write(PORT, &format!("{}\n", local.port()))
+            .write_optional(PORT, &format!("{}\n", local.port()), "the next start may use another port")
             .map_err(|reason| format!("failed to save the port in {}: {reason}", folder.path().display()))?;
     }
     Ok(link)
@@ -73,9 +74,10 @@ pub fn resolve(address: &Address) -> Result<SocketAddr, String> {
 /// Writes `peer@address` to [`OWN`], where operators and other nodes on this machine can find it.
 ///
 /// # Errors
-/// If the file cannot be written.
+/// If the file cannot be written. A full disk only causes a [warning](StateFolder::take_warnings).
 pub fn leave_note(folder: &StateFolder, peer: PeerId, address: &Address) -> std::io::Result<()> {
-    folder.write(OWN, &format!("{peer}@{address}\n"))
+    let consequence = "other programs on this machine may not find this node's address";
+    folder.write_optional(OWN, &format!("{peer}@{address}\n"), consequence)
 }
 
 /// Finds an address for each configured bootstrap peer.

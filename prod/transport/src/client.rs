@@ -15,7 +15,7 @@ use zipnet_link::config::{Config, Derivations, Part};
 use zipnet_link::connection::admit::edition;
 use zipnet_link::control::{Exit, Handle, Output};
 use zipnet_link::event::Event;
-use zipnet_link::host::Host;
+use zipnet_link::host::{Host, is_disk_full};
 use zipnet_link::{drivers::client, drivers::reader, state_files::remembered};
 
 use crate::addresses::default_folder;
@@ -44,8 +44,9 @@ pub struct Embedded {
 impl Embedded {
     /// Completes the configuration and opens the port. Call it within a runtime.
     ///
-    /// A configured state folder must be usable. Without one, an ephemeral identity uses no folder, and a fixed identity uses
-    /// the default folder, by `HOME` and `XDG_STATE_HOME` in `environment`, if it is writable.
+    /// A configured state folder must be usable, unless the disk is too full to create it. Without one, an ephemeral
+    /// identity uses no folder, and a fixed identity uses the default folder, by `HOME` and `XDG_STATE_HOME` in
+    /// `environment`, if it is writable.
     ///
     /// # Errors
     /// See [`StartupError`].
@@ -68,9 +69,7 @@ impl Embedded {
         let place = path.as_ref().ok().cloned();
         let opened = (is_required || !is_ephemeral).then(|| Ok(open_folder(&path?, &config)?));
         let folder = match opened.transpose() {
-            Err(error @ (StartupError::NoFolder(_) | StartupError::Folder(FolderError::Unusable { .. })))
-                if !is_required =>
-            {
+            Err(error) if can_run_without_folder(&error, is_required) => {
                 warnings.push(format!(
                     "running without a state folder, so peer addresses and the newest release manifest are \
                      forgotten at a restart: {error}"
@@ -80,6 +79,7 @@ impl Embedded {
             opened => opened?,
         };
         let link = open_link(&mut config, &identity, place.as_deref(), folder.as_ref())?;
+        warnings.extend(folder.iter().flat_map(StateFolder::take_warnings));
         Ok(Self {
             config,
             link,
@@ -153,6 +153,15 @@ impl Embedded {
         });
         (handle, task)
     }
+}
+
+fn can_run_without_folder(error: &StartupError, is_required: bool) -> bool {
+    if let StartupError::Folder(FolderError::Unusable { path, reason }) = error {
+        // Ignoring stored files could bring back an older statement or manifest.
+        let has_state = [STATEMENTS_FILE, edition::FILE].iter().any(|name| path.join(name).exists());
+        return !is_required || is_disk_full(reason) && !has_state;
+    }
+    !is_required && matches!(error, StartupError::NoFolder(_))
 }
 
 /// Prepares a reader's subfolder. Readers of release 07d5a64b kept their files in the parent, so it starts with copies.

@@ -152,5 +152,14 @@ pub fn remember(folder: &StateFolder, config: &Config) -> io::Result<()> {
     }
     let known = folder.read(LEGACY_IDS)?.unwrap_or_default();
     lines.retain(|line| !known.contains(line));
-    if lines.is_empty() { Ok(()) } else { folder.write(LEGACY_IDS, &(known + &lines.concat())) }
+    if lines.is_empty() {
+        return Ok(());
+    }
+
+    let text = known + &lines.concat();
+    // A server may be about to set aside the databases that name its ids.
+    if matches!(config.part, Part::Server(_)) {
+        return folder.write(LEGACY_IDS, &text);
+    }
+    folder.write_optional(LEGACY_IDS, &text, &format!("set {SECRET_DERIVATION}=legacy to keep this identity"))
 }

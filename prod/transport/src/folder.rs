@@ -4,10 +4,10 @@ use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use zipnet_input::Replacement;
-use zipnet_link::host::Files;
+use zipnet_link::host::{Files, is_disk_full};
 
 use crate::activity::{Activity, report};
 use crate::file_lock::FileLock;
@@ -31,6 +31,8 @@ pub struct StateFolder(Arc<Held>);
 struct Held {
     path: PathBuf,
     lock: FileLock,
+    /// One for each optional file that did not fit on the disk.
+    warnings: Mutex<Vec<String>>,
 }
 
 /// Why a state folder cannot be used. Each message completes "failed to".
@@ -57,6 +59,7 @@ pub enum FolderError {
 fn advice(reason: &io::Error) -> &'static str {
     match reason.kind() {
         io::ErrorKind::InvalidInput => "",
+        _ if is_disk_full(reason) => "; free some space, or set another ZIPNET_STATE_DIR",
         _ => "; make it writable for this user, or set another ZIPNET_STATE_DIR",
     }
 }
@@ -78,7 +81,7 @@ impl StateFolder {
         let lock = writable().create(true).open(path.join(LOCK)).map_err(unusable)?;
         let lock = locked(path, FileLock::exclusive(lock))?;
         remove_unfinished(path);
-        Ok(Self(Arc::new(Held { path: path.to_owned(), lock })))
+        Ok(Self(Arc::new(Held { path: path.to_owned(), lock, warnings: Mutex::default() })))
     }
 
     /// Checks that no process holds the lock. Creates nothing.
@@ -115,6 +118,27 @@ impl StateFolder {
     /// If the file system reports an error.
     pub fn write(&self, name: &str, text: &str) -> io::Result<()> {
         self.replace(name, |mut file| io::Write::write_all(&mut file, text.as_bytes()))
+    }
+
+    /// Like [`Self::write`], for a file that a node can run without. A full disk only causes a
+    /// [warning](Self::take_warnings), which ends with `consequence`.
+    pub(crate) fn write_optional(&self, name: &str, text: &str, consequence: &str) -> io::Result<()> {
+        match self.write(name, text) {
+            Err(reason) if is_disk_full(&reason) => {
+                let warning =
+                    format!("failed to save the file {name} in the state folder: {reason}; {consequence}");
+                self.0.warnings.lock().unwrap_or_else(PoisonError::into_inner).push(warning);
+                Ok(())
+            }
+            written => written,
+        }
+    }
+
+    /// A warning for each file that a start has left out since the last call, because the disk is full.
+    #[must_use]
+    pub fn take_warnings(&self) -> Vec<String> {
+        let mut warnings = self.0.warnings.lock().unwrap_or_else(PoisonError::into_inner);
+        std::mem::take(&mut *warnings)
     }
 
     /// Reads a small file, or returns `None` if it does not exist.

@@ -10,7 +10,8 @@ use zipnet_facts::ExitCode;
 use crate::config::descriptor::{STATEMENTS_FILE, parse_statement, statement_line};
 use crate::config::{Config, Part};
 use crate::control::Exit;
-use crate::host::{Files, Host, with_files};
+use crate::event::Event;
+use crate::host::{Files, Host, is_disk_full, with_files};
 
 /// A node's operator statements.
 #[derive(Debug)]
@@ -63,12 +64,22 @@ impl Statements {
         let wanted = statements.text();
         if wanted != text {
             let write = move |files: &H::Files| files.write(STATEMENTS_FILE, &wanted);
-            with_files::<H::Runtime, _, _>(host.files(), write).await.map_err(|why| Exit {
-                code: ExitCode::Failed,
-                reason: format!(
-                    "failed to save the operators' statements: {why}; check the disk of the state folder"
-                ),
-            })?;
+            match with_files::<H::Runtime, _, _>(host.files(), write).await {
+                Ok(()) => {}
+                // No peer can undo them, because the next start reads them from the descriptor again.
+                Err(why) if is_disk_full(&why) && !matches!(config.part, Part::Server(_)) => {
+                    host.observe(Event::FileFailed(format!(
+                        "failed to save the descriptor's statements: {why}; this node uses them, but would not notice \
+                         an older descriptor at its next start"
+                    )));
+                }
+                Err(why) => {
+                    let reason = format!(
+                        "failed to save the operators' statements: {why}; check the disk of the state folder"
+                    );
+                    return Err(Exit { code: ExitCode::Failed, reason });
+                }
+            }
         }
         Ok(Some(statements))
     }
