@@ -136,8 +136,10 @@ fn a_history_confirms_the_rounds_before_the_rotation_and_no_later_list_extends_i
         ["archive", "previous", "until"].map(|it| scratch.path().join(it).display().to_string());
     unpack(stored("archive"), Path::new(&archive));
     fs::write(&previous, read(stored("state/tail/statements")).lines().last().unwrap()).unwrap();
-    let (key, log) =
-        (stored("deployment/offline/operator-1.key"), records()[0]["log"].as_str().unwrap().to_owned());
+    // Signing writes a file beside the key.
+    unpack(stored("deployment/offline"), &scratch.path().join("offline"));
+    let key = scratch.path().join("offline/operator-1.key").display().to_string();
+    let log = records()[0]["log"].as_str().unwrap().to_owned();
     let sign = |rounds: &str| {
         fs::write(&until, rounds).unwrap();
         zipnet(&[

@@ -12,6 +12,7 @@ use tempfile::TempDir;
 use crate::support::{Ended, NAME, zipnet};
 
 mod changes;
+mod history;
 mod independent;
 mod install;
 mod running;

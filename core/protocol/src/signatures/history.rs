@@ -21,14 +21,20 @@ pub struct Term {
 }
 
 impl Term {
-    /// Sets its last round in a log. That round never changes, because a later one would give the former servers the
-    /// rounds of their successors.
+    /// Sets its last round in a log. It keeps a round that is set, because a later one would give the former servers
+    /// the rounds of their successors.
     ///
     /// # Errors
     /// The other round at which it already ends.
     pub fn end(&mut self, log: LogId, last: Round) -> Result<(), Round> {
         let known = *self.until.entry(log).or_insert(last);
         if known == last { Ok(()) } else { Err(known) }
+    }
+
+    /// Whether it has the servers and the logs of `other`, and ends no later in any of those.
+    fn keeps(&self, other: &Self) -> bool {
+        self.servers == other.servers
+            && other.until.iter().all(|(log, last)| self.until.get(log).is_some_and(|own| own <= last))
     }
 }
 
@@ -58,14 +64,15 @@ impl History {
         checks.verify(&self.operator, &self.digest().0, &self.signature)
     }
 
-    /// Whether it says more than another history of its operator: it reaches a later statement, or has more last rounds.
+    /// Whether it may replace another history of its operator: it differs, has all of that one's terms, and ends none of
+    /// them later. So an operator can restore a lost term or shorten one, and a replay undoes neither.
     #[must_use]
     pub fn supersedes(&self, other: &Self) -> bool {
-        let extent = |history: &Self| {
-            let ends = history.terms.values().map(|term| term.until.len()).fold(0, usize::saturating_add);
-            (history.terms.keys().next_back().copied(), ends)
-        };
-        extent(self) > extent(other)
+        let keeps_all = other
+            .terms
+            .iter()
+            .all(|(sequence, term)| self.terms.get(sequence).is_some_and(|own| own.keeps(term)));
+        keeps_all && self.terms != other.terms
     }
 
     /// The term that a round belongs to.

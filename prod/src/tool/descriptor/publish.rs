@@ -2,6 +2,8 @@
 
 mod guard;
 mod history;
+mod served_history;
+mod term_end;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,7 +13,6 @@ use std::time::Duration;
 use clap::{ArgMatches, Command};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
-use zipnet_core::crypto::key::Identity;
 use zipnet_core::machine::Report;
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::Role;
@@ -23,8 +24,10 @@ use zipnet_node::node::{Distribution, Handle};
 use zipnet_transport::client::Embedded;
 
 use self::guard::Guard;
-use self::history::Replaced;
+use self::history::HistoryUpdate;
+use self::term_end::SeenRecords;
 use super::adoption::{adopt, adopt_all};
+use super::sign::Key;
 use super::{changes, file_argument, file_option, read, required_path, show};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tool::deployment::lock_folder_of;
@@ -61,7 +64,7 @@ pub(crate) struct Publication<'a> {
     pub(crate) is_forced: bool,
     pub(crate) within: Duration,
     /// The operator's key, to sign its history with.
-    pub(crate) key: Option<&'a Identity>,
+    pub(crate) key: Option<&'a Key>,
 }
 
 pub(super) async fn run(matches: &ArgMatches) -> Outcome {
@@ -100,22 +103,34 @@ pub(crate) async fn publish(publication: &Publication<'_>) -> Result<(), CliErro
         };
         sender.send(contact).unwrap_or_default();
     };
-    let (seen, records) = watch::channel(BTreeMap::new());
+    let (newest_sender, records) = watch::channel(BTreeMap::new());
+    let (seen_sender, seen_records) = watch::channel(SeenRecords::default());
     let output = move |report: &Report| {
-        if let Report::RecordSeen { record, confirmed: true, .. } = report {
-            seen.send_modify(|newest| drop(newest.insert(record.log, Arc::clone(record))));
+        let Report::RecordSeen { record, digest, confirmed, .. } = report else { return };
+        seen_sender.send_modify(|seen| seen.add(record, *digest, *confirmed));
+        if *confirmed {
+            newest_sender.send_modify(|newest| drop(newest.insert(record.log, Arc::clone(record))));
         }
     };
     let (handle, task) = node.spawn(Arc::new(observe), Box::new(output));
     let mut guard = Guard::new(&descriptor, &statement, records, publication.is_forced);
+    let mut history = HistoryUpdate::new(&handle, publication, &statement, seen_records);
     let (limit, mut only_servers) = (publication.within.saturating_add(guard.delay()), false);
     let publish = async {
         if let Err(refusal) = guard.check_ended_logs(&handle).await? {
             return Some(Err(refusal));
         }
-        deliver(&handle, publication, &statement, &mut guard, &mut only_servers).await
+        deliver(&handle, &statement, &mut guard, &mut history, &mut only_servers).await
     };
+
+    let started = Instant::now();
     let outcome = tokio::time::timeout(limit, publish).await;
+    if let Ok(Some(Ok(_))) = outcome
+        && let Some(described) = descriptor.operators.get(&statement.operator)
+    {
+        history.after_statement(described, limit.saturating_sub(started.elapsed())).await;
+    }
+
     let known = handle.statements().await;
     let is_served = known.as_ref().is_some_and(|known| reports(known, &statement).next().is_some());
     handle.stop();
@@ -184,9 +199,9 @@ fn reader_config(descriptor: Descriptor, publication: &Publication<'_>) -> Resul
 /// stopped.
 async fn deliver(
     handle: &Handle,
-    publication: &Publication<'_>,
     statement: &Statement,
     guard: &mut Guard<'_>,
+    history: &mut HistoryUpdate<'_>,
     only_servers: &mut bool,
 ) -> Option<Result<&'static str, CliError>> {
     let sequence = statement.declares.sequence;
@@ -210,7 +225,7 @@ async fn deliver(
                 }
                 if !std::mem::replace(&mut has_sent_history, true) {
                     let held = known.operators.get(&statement.operator)?;
-                    if let Err(reason) = send_history(handle, publication, [held, statement], guard).await {
+                    if let Err(reason) = history.before_statement(held).await {
                         return Some(Err(reason));
                     }
                 }
@@ -225,24 +240,6 @@ async fn deliver(
         *only_servers |= has_it(Role::Server);
         tokio::time::sleep(POLL).await;
     }
-}
-
-/// `held` is the statement that the nodes serve. Its term can end only while they do.
-async fn send_history(
-    handle: &Handle,
-    publication: &Publication<'_>,
-    [held, next]: [&Statement; 2],
-    guard: &Guard<'_>,
-) -> Result<(), CliError> {
-    let names_new_server = !held.resigns() && !next.declares.servers.is_subset(&held.declares.servers);
-    let replaced = if names_new_server {
-        Some(Replaced { statement: held, until: guard.last_rounds().await })
-    } else {
-        None
-    };
-    let folder =
-        publication.descriptor.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    history::send(handle, folder, (next.operator, publication.key), replaced).await
 }
 
 /// The role of each linked peer that serves this operator's statements, and the sequence number that it has.

@@ -1,12 +1,14 @@
-//! `zipnet descriptor show`: prints a descriptor or a statement. Other commands reuse its summaries.
+//! `zipnet descriptor show`: prints a descriptor, a statement or a history. Other commands reuse its summaries.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use clap::{ArgMatches, Command};
 use serde_json::{Value, json};
 use zipnet_core::signatures::descriptor::{Declaration, Statement};
+use zipnet_core::signatures::history::{History, Term};
 use zipnet_core::types::id::PeerId;
-use zipnet_node::descriptor::{ClientSettings, Descriptor, statement_text};
+use zipnet_link::config::descriptor::{history_text, parse_history};
+use zipnet_node::descriptor::{ClientSettings, Descriptor, Unreadable, statement_text};
 
 use super::{Document, file_argument, read, required_path};
 use crate::error::Outcome;
@@ -14,14 +16,23 @@ use crate::{flags, terminal};
 
 pub(super) fn command() -> Command {
     Command::new("show")
-        .about("Print a descriptor with its fingerprint, or a statement")
-        .arg(file_argument("file", "FILE").required(true).help("A descriptor or a statement"))
+        .about("Print a descriptor with its fingerprint, a statement or a history")
+        .arg(
+            file_argument("file", "FILE")
+                .required(true)
+                .help("A descriptor, a statement or an operator's history"),
+        )
         .arg(flags::format_argument())
 }
 
 pub(super) fn run(matches: &ArgMatches) -> Outcome {
-    let document = read(required_path(matches, "file"), Document::parse)?;
-    let parsed = |text: String| serde_json::from_str::<Value>(&text).expect("it was written as JSON");
+    let document = match read(required_path(matches, "file"), Shown::parse)? {
+        Shown::Document(document) => *document,
+        Shown::History(history) => {
+            print_history(&history, matches);
+            return Ok(0);
+        }
+    };
     let text = match (&document, flags::is_json(matches)) {
         (Document::Statement(statement), true) => parsed(statement_text(statement)).to_string(),
         (Document::Descriptor(descriptor), true) => {
@@ -46,6 +57,59 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
         terminal::to_stderr(&format!("warning: {reason}"));
     }
     Ok(0)
+}
+
+/// A file that this command prints.
+enum Shown {
+    Document(Box<Document>),
+    History(History),
+}
+
+impl Shown {
+    fn parse(text: &str) -> Result<Self, Unreadable> {
+        let reason = match Document::parse(text) {
+            Ok(document) => return Ok(Self::Document(Box::new(document))),
+            Err(reason @ Unreadable::OtherKind { .. }) => reason,
+            Err(reason) => return Err(reason),
+        };
+        match parse_history(text) {
+            Err(Unreadable::OtherKind { .. }) => Err(reason),
+            history => history.map(Self::History),
+        }
+    }
+}
+
+fn parsed(text: String) -> Value {
+    serde_json::from_str(&text).expect("it was written as JSON")
+}
+
+fn print_history(history: &History, matches: &ArgMatches) {
+    if flags::is_json(matches) {
+        return terminal::raw_to_stdout(&format!("{}\n", parsed(history_text(history))));
+    }
+    let operator = history.operator.short();
+    let terms = term_rows(&history.terms).join("\n");
+    terminal::to_stdout(&format!("history of operator {operator} for {}\n{terms}\n", history.instance));
+}
+
+/// The servers of each term, and the rounds for which they count.
+pub(super) fn term_rows(terms: &BTreeMap<u64, Term>) -> Vec<String> {
+    let mut rows = Vec::new();
+    let mut earlier_ends = BTreeMap::new();
+    for (sequence, Term { servers, until }) in terms {
+        rows.push(format!("  statement {sequence}"));
+        rows.extend(servers.iter().map(|server| format!("    server {}", server.short())));
+        for (log, last) in until {
+            let earlier_end = earlier_ends.entry(log).or_insert(0);
+            if last.0 > *earlier_end {
+                rows.push(format!("    from r{} until {last} of log {}", *earlier_end + 1, log.short()));
+                *earlier_end = last.0;
+            } else {
+                rows.push(format!("    until {last} of log {}, which leaves it no round", log.short()));
+            }
+        }
+    }
+    rows
 }
 
 /// What operators announce over another channel. The fingerprint proves the settings, and the sequences prove

@@ -63,6 +63,13 @@ pub(super) fn command() -> Command {
         .arg(file_option("to").help("Output file [default: standard output]"))
 }
 
+/// An operator's offline key.
+pub(crate) struct Key {
+    pub(crate) identity: Identity,
+    /// Its file, beside which its last statement and its history are kept.
+    pub(crate) path: PathBuf,
+}
+
 /// Where the last statement that a key has signed is kept.
 pub(in crate::tool) fn last_statement_path(key: &Path) -> PathBuf {
     key.with_added_extension("last")

@@ -8,7 +8,7 @@ use super::arguments::{key_flag, root, subcommand};
 use super::running;
 use crate::error::{CliError, bail};
 use crate::flags;
-use crate::tool::deployment::files::folder::{Deployment, Key};
+use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::install::site::Site;
 use crate::tool::deployment::files::writes::Files;
 use crate::tool::deployment::rules::node::Kind;
@@ -16,6 +16,7 @@ use crate::tool::deployment::rules::plan::risk::Consent;
 use crate::tool::deployment::rules::plan::{Effect, Step, order};
 use crate::tool::descriptor;
 use crate::tool::descriptor::publish::{Publication, publish};
+use crate::tool::descriptor::sign::Key;
 
 pub(crate) fn command() -> Command {
     subcommand("publish", "Publish your planned statement, and remove a server that it replaces")
@@ -67,7 +68,7 @@ pub(crate) async fn run(mut deployment: Deployment, matches: &ArgMatches) -> Res
             refreshes: true,
             is_forced: matches.get_flag("force"),
             within: *matches.get_one("within").expect("it has a default"),
-            key: keys.iter().map(|key| &key.identity).find(|key| key.peer() == *operator),
+            key: keys.iter().find(|key| key.identity.peer() == *operator),
         };
         publish(&publication).await?;
     }

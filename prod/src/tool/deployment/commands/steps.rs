@@ -165,7 +165,8 @@ impl Deployment {
             Step::SignHistory => {
                 let text = "Once the server takes part in rounds, its operator signs its history, or readers get the rounds \
                             before it as provisional. ARCHIVE is an archive's folder, and KEY is the key that signed the \
-                            statement. Copy ARCHIVE/history to any other archive. If the list has earlier logs, readers also \
+                            statement. The list must name no later round than zipnet status on the new server. \
+                            Copy ARCHIVE/history to any other archive. If the list has earlier logs, readers also \
                             need their ends, which every operator signs with zipnet descriptor sign --ended-log:";
                 let commands = format!(
                     "zipnet archive ARCHIVE --list > rounds.txt\n\

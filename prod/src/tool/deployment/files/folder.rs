@@ -13,7 +13,6 @@ use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::INSTANCE;
 use zipnet_node::descriptor::Descriptor;
 
-pub(crate) use self::signing::Key;
 use super::node_folder::{APPLIED, REMOVED, REQUEST, REVISION, SETTINGS};
 use super::report::{Report, progress};
 use super::statements;

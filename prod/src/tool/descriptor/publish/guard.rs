@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use zipnet_core::crypto::key::{Identity, NodeSecret};
 use zipnet_core::signatures::descriptor::{Operators, Statement};
-use zipnet_core::types::id::{LogId, PeerId, Round};
+use zipnet_core::types::id::{LogId, PeerId};
 use zipnet_core::wire::message::Record;
 use zipnet_link::connection::transport::{Address, Connection as _, Link as _};
 use zipnet_node::descriptor::Descriptor;
@@ -23,7 +23,7 @@ use crate::tool::descriptor::adoption::adopt;
 use crate::tool::descriptor::changes::statement_risks;
 
 /// How long a linked reader may take to show the nodes' records.
-const RECORDS: Duration = Duration::from_secs(4);
+pub(super) const RECORDS: Duration = Duration::from_secs(4);
 /// Without a new record for this long, rounds count as stalled: three default periods.
 const STALLED: Duration = Duration::from_secs(9);
 
@@ -126,14 +126,6 @@ impl<'a> Guard<'a> {
                 self.awaited.clear();
             }
         }
-    }
-
-    /// The newest confirmed round of each log. Call it after [`Self::check_rounds`].
-    pub(super) async fn last_rounds(&self) -> BTreeMap<LogId, Round> {
-        if self.is_forced {
-            tokio::time::sleep(RECORDS).await;
-        }
-        self.records.borrow().iter().map(|(log, record)| (*log, record.round)).collect()
     }
 
     /// Why the statement was not sent, if the time ran out in one of the checks.

@@ -1,116 +1,283 @@
-//! Signs an operator's history and gives it to the aggregators, before a statement names a new server. Without it, members
+//! Signs an operator's history and gives it to the aggregators, when a statement names a new server. Without it, members
 //! who are away cannot confirm the rounds before that server.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
-use zipnet_core::crypto::key::Identity;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::signatures::history::History;
 use zipnet_core::types::id::{LogId, PeerId, Round};
-use zipnet_link::config::descriptor::{HISTORY_BYTES_MAX, parse_history, statement_text};
+use zipnet_link::config::descriptor::{history_text, statement_text};
 use zipnet_node::node::Handle;
-use zipnet_reader::layout::{INDEX, history_name};
-use zipnet_reader::{Downloader, FetchError, Limits};
+use zipnet_reader::layout::history_name;
 
+use super::Publication;
+use super::guard::RECORDS;
+use super::served_history::{self, ServedHistory, includes};
+use super::term_end::SeenRecords;
 use crate::error::{CliError, Context as _};
 use crate::tool::deployment::rules::words::fill;
-use crate::tool::descriptor::{history, read};
+use crate::tool::descriptor::history::draft::{HistoryDraft, read_if_present};
+use crate::tool::descriptor::sign::Key;
 use crate::tool::shell::word;
 use crate::{files, terminal};
 
-/// How long the aggregator may take to link and to store the file.
-const WAIT: Duration = Duration::from_secs(10);
-/// It writes twice a second, and takes one history a second.
-const RETRY: Duration = Duration::from_secs(1);
-
-/// A statement that is about to be replaced by one with a new server.
-pub(super) struct Replaced<'a> {
-    pub(super) statement: &'a Statement,
-    /// The newest confirmed round of each log.
-    pub(super) until: BTreeMap<LogId, Round>,
+/// What the publication of one statement does to its operator's history.
+pub(super) struct HistoryUpdate<'a> {
+    node: &'a Handle,
+    publication: &'a Publication<'a>,
+    next: &'a Statement,
+    records: watch::Receiver<SeenRecords>,
+    served: ServedHistory,
+    remaining: RemainingWork,
 }
 
-/// Sends the history that `folder` has of this operator, after adding the replaced statement if there is a key.
-pub(super) async fn send(
-    node: &Handle,
-    folder: &Path,
-    (operator, key): (PeerId, Option<&Identity>),
-    replaced: Option<Replaced<'_>>,
-) -> Result<(), CliError> {
-    let path = folder.join(history_name(operator));
-    if let Some((key, Replaced { statement, until })) =
-        key.zip(replaced.as_ref()).filter(|(_, it)| !it.until.is_empty())
-    {
-        history::extend(folder, key, statement, |term, _| {
-            // An earlier attempt has set an earlier round, which stays.
-            until.iter().for_each(|(log, last)| _ = term.end(*log, *last));
-            Ok(())
-        })?;
+/// What is left to do once the statement is published.
+enum RemainingWork {
+    Nothing,
+    /// To end this statement's term, when the new servers have signed a record.
+    EndTerm(Box<Statement>),
+    /// To look for a missing term, because an interrupted command or another operator has published the statement.
+    CheckTerm,
+}
+
+impl<'a> HistoryUpdate<'a> {
+    pub(super) const fn new(
+        node: &'a Handle,
+        publication: &'a Publication<'a>,
+        next: &'a Statement,
+        records: watch::Receiver<SeenRecords>,
+    ) -> Self {
+        Self {
+            node,
+            publication,
+            next,
+            records,
+            served: ServedHistory::Unknown,
+            remaining: RemainingWork::Nothing,
+        }
+    }
+
+    /// Ends the term of `held`, which the nodes serve, if that is needed and possible. Then sends the history.
+    pub(super) async fn before_statement(&mut self, held: &Statement) -> Result<(), CliError> {
+        if held == self.next {
+            self.remaining = RemainingWork::CheckTerm;
+        }
+        let new_servers = self.new_servers(held);
+        if new_servers.is_empty() && self.local()?.is_none() {
+            return Ok(());
+        }
+        self.fetch().await;
+
+        if !new_servers.is_empty() {
+            // Otherwise the guard has waited for records.
+            if self.publication.is_forced {
+                sleep(RECORDS).await;
+            }
+            let until = self.records.borrow().newest_signed_by(&new_servers);
+            match self.publication.key {
+                Some(key) if !until.is_empty() => self.sign(key, held, until)?,
+                _ if self.has_term(held)? => {}
+                Some(_) => {
+                    self.remaining = RemainingWork::EndTerm(Box::new(held.clone()));
+                    return Ok(());
+                }
+                None => self.leave_for_later(held, &until, "the command has no --key")?,
+            }
+        }
+        self.send().await
+    }
+
+    /// Does what had to wait for the statement. `described` is the operator's statement in the descriptor's file.
+    pub(super) async fn after_statement(mut self, described: &Statement, within: Duration) {
+        let result = match std::mem::replace(&mut self.remaining, RemainingWork::Nothing) {
+            RemainingWork::Nothing => Ok(()),
+            RemainingWork::EndTerm(replaced) => self.end_term(&replaced, within).await,
+            RemainingWork::CheckTerm => self.check_term(described).await,
+        };
+        // The statement is in force, so the rest of the change must go on.
+        if let Err(reason) = result {
+            warn(&format!("your history is incomplete: {reason}. Sign it with zipnet descriptor history"));
+        }
+    }
+
+    async fn end_term(&mut self, replaced: &Statement, within: Duration) -> Result<(), CliError> {
+        let new_servers = self.new_servers(replaced);
+        terminal::to_stderr("the statement is sent; waiting for the new server's first round");
+        let signed = self.records.wait_for(|seen| !seen.newest_signed_by(&new_servers).is_empty());
+        // After a timeout, the records establish no end.
+        drop(timeout(within, signed).await);
+
+        let until = self.records.borrow().last_before(&new_servers);
+        if matches!(self.served, ServedHistory::Unknown) {
+            self.fetch().await;
+        }
+        match self.publication.key {
+            Some(key) if !until.is_empty() => self.sign(key, replaced, until)?,
+            _ => self.leave_for_later(replaced, &until, "no record shows where the new server took over")?,
+        }
+        self.send().await
+    }
+
+    async fn check_term(&mut self, described: &Statement) -> Result<(), CliError> {
+        if self.new_servers(described).is_empty() || self.has_term(described)? {
+            return Ok(());
+        }
+        self.fetch().await;
+        self.leave_for_later(described, &BTreeMap::new(), "the statement was published without it")
+    }
+
+    /// Signs the terms of every copy, and that of `replaced`.
+    fn sign(
+        &self,
+        key: &Key,
+        replaced: &Statement,
+        mut until: BTreeMap<LogId, Round>,
+    ) -> Result<(), CliError> {
+        let mut draft = HistoryDraft::open(self.folder(), key, &self.next.declares.instance)?;
+        if let ServedHistory::Found(served) = &self.served {
+            draft.merge(served).context("failed to use the aggregator's copy of your history")?;
+        }
+
+        let may_lack_terms = draft.terms().is_empty() && replaced.declares.sequence > 1;
+        if may_lack_terms && matches!(self.served, ServedHistory::Unknown) {
+            return self.leave_for_later(
+                replaced,
+                &until,
+                "no aggregator has said whether it has earlier terms",
+            );
+        }
+        if may_lack_terms {
+            let note = "no earlier history was found. If you have one, add it with zipnet descriptor history --merge";
+            terminal::to_stderr(&fill(note, "note: ", ""));
+        }
+
+        // The new servers sign nothing in an ended log, but the operator itself has declared its last round.
+        for (log, (last, _)) in &self.next.declares.ended_logs {
+            let is_covered = draft.terms().values().any(|term| term.until.get(log) >= Some(last));
+            if !is_covered {
+                until.entry(*log).or_insert(*last);
+            }
+        }
+
+        draft.end_term(replaced, &until)?;
+        let path = draft.sign()?;
         terminal::to_stderr(&format!("signed your history:\n  {}", path.display()));
+        Ok(())
     }
-    let history = path.exists().then(|| read(&path, parse_history)).transpose()?;
-    let unsigned = replaced.filter(|it| {
-        history.as_ref().is_none_or(|history| !history.terms.contains_key(&it.statement.declares.sequence))
-    });
-    if history.is_none() && unsigned.is_none() {
-        return Ok(());
-    }
-    match (tokio::time::timeout(WAIT, store(node, history.as_ref())).await, unsigned) {
-        (Ok(Stored::NoArchive), _) | (Ok(Stored::Yes), None) => {}
-        (_, Some(replaced)) => leave_for_later(folder, &replaced)?,
-        (Ok(Stored::TooLarge) | Err(_), None) => warn(
-            "the aggregator has not stored your history. Give the file to its operator, for the folder history/history \
-             of its state, or repeat zipnet descriptor publish",
-        ),
-    }
-    Ok(())
-}
 
-/// Saves the replaced statement, and prints the command that signs its term. Its last rounds are known only now.
-fn leave_for_later(folder: &Path, replaced: &Replaced<'_>) -> Result<(), CliError> {
-    let path = folder.join(format!("replaced-statement-{}.json", replaced.statement.declares.sequence));
-    files::replace(&path, statement_text(replaced.statement).as_bytes())
-        .path_context("failed to write", &path)?;
-    warn(
-        "without --key, your history is not signed, so members who are away now will not see the messages from before the \
-         new server. Run this with your key file as KEY, and then zipnet descriptor publish with the new statement:",
-    );
-    let until =
-        String::from_iter(replaced.until.iter().map(|(log, last)| format!(" --until \\\n  {log}:{last}")));
-    let [folder, path] = [folder, &path].map(word);
-    terminal::to_stderr(&format!(
-        "zipnet descriptor history --key KEY --to {folder} \\\n  --previous {path}{until}"
-    ));
-    Ok(())
+    /// Gives the folder's history to the aggregators.
+    async fn send(&self) -> Result<(), CliError> {
+        let Some(local) = self.local()? else { return Ok(()) };
+        let newest = match &self.served {
+            ServedHistory::NoArchive => return Ok(()),
+            ServedHistory::Found(served) if includes(served, &local) => served,
+            // An aggregator of release 0.1.3 would drop the terms that only its copy has.
+            ServedHistory::Found(served) if !includes(&local, served) => {
+                let command = self.signing_command()?;
+                warn(
+                    "your history was not sent, because it lacks terms of the aggregator's copy. Run this with your key \
+                     file as KEY, and then zipnet descriptor publish with your statement:",
+                );
+                terminal::to_stderr(&command);
+                return Ok(());
+            }
+            ServedHistory::Found(_) | ServedHistory::Missing | ServedHistory::Unknown => &local,
+        };
+        if !served_history::store(self.node, newest).await {
+            warn(
+                "the aggregator has not stored your history. Give the file to its operator, for the folder \
+                 history/history of its state, or repeat zipnet descriptor publish",
+            );
+        }
+        Ok(())
+    }
+
+    /// Saves the replaced statement, and prints the command that signs its term. `until` is empty if the end is unknown.
+    fn leave_for_later(
+        &self,
+        replaced: &Statement,
+        until: &BTreeMap<LogId, Round>,
+        cause: &str,
+    ) -> Result<(), CliError> {
+        let is_wanted = self.publication.key.is_some() || !matches!(self.served, ServedHistory::NoArchive);
+        if !is_wanted || self.has_term(replaced)? {
+            return Ok(());
+        }
+        let name = format!("replaced-statement-{}.json", replaced.declares.sequence);
+        let previous = self.save(&name, &statement_text(replaced))?;
+        let command = self.signing_command()?;
+
+        let mut ends = Vec::from_iter(until.iter().map(|(log, last)| format!("{log}:{last}")));
+        let mut placeholders = "your key file as KEY".to_owned();
+        if ends.is_empty() {
+            let logs = Vec::from_iter(self.records.borrow().logs());
+            let log = if let [log] = logs[..] { log.to_string() } else { "LOG".to_owned() };
+            ends.push(format!("{log}:ROUND"));
+            placeholders += " and the last round before the new server took part as ROUND (until it does, zipnet \
+                             status on that server shows it)";
+        }
+
+        warn(&format!(
+            "your history is not signed, because {cause}. Members who are away now will not see the messages from \
+             before the new server. Run this with {placeholders}, and then zipnet descriptor publish with the new \
+             statement:"
+        ));
+        let ends = String::from_iter(ends.iter().map(|end| format!(" --until \\\n  {end}")));
+        terminal::to_stderr(&format!("{command} \\\n  --previous {previous}{ends}"));
+        Ok(())
+    }
+
+    /// The start of a command that signs the history offline. The aggregator's copy is saved for it.
+    fn signing_command(&self) -> Result<String, CliError> {
+        let command = format!("zipnet descriptor history --key KEY --to {}", word(self.folder()));
+        let ServedHistory::Found(served) = &self.served else { return Ok(command) };
+        let name = format!("served-history-{}.json", served.operator.short());
+        let copy = self.save(&name, &history_text(served))?;
+        Ok(format!("{command} \\\n  --merge {copy}"))
+    }
+
+    /// Writes a file into the folder, and returns its path for a shell.
+    fn save(&self, name: &str, text: &str) -> Result<String, CliError> {
+        let path = self.folder().join(name);
+        files::replace(&path, text.as_bytes()).path_context("failed to write", &path)?;
+        Ok(word(&path))
+    }
+
+    /// Whether a known history has ended the term of this statement, or of a later one.
+    fn has_term(&self, statement: &Statement) -> Result<bool, CliError> {
+        let has_it = |history: &History| history.terms.range(statement.declares.sequence..).next().is_some();
+        let is_served = matches!(&self.served, ServedHistory::Found(served) if has_it(served));
+        Ok(is_served || self.local()?.as_ref().is_some_and(has_it))
+    }
+
+    /// The servers that take over from those of `replaced`.
+    fn new_servers(&self, replaced: &Statement) -> BTreeSet<PeerId> {
+        if replaced.resigns() {
+            return BTreeSet::new();
+        }
+        &self.next.declares.servers - &replaced.declares.servers
+    }
+
+    async fn fetch(&mut self) {
+        self.served =
+            served_history::fetch(self.node, self.next.operator, &self.next.declares.instance).await;
+    }
+
+    fn local(&self) -> Result<Option<History>, CliError> {
+        read_if_present(&self.folder().join(history_name(self.next.operator)))
+    }
+
+    /// The folder of the descriptor.
+    fn folder(&self) -> &Path {
+        let parent = self.publication.descriptor.parent();
+        parent.filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
+    }
 }
 
 fn warn(text: &str) {
     terminal::to_stderr(&fill(text, "warning: ", ""));
-}
-
-enum Stored {
-    Yes,
-    NoArchive,
-    TooLarge,
-}
-
-/// Offers a history until the aggregator serves it, or one that says more.
-async fn store(node: &Handle, history: Option<&History>) -> Stored {
-    let (mut archive, limits) = (Downloader::new(node.clone()), Limits::patient(HISTORY_BYTES_MAX));
-    if let Err(FetchError::NotFound(_)) = archive.fetch(INDEX, limits).await {
-        return Stored::NoArchive;
-    }
-    let Some(history) = history else { return Stored::Yes };
-    while node.offer_history(history) {
-        tokio::time::sleep(RETRY).await;
-        let served = archive.fetch(&history_name(history.operator), limits).await.unwrap_or_default();
-        if parse_history(&String::from_utf8_lossy(&served))
-            .is_ok_and(|it| it == *history || it.supersedes(history))
-        {
-            return Stored::Yes;
-        }
-    }
-    Stored::TooLarge
 }

@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use zipnet_core::crypto::key::Identity;
 use zipnet_core::signatures::descriptor::{Declaration, Statement};
 use zipnet_core::types::id::PeerId;
 use zipnet_node::descriptor::{parse_statement, statement_text};
@@ -12,14 +11,8 @@ use crate::error::{CliError, bail};
 use crate::tool::deployment::files::statements::{FOLDER, OFFLINE, files_in, received_name};
 use crate::tool::deployment::files::writes::Mode;
 use crate::tool::deployment::rules::plan::review;
-use crate::tool::descriptor::sign::{changes, read_key};
+use crate::tool::descriptor::sign::{Key, changes, read_key};
 use crate::tool::descriptor::{self, last_statement_path};
-
-/// An operator's offline key.
-pub(crate) struct Key {
-    pub(crate) identity: Identity,
-    path: PathBuf,
-}
 
 impl Deployment {
     /// The keys of `--key` or of `offline/` whose planned statement `fits`, beginning with the operator that has the fewest
