@@ -67,3 +67,17 @@ fn contradictions_are_refused() {
         assert_eq!(scenario(tables, "").expect_err("the scenario is invalid")[0].kind, kind, "{tables}");
     }
 }
+
+#[test]
+fn only_the_key_makes_clients_send_as_join() {
+    for (keys, seconds) in
+        [("", None), ("send_as_join = {}", Some(3_600)), ("send_as_join.within = '2m'", Some(120))]
+    {
+        let written = scenario("", keys).expect("the scenario is valid").to_toml();
+        let table = read("written.toml", &written).expect("the scenario is valid").recommended;
+        let deadline = table.and_then(|table| table.send_as_join);
+        assert_eq!(deadline.map(|span| span.duration().as_secs()), seconds, "{keys}");
+    }
+    let errors = scenario("", "send_as_join.within = '0s'").expect_err("no message could be sent");
+    assert_eq!(errors[0].kind, Kind::OutOfRange);
+}

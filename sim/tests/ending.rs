@@ -331,3 +331,34 @@ fn a_wipe_replaces_a_faulty_disk() {
     let out = run("wiped", step, &[]).exits(0).out;
     assert!(!out.contains("faulty-disk"), "{out}");
 }
+
+#[test]
+fn a_full_disk_excuses_an_exit_only_on_request() {
+    for (may_exit, code) in [(true, 0), (false, 1)] {
+        let step = format!(
+            "do = [{{ disk = {{ node = 'server-3', state = 'full', may_exit = {may_exit} }} }}, \
+             {{ restart = {{ node = 'server-3' }} }}, {{ wait = {{ for = '30s' }} }}]\n"
+        );
+        has(&run("may-exit", &step, &[]).exits(code).out, "it is still full");
+    }
+}
+
+#[test]
+fn messages_expire_by_default_only_if_sent_as_join() {
+    let short = "[recommended]\nsend_as_join.within = '1s'";
+    for (flag, table, arguments, verb, outcome) in [
+        ("--recommended", "", "", "suspend", "landed"),
+        ("--send-as-join", "", "", "suspend", "dropped"),
+        ("--send-as-join", "[recommended]", "", "suspend", "dropped"),
+        ("--send-as-join", "", ", expires_at_suspension = false", "suspend", "landed"),
+        ("--send-as-join", short, "", "pause", "dropped"),
+        ("--send-as-join", short, ", deadline = '1h'", "pause", "landed"),
+    ] {
+        let step = format!(
+            "do = [{{ publish = {{ node = 'client-1', payload = 'hello'{arguments} }} }}, \
+             {{ {verb} = {{ node = 'client-1', for = '3s' }} }}]\n\
+             until.outcome = {{ node = 'client-1', equals = '{outcome}', within = '3m' }}\n{table}\n"
+        );
+        run("send-as-join", &step, &[flag]).exits(0);
+    }
+}

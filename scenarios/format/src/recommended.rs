@@ -8,12 +8,15 @@ use zipnet_facts::{VARIABLES, Variable};
 use crate::env::{Env, Setting};
 use crate::node::Role;
 use crate::scenario::{Deployment, Floors, Scenario};
+use crate::value::Span;
 
 /// The table `[recommended]`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Recommended {
     /// The variables whose values in the topology apply even if they are weaker than the recommended ones.
     pub keep: BTreeSet<&'static str>,
+    /// If set, clients send like `zipnet join` with this `--within`. A `publish` keeps the arguments that it has.
+    pub send_as_join: Option<Span>,
 }
 
 impl Scenario {

@@ -16,7 +16,7 @@ use crate::params::{MessageBytes, RowBytes};
 use crate::runbook::RUNBOOKS;
 use crate::scenario::{ACTIONS_MAX, BANDWIDTH_KIB_MAX};
 use crate::tuning;
-use crate::value::{Draw, Int};
+use crate::value::{Draw, Int, Span};
 use crate::verbs::{PlaceTable, Row, tables};
 use crate::words::{Cause, Guard, Layout, Leftover, Metric, Property, Stat, Word};
 
@@ -83,7 +83,11 @@ fn schema() -> Json {
                 ("min_participants", MinParticipants::shape().schema(), false),
                 ("exact_lists", bool::shape().schema(), false),
             ]),
-            "recommended": object(&[("keep", variable_names(), false), ("replace", bool::shape().schema(), false)]),
+            "recommended": object(&[
+                ("keep", variable_names(), false),
+                ("replace", bool::shape().schema(), false),
+                ("send_as_join", object(&[("within", Span::shape().schema(), false)]), false),
+            ]),
             "override": object(&[("layout", Layout::shape().schema(), true)]),
             "network": object(&[
                 ("latency", Shape::Latency.schema(), false),

@@ -140,6 +140,10 @@ fn written(scenario: &Scenario) -> String {
         let keep = Vec::from_iter(recommended.keep.iter().map(ToString::to_string));
         page.key("keep", keep.write().filter(|_| !keep.is_empty()));
         page.key("replace", true.write());
+        page.key(
+            "send_as_join",
+            recommended.send_as_join.write().map(|time| format!("{{ within = {time} }}")),
+        );
     }
 
     if scenario.layout.is_some() {

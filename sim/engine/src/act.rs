@@ -293,11 +293,12 @@ impl<S: Site> Run<'_, S> {
                 Ok(Effect::any(effects))
             }
             Do::Publish { node, payload, deadline, withdraw_after, expires_at_suspension } => {
+                let join_deadline = self.join_deadline();
                 let message = Submission {
                     payload: payload.as_bytes().to_vec(),
-                    deadline: deadline.as_ref().map(|span| span.get().duration()),
+                    deadline: deadline.as_ref().map(|span| span.get().duration()).or(join_deadline),
                     withdraw_after: withdraw_after.as_ref().map(|span| span.get().duration()),
-                    expires_at_suspension: expires_at_suspension.unwrap_or(false),
+                    expires_at_suspension: expires_at_suspension.unwrap_or(join_deadline.is_some()),
                 };
                 for node in self.choose(node, Purpose::Act).await? {
                     self.publish(node, &message, line).await?;
@@ -364,11 +365,14 @@ impl<S: Site> Run<'_, S> {
                 let nodes = self.choose(node, Purpose::Install).await?;
                 self.upgrade(&nodes, upgrade, image.as_ref(), act, line).await
             }
-            Do::Disk { node, state } => {
+            Do::Disk { node, state, may_exit } => {
                 for node in self.choose(node, Purpose::Install).await? {
                     let changed = self.site.change_disk(node, *state);
                     changed.map_err(|refusal| self.impossible(act.verb(), line, refusal))?;
                     self.machines.disks.insert(node, *state);
+                    if *may_exit == Some(true) {
+                        self.allowed_exits.push((node, ExitCode::Failed.number().into()));
+                    }
                     effects.push(self.effect_of_state(
                         node,
                         "disk",

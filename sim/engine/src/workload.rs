@@ -37,6 +37,7 @@ impl<S: Site> Run<'_, S> {
         }
         self.answered += opened.len();
         let step = self.step_id();
+        let join_deadline = self.join_deadline();
         for workload in &self.scenario.workloads {
             let during = &workload.during;
             let on = match step {
@@ -79,11 +80,15 @@ impl<S: Site> Run<'_, S> {
                             let mut time = |aspect, span| Duration::from_millis(round.within(aspect, span));
                             let message = Submission {
                                 payload,
-                                deadline: deadline.as_ref().map(|span| time(Aspect::For, span)),
+                                deadline: deadline
+                                    .as_ref()
+                                    .map(|span| time(Aspect::For, span))
+                                    .or(join_deadline),
                                 withdraw_after: withdraw_after
                                     .as_ref()
                                     .map(|span| time(Aspect::Withdrawn, span)),
-                                expires_at_suspension: expires_at_suspension.unwrap_or(false),
+                                expires_at_suspension: expires_at_suspension
+                                    .unwrap_or(join_deadline.is_some()),
                             };
                             self.site.chat(*client, message);
                         });
@@ -91,6 +96,11 @@ impl<S: Site> Run<'_, S> {
                 }
             }
         }
+    }
+
+    /// The default deadline of a message, if clients send like `zipnet join`.
+    pub(super) fn join_deadline(&self) -> Option<Duration> {
+        Some(self.scenario.recommended.as_ref()?.send_as_join?.duration())
     }
 
     /// The clients that a workload's reference means in one round.

@@ -4,29 +4,34 @@ use std::collections::BTreeSet;
 
 use zipnet_facts::variable::MIN_PARTICIPANTS;
 
+use super::tables::one;
 use super::topology::variable_names;
 use crate::body::Body;
 use crate::diagnostic::Kind;
 use crate::node::Role;
 use crate::scenario::Scenario;
+use crate::value::Span;
 
 /// The table as it is written.
 pub(super) struct Table {
     keep: Vec<&'static str>,
     /// Whether weaker values are replaced. Otherwise they are errors.
     replace: bool,
+    send_as_join: Option<Span>,
 }
 
 impl Table {
     pub(super) fn read(body: &mut Body<'_, '_, '_>) -> Option<Self> {
         let (keep, replace) = (variable_names(body, "keep"), body.take("replace", Some("false")));
-        Some(Self { keep: keep?, replace: replace? })
+        let send_as_join = one(body, "send_as_join", join_deadline);
+        Some(Self { keep: keep?, replace: replace?, send_as_join: send_as_join? })
     }
 
     /// Selects the configuration. `root` is the whole file.
     pub(super) fn apply(&self, scenario: &mut Scenario, root: &mut Body<'_, '_, '_>) {
         let (span, asks_for_compact) = (root.key_span("recommended"), scenario.network.compact_records);
         scenario.recommend(&self.keep);
+        scenario.recommended.get_or_insert_default().send_as_join = self.send_as_join;
         if let Some(few) =
             scenario.deployments.iter().map(|deployment| scenario.listed(deployment)).find(|count| *count < 2)
         {
@@ -50,4 +55,15 @@ impl Table {
             root.reader.error(Kind::Unreachable, value.span(), "true, because of `[recommended]`", "false");
         }
     }
+}
+
+/// Reads `within`, which has the default and the lower bound of `zipnet join --within`.
+fn join_deadline(body: &mut Body<'_, '_, '_>) -> Option<Span> {
+    let within: Span = body.take("within", Some("'1h'"))?;
+    if within.millis() == 0 {
+        let span = body.value_span("within");
+        body.reader.error(Kind::OutOfRange, span, "a duration above zero", within.to_string());
+        return None;
+    }
+    Some(within)
 }

@@ -389,7 +389,7 @@ verbs! {
             /// How long after this action the message expires.
             ///
             /// Its outcome is then "dropped" if it is still queued, and "unknown" if it is in a round that has no
-            /// result yet. If omitted, it has no deadline.
+            /// result yet. If omitted, it has no deadline, unless `send_as_join` sets one.
             deadline: Option<Draw<Span>>,
             /// How long after this action the message is withdrawn, with the same outcomes as at a deadline.
             withdraw_after: Option<Draw<Span>>,
@@ -481,6 +481,8 @@ verbs! {
             node: Nodes,
             /// The new condition of the disk.
             state: Disk,
+            /// Whether the nodes may exit with code 1 in the rest of this step, as a server does if it cannot write.
+            may_exit: Option<bool>,
         }
         /// Tells only one server that another is dead, as `zipnet retire --dead` does.
         ///

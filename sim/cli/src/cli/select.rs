@@ -34,6 +34,11 @@ pub(super) struct SelectFlags {
     /// They replace weaker settings in a file's topology. Other commands take the PATH recommended:FILE.
     #[arg(long)]
     recommended: bool,
+    /// Like --recommended, and messages expire as those of `zipnet join` do.
+    ///
+    /// They expire after an hour, or at a suspension. Other commands take the PATH send-as-join:FILE.
+    #[arg(long)]
+    send_as_join: bool,
     /// Use only a descriptor, low floors, named aggregators and allow-lists.
     ///
     /// Other commands take the PATH hardened:FILE.
@@ -136,6 +141,7 @@ pub(super) fn select(flags: &SelectFlags) -> Result<Vec<Selected>, Exit> {
     let variant = Variant {
         strict: flags.strict,
         recommended: flags.recommended,
+        send_as_join: flags.send_as_join,
         hardened: flags.hardened,
         layout: flags.layout,
         no_defect: false,

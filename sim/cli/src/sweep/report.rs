@@ -576,7 +576,7 @@ fn flags(task: &Task) -> String {
     let variant = Variant::split(Path::new(&task.scenario.path)).0;
     let mut flags = Vec::from_iter(variant.flags());
     let text = &task.scenario.text;
-    if !variant.recommended
+    if !variant.is_recommended()
         && text.contains("recommended")
         && zipnet_scenarios_format::read_recorded("", text)
             .is_ok_and(|scenario| scenario.recommended.is_some())

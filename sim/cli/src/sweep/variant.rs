@@ -13,6 +13,7 @@ use crate::releases;
 const STRICT: &str = "strict";
 const NO_DEFECT: &str = "no-defect";
 const RECOMMENDED: &str = "recommended";
+const SEND_AS_JOIN: &str = "send-as-join";
 const HARDENED: &str = "hardened";
 const HARDENED_TABLE: &str = "[hardened]";
 
@@ -21,6 +22,7 @@ const HARDENED_TABLE: &str = "[hardened]";
 pub(crate) struct Variant {
     pub(crate) strict: bool,
     pub(crate) recommended: bool,
+    pub(crate) send_as_join: bool,
     pub(crate) hardened: bool,
     pub(crate) layout: Option<Layout>,
     /// A canary runs like any other scenario, and its defect is never planted.
@@ -37,6 +39,7 @@ impl Variant {
             match Layout::parse(prefix) {
                 Some(layout) => variant.layout = variant.layout.or(Some(layout)),
                 None if prefix == RECOMMENDED => variant.recommended = true,
+                None if prefix == SEND_AS_JOIN => variant.send_as_join = true,
                 None if prefix == HARDENED => variant.hardened = true,
                 None if prefix == STRICT => variant.strict = true,
                 None if prefix == NO_DEFECT => variant.no_defect = true,
@@ -56,6 +59,7 @@ impl Variant {
         let both = Self {
             strict: self.strict || own.strict,
             recommended: self.recommended || own.recommended,
+            send_as_join: self.send_as_join || own.send_as_join,
             hardened: self.hardened || own.hardened,
             layout: self.layout.or(own.layout),
             no_defect: self.no_defect || own.no_defect,
@@ -70,9 +74,10 @@ impl Variant {
 
     /// The variant's names, each followed by the separator. `strict` only adds checks, so it is not among them.
     pub(crate) fn prefix(self, separator: char) -> String {
-        let names =
-            self.recommended.then_some(RECOMMENDED).into_iter().chain(self.hardened.then_some(HARDENED));
-        let names = names.chain(self.layout.map(Layout::name)).chain(self.no_defect.then_some(NO_DEFECT));
+        let names = self
+            .configurations()
+            .chain(self.layout.map(Layout::name))
+            .chain(self.no_defect.then_some(NO_DEFECT));
         let names = names.map(str::to_owned).chain(self.releases.map(releases::name));
         names.map(|name| format!("{name}{separator}")).collect()
     }
@@ -80,10 +85,20 @@ impl Variant {
     /// The flags that select it.
     pub(crate) fn flags(self) -> impl Iterator<Item = String> {
         let layout = self.layout.map(|layout| format!("--layout {layout}"));
-        let switches = [(self.strict, STRICT), (self.recommended, RECOMMENDED), (self.hardened, HARDENED)];
-        let switches =
-            switches.into_iter().filter(|(is_set, _)| *is_set).map(|(_, name)| format!("--{name}"));
+        let switches = self.strict.then_some(STRICT).into_iter().chain(self.configurations());
+        let switches = switches.map(|name| format!("--{name}"));
         switches.chain(layout).chain(self.releases.map(|it| format!("--releases {}", releases::name(it))))
+    }
+
+    /// The names of the selected configurations.
+    fn configurations(self) -> impl Iterator<Item = &'static str> {
+        let all =
+            [(self.recommended, RECOMMENDED), (self.send_as_join, SEND_AS_JOIN), (self.hardened, HARDENED)];
+        all.into_iter().filter_map(|(is_set, name)| is_set.then_some(name))
+    }
+
+    pub(crate) const fn is_recommended(self) -> bool {
+        self.recommended || self.send_as_join
     }
 
     /// The path that selects a file which was derived from this variant's text.
@@ -96,11 +111,17 @@ impl Variant {
         if self.strict && zipnet_scenarios_format::read("", &text).is_ok_and(|it| it.strict.is_none()) {
             text = format!("{text}\n[{STRICT}]\n");
         }
-        if self.recommended
+        if self.is_recommended()
             && zipnet_scenarios_format::read_recorded("", &text)
                 .is_ok_and(|scenario| scenario.recommended.is_none())
         {
             text = format!("{text}\n[{RECOMMENDED}]\nreplace = true\n");
+        }
+        if self.send_as_join
+            && let Ok(scenario) = zipnet_scenarios_format::read_recorded("", &text)
+            && scenario.recommended.is_some_and(|table| table.send_as_join.is_none())
+        {
+            text = format!("{text}\n[{RECOMMENDED}.send_as_join]\n");
         }
         if self.hardened && !text.lines().any(|line| line.trim_start().starts_with(HARDENED_TABLE)) {
             text = format!("{text}\n{HARDENED_TABLE}\n");
@@ -122,6 +143,7 @@ mod tests {
     const CODED: Variant = Variant {
         strict: false,
         recommended: false,
+        send_as_join: false,
         hardened: false,
         layout: Some(Layout::Coded),
         no_defect: false,
@@ -137,6 +159,7 @@ mod tests {
             ("no-defect:hardened:a.toml", "hardened:coded:no-defect:a.toml"),
             ("recommended:strict:a.toml", "strict:recommended:coded:a.toml"),
             ("mixed:rollback:hardened:a.toml", "hardened:coded:mixed:a.toml"),
+            ("send-as-join:strict:a.toml", "strict:send-as-join:coded:a.toml"),
             ("coded:builtin:a", "coded:builtin:a"),
         ] {
             assert_eq!(CODED.path(Path::new(given)), Path::new(expected));
