@@ -7,7 +7,8 @@
 //!
 //! `overlap` starts an action before the previous one has settled, and `restarts` follows a change with a restart.
 //! `moment` places an action within a round, `sets` draws new lists and the nodes that act, and `recovery` follows a change
-//! of the committee with a failure.
+//! of the committee with a failure. `interruption` puts a fault into the middle of a change, and `absence` keeps clients
+//! away during one.
 //!
 //! Steps are generated as scenario text, so that they read like a written procedure and are validated like one.
 
@@ -25,11 +26,14 @@ use zipnet_sim_world::random::Random;
 
 use crate::swarm;
 
+mod absence;
 mod aggregators;
 mod attacks;
 mod extremes;
 mod features;
 mod hardened;
+mod history;
+mod interruption;
 mod layout;
 mod maintenance;
 mod mistakes;
@@ -82,6 +86,9 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
     let turns =
         if generated.attacks { attacks::draw(&mut whole, random.fork("attacks")) } else { Vec::new() };
     let features = if generated.features { Features::draw(&mut whole, &random) } else { Features::default() };
+    if history::may_shrink_files(scenario) {
+        history::draw_file_size(&mut whole, random.fork("history"));
+    }
     let mut committee = Committee { features, turns, ..Committee::new(&whole, random) };
     if generated.attacks && committee.random.permille(100) {
         committee.step(
@@ -94,21 +101,13 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
         // The last action is always a mistake, so that every procedure has one.
         if generated.mistakes && (left == 0 || committee.random.permille(400)) {
             committee.mistake();
-        } else if committee.random.permille(110) {
-            committee.change_and_recover();
-        } else if committee.random.permille(170) {
-            committee.act_on_set();
-        } else if committee.random.permille(200) {
-            committee.overlap();
-        } else if committee.random.permille(120) {
-            committee.restart_within_process();
-        } else if !(generated.features && committee.random.permille(400) && committee.use_feature()) {
-            committee.act();
+        } else {
+            committee.perhaps_with_full_disk(|committee| committee.draw_action(generated.features));
         }
         committee.attack(left);
         committee.maintain();
         committee.perhaps_move(left);
-        committee.perhaps_suspend(left);
+        committee.perhaps_suspend();
         committee.disturb_readers(left == 0);
     }
     committee.perhaps_readmit();
@@ -131,7 +130,12 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
         // What is left depends on the actions drawn. They give nodes unequal and outdated lists on purpose.
         let kinds = core::mem::take(&mut strict.leaves).into_iter();
         let kinds = kinds.chain([Leftover::DifferingLists, Leftover::OutdatedList]);
-        kinds.for_each(|kind| strict.declare(DeclaredLeftover::optional(kind)));
+        for leftover in kinds.map(DeclaredLeftover::optional) {
+            // `Strict::allow` would also skip a kind that the file declares for only some nodes.
+            if !strict.qualified_leaves.contains(&leftover) {
+                strict.declare(leftover);
+            }
+        }
     }
     let steps = committee.into_steps(&whole, generated.place);
     whole.steps.extend(steps);
@@ -242,6 +246,10 @@ struct Committee {
     archives: Vec<(Role, u32)>,
     /// A reader that is down, and stays so while the others are started.
     away: Option<(Role, u32)>,
+    /// The clients and aggregators of `up` that do the same.
+    absent: Vec<(Role, u32)>,
+    /// Whether the aggregators keep a history.
+    has_history: bool,
     /// A node is partitioned.
     is_cut: bool,
     /// Nothing has happened since all nodes were up and rounds went on.
@@ -288,6 +296,8 @@ impl Committee {
             added: BTreeSet::new(),
             refused: None,
             away: None,
+            absent: Vec::new(),
+            has_history: history::is_kept(scenario),
             is_cut: false,
             is_settled: false,
             settled_servers: Vec::new(),
@@ -296,6 +306,26 @@ impl Committee {
             steps: 0,
             last_step: String::new(),
             taken: scenario.ids().map(str::to_owned).collect(),
+        }
+    }
+
+    /// Appends a random action, or several that belong together.
+    fn draw_action(&mut self, has_features: bool) {
+        if self.random.permille(230) && self.act_during_absence() {
+            return;
+        }
+        if self.random.permille(80) {
+            self.act_during_stall();
+        } else if self.random.permille(110) {
+            self.change_and_recover();
+        } else if self.random.permille(170) {
+            self.act_on_set();
+        } else if self.random.permille(200) {
+            self.overlap();
+        } else if self.random.permille(120) {
+            self.restart_within_process();
+        } else if !(has_features && self.random.permille(400) && self.use_feature()) {
+            self.act();
         }
     }
 
@@ -430,6 +460,7 @@ impl Committee {
             self.change("add", &say, &format!("do = [{start}]"), &until);
         }
         self.added.insert(node);
+        self.perhaps_interrupt();
         self.name_in_statement(node);
         self.perhaps_restart(&servers);
         true
@@ -442,6 +473,7 @@ impl Committee {
     fn retire(&mut self, node: (Role, u32)) -> bool {
         self.prepare();
         self.drop_from_statement(node);
+        self.perhaps_interrupt();
         self.leave(node);
         let name = name(node);
         self.step(
@@ -483,6 +515,7 @@ impl Committee {
             ),
         );
         self.drop_from_statement(node);
+        self.perhaps_interrupt();
         let voters = self.servers().len();
         self.change(
             "bury",
@@ -638,9 +671,10 @@ impl Committee {
         self.refused.take_if(|(_, by)| *by == server);
     }
 
-    /// Starts all nodes, withdraws a refusal that the floor does not allow, and waits until rounds go on.
+    /// Starts all but the absent nodes, withdraws a refusal that the floor does not allow, and waits until rounds go on.
     fn start_all(&mut self) {
-        let down: Vec<_> = self.up.iter().filter(|(_, is_up)| !**is_up).map(|(node, _)| *node).collect();
+        let down: Vec<_> =
+            self.up.keys().copied().filter(|node| !self.up[node] && !self.absent.contains(node)).collect();
         let mut acts = if self.is_cut { vec!["{ heal = {} }".to_owned()] } else { Vec::new() };
         if !down.is_empty() {
             acts.push(self.staggered(&down, Self::start_each));
@@ -653,9 +687,18 @@ impl Committee {
         }
         self.is_cut = false;
         let acts =
-            if acts.is_empty() { String::new() } else { format!("do = [\n  {},\n]\n", acts.join(",\n  ")) };
+            if acts.is_empty() { String::new() } else { format!("do = [\n  {},\n]", acts.join(",\n  ")) };
         let rounds = "until.rounds-finalized = { count = 2, within = \"240s\" }";
-        self.step("all-up", "Start every node that is down: rounds continue.", &format!("{acts}{rounds}"));
+        let say = if self.absent.is_empty() {
+            "Start every node that is down: rounds continue."
+        } else {
+            "Start every node that is not away: rounds continue."
+        };
+        if acts.is_empty() {
+            self.step("all-up", say, rounds);
+        } else {
+            self.act_and_wait("all-up", say, &acts, rounds);
+        }
     }
 
     /// Starts all nodes, and waits until the committee is complete and rounds go on.
@@ -664,14 +707,20 @@ impl Committee {
             return;
         }
         self.start_all();
-        let (servers, clients) = (self.servers().len(), self.clients().len());
+        let servers = self.servers().len();
+        // The model does not know when an absent client leaves the registry.
+        let clients = if self.absent.is_empty() {
+            format!(", clients = {}", self.clients().len())
+        } else {
+            String::new()
+        };
         // A client whose refusal was withdrawn without waiting stays barred for some rounds.
         self.step(
             "whole",
             "Every server has a vote, and every node is registered.",
             &format!(
                 "until = [\n  {{ voters = {{ count = {servers}, within = \"120s\" }} }},\n  \
-                 {{ registered = {{ servers = {servers}, clients = {clients}, within = \"300s\" }} }},\n]\ncheck.same-log = {{}}"
+                 {{ registered = {{ servers = {servers}{clients}, within = \"300s\" }} }},\n]\ncheck.same-log = {{}}"
             ),
         );
         self.is_settled = true;
@@ -752,6 +801,11 @@ impl Committee {
     /// Whether a node takes part in rounds as a client, which a reader does not.
     fn is_client(&self, node: (Role, u32)) -> bool {
         node.0 == Role::Client && !self.readers.contains(&node)
+    }
+
+    /// The nodes that are up.
+    fn running(&self) -> Vec<(Role, u32)> {
+        self.up.keys().copied().filter(|node| self.up[node]).collect()
     }
 
     /// The committee.
@@ -856,6 +910,20 @@ mod tests {
     }
 
     #[test]
+    fn a_leftover_is_declared_once_for_all_nodes() {
+        let text = include_str!("../../../scenarios/faults/any-order.toml").replace(
+            "leaves = [",
+            "leaves = ['outdated-list', { kind = 'differing-lists', node = 'server-1' }, ",
+        );
+        let scenario = zipnet_scenarios_format::read("leftovers", &text).unwrap();
+        let declared = whole(&scenario, 0).strict.as_ref().unwrap().leftovers();
+
+        for kind in [Leftover::OutdatedList, Leftover::DifferingLists] {
+            assert_eq!(declared.iter().filter(|it| **it == DeclaredLeftover::optional(kind)).count(), 1);
+        }
+    }
+
+    #[test]
     fn everything_that_is_allowed_is_done() {
         let scenario = any_order();
         let ids: BTreeSet<String> = (0..300)
@@ -887,6 +955,9 @@ mod tests {
             "after-change",
             "stray",
             "move",
+            "leave",
+            "stall",
+            "full-disk",
         ];
         for kind in kinds {
             assert!(ids.contains(kind), "{kind} is in none: {ids:?}");

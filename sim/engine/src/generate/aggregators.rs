@@ -33,7 +33,9 @@ impl Committee {
     }
 
     pub(super) fn an_aggregator(&mut self) -> Option<(Role, u32)> {
-        match self.aggregators()[..] {
+        let mut present = self.aggregators();
+        present.retain(|node| !self.absent.contains(node));
+        match present[..] {
             [only] => Some(only),
             ref several => self.random.pick(several).copied(),
         }
@@ -84,10 +86,11 @@ impl Committee {
         let node = self.an_aggregator().expect("there is a standby");
         self.up.insert(node, false);
         let (name, disk) = (name(node), self.disk());
-        self.step(
+        self.act_and_wait(
             "failover",
             &format!("{name} loses power: rounds continue with another aggregator."),
-            &format!("do.crash = {{ node = \"{name}\", disk = \"{disk}\" }}\n{ROUNDS_CONTINUE}"),
+            &format!("do.crash = {{ node = \"{name}\", disk = \"{disk}\" }}"),
+            ROUNDS_CONTINUE,
         );
     }
 
@@ -98,14 +101,22 @@ impl Committee {
         let approvals = self.staggered(&self.servers(), |_, servers| {
             format!("{{ approve = {{ node = {}, aggregator = \"{name}\" }} }}", names(servers))
         });
-        self.change(
-            "switch",
-            &format!("Approve {name}: it folds the next rounds."),
-            &format!("do = [{approvals}]"),
-            &format!(
-                "until.log-event = {{ node = \"{name}\", event = \"aggregate-forwarded\", count = 2, within = \"180s\" }}"
-            ),
+        let say = format!("Approve {name}: it folds the next rounds.");
+        let act = format!("do = [{approvals}]");
+        if self.is_hurried {
+            return self.step("switch", &say, &act);
+        }
+
+        // A fault can lose an approval or cause a failover, so the operators approve again after one.
+        if self.random.permille(250) {
+            self.step("switch", &format!("Approve {name}."), &act);
+            self.interrupt();
+            self.settle();
+        }
+        let until = format!(
+            "until.log-event = {{ node = \"{name}\", event = \"aggregate-forwarded\", count = 2, within = \"180s\" }}"
         );
+        self.step("switch", &say, &format!("{act}\n{until}"));
         self.perhaps_restart(&[self.servers(), self.aggregators()].concat());
     }
 
@@ -133,10 +144,11 @@ impl Committee {
         let node = *self.random.pick(&self.relays).expect("there is a relay");
         self.up.insert(node, false);
         let name = name(node);
-        self.step(
+        self.act_and_wait(
             "fallback",
             &format!("The relay {name} loses power: its clients take another path, and rounds continue."),
-            &format!("do.crash = {{ node = \"{name}\" }}\n{ROUNDS_CONTINUE}"),
+            &format!("do.crash = {{ node = \"{name}\" }}"),
+            ROUNDS_CONTINUE,
         );
     }
 }

@@ -124,7 +124,10 @@ fn add_readers(main: &mut Deployment, random: &mut Random) {
 }
 
 fn extend_topology(scenario: &mut Scenario, random: &mut Random) {
-    let [hardened, standby, relay, second_relay] = [400, 400, 500, 400].map(|it| random.permille(it));
+    // With a standby, each history can lack records that the other one has.
+    let standby_permille = if super::history::is_kept(scenario) { 600 } else { 400 };
+    let [hardened, standby, relay, second_relay] =
+        [400, standby_permille, 500, 400].map(|it| random.permille(it));
     scenario.hardened |= hardened;
     // One operator has a majority of the servers, and so can convince a node that counts servers instead of operators.
     let servers = scenario.main().initial_servers().count() as u64;
@@ -249,7 +252,6 @@ impl Committee {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
     use std::sync::LazyLock;
 
     const SEEDS_OF_CI: core::ops::Range<usize> = 12..52;
@@ -258,7 +260,7 @@ mod tests {
         let text = include_str!("../../../../scenarios/faults/mixed-features.toml");
         let scenario =
             zipnet_scenarios_format::read("mixed", text).unwrap_or_else(|wrong| panic!("{}", wrong[0]));
-        (0..200).map(|seed| super::super::whole(&scenario, seed).to_toml()).collect()
+        (0..300).map(|seed| super::super::whole(&scenario, seed).to_toml()).collect()
     });
 
     #[test]
@@ -295,13 +297,15 @@ mod tests {
             "resuming = ",
             "archives = ",
             "rounds_per_file = ",
+            "id = \"leave-",
+            "id = \"stall-",
+            "id = \"full-disk-",
         ];
-        let mut pairs = BTreeSet::new();
-        for text in &*PROCEDURES {
-            let drawn: Vec<_> = signs.iter().filter(|sign| text.contains(**sign)).collect();
-            pairs.extend(drawn.iter().flat_map(|one| drawn.iter().map(move |other| (*one, *other))));
-        }
-        assert_eq!(pairs.len(), signs.len() * signs.len());
+        let pairs = signs.iter().flat_map(|one| signs.iter().map(move |other| [*one, *other]));
+        let meets =
+            |pair: &[&str; 2]| PROCEDURES.iter().any(|text| pair.iter().all(|sign| text.contains(sign)));
+        let missing = Vec::from_iter(pairs.filter(|pair| !meets(pair)));
+        assert!(missing.is_empty(), "{missing:?}");
     }
 
     #[test]
@@ -332,6 +336,14 @@ mod tests {
             ("id = \"changed-", 25),
             ("suspend = ", 30),
             ("sign-extremes", 5),
+            ("send_as_join", 55),
+            ("rounds_per_file", 60),
+            ("id = \"leave-", 20),
+            ("id = \"aggregator-back-", 5),
+            ("id = \"stall-", 15),
+            ("id = \"result-", 30),
+            ("id = \"full-disk-", 15),
+            ("may_exit", 10),
         ] {
             let percent =
                 PROCEDURES.iter().filter(|text| text.contains(sign)).count() * 100 / PROCEDURES.len();

@@ -202,6 +202,7 @@ impl Committee {
         self.random.shuffle(&mut nodes);
         for group in nodes.chunks(nodes.len().div_ceil(2)) {
             self.pausing(id, say, &self.allow_with_pending(group, pending, pending));
+            self.perhaps_interrupt();
         }
     }
 

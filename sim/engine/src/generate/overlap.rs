@@ -5,10 +5,10 @@ use zipnet_scenarios_format::node::Role;
 use super::Committee;
 
 /// An action that returns whether it was possible.
-type Action = fn(&mut Committee) -> bool;
+pub(super) type Action = fn(&mut Committee) -> bool;
 
 /// The actions that move no vote. Each may follow any other action at once.
-const KEEP_VOTES: [Action; 7] = [
+pub(super) const KEEP_VOTES: [Action; 7] = [
     Committee::refuse,
     |it| it.pardon() || it.refuse() && it.pardon(),
     |it| it.a_spare(Role::Client).is_some_and(|node| it.join(node)),
@@ -58,8 +58,11 @@ impl Committee {
 
     /// Appends a step that acts and, unless actions overlap, waits for the result.
     pub(super) fn change(&mut self, id: &str, say: &str, act: &str, until: &str) {
-        let until = if self.is_hurried { "" } else { until };
-        self.step(id, say, &format!("{act}\n{until}"));
+        if self.is_hurried {
+            self.step(id, say, act);
+        } else {
+            self.act_and_wait(id, say, act, until);
+        }
     }
 
     /// Appends a random one of these actions that is possible.
@@ -69,7 +72,7 @@ impl Committee {
     }
 }
 
-fn always(committee: &mut Committee, action: fn(&mut Committee)) -> bool {
+pub(super) fn always(committee: &mut Committee, action: fn(&mut Committee)) -> bool {
     action(committee);
     true
 }

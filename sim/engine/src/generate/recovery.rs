@@ -40,6 +40,9 @@ impl Committee {
             &format!("Add {}, which will replace {}.", name(new), name(old)),
             &format!("do = [{start}]"),
         );
+        if self.random.permille(300) {
+            self.interrupt();
+        }
         self.await_voters("joined");
         self.await_moment();
         self.exchange_in_statement(old, new);

@@ -47,7 +47,7 @@ impl Committee {
             if self.refusal_stalls(clients.len() - omitted.len()) {
                 self.pausing(id, &say, &acts);
             } else {
-                self.step(id, &say, &format!("do = [{acts}]\n{ROUNDS_CONTINUE}"));
+                self.act_and_wait(id, &say, &format!("do = [{acts}]"), ROUNDS_CONTINUE);
                 self.await_moment();
             }
         }

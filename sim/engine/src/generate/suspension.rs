@@ -2,27 +2,37 @@
 
 use zipnet_scenarios_format::node::Role;
 
-use super::{Committee, name};
+use super::aggregators::list;
+use super::{Committee, names};
 
 /// Longer than a round key may be used with the shortest tuning.
 const LONG_MS: u64 = 250_000;
 
 impl Committee {
-    /// May follow the action that has `left` actions after it.
-    pub(super) fn perhaps_suspend(&mut self, left: u64) {
-        let mut random = self.random.fork(&format!("suspension {left}"));
-        if !random.permille(150) {
+    /// May follow an action.
+    pub(super) fn perhaps_suspend(&mut self) {
+        if self.random.permille(80) {
+            let nodes = self.running();
+            self.suspend_one_of(&nodes);
+        }
+    }
+
+    pub(super) fn suspend_one_of(&mut self, nodes: &[(Role, u32)]) {
+        let node = self.random.pick(nodes).copied();
+        self.suspend(node.as_slice());
+    }
+
+    /// Suspends these running nodes together.
+    pub(super) fn suspend(&mut self, nodes: &[(Role, u32)]) {
+        if nodes.is_empty() {
             return;
         }
-        let only_clients = random.permille(500);
-        let running = self.up.iter().filter(|(_, is_up)| **is_up).map(|(node, _)| *node);
-        let nodes = Vec::from_iter(running.filter(|(role, _)| !only_clients || *role == Role::Client));
-        let Some(name) = random.pick(&nodes).copied().map(name) else { return };
-        let millis = if random.permille(100) { LONG_MS } else { random.range(100, 20_000) };
-        let is_virtual = random.permille(400);
+        let millis = if self.random.permille(50) { LONG_MS } else { self.random.range(100, 20_000) };
+        let is_virtual = self.random.permille(400);
         let act = format!(
-            "do.suspend = {{ node = \"{name}\", for = \"{millis}ms\", virtual_machine = {is_virtual} }}"
+            "do.suspend = {{ node = {}, for = \"{millis}ms\", virtual_machine = {is_virtual} }}",
+            names(nodes)
         );
-        self.step("suspend", &format!("The machine of {name} is suspended."), &act);
+        self.step("suspend", &format!("Suspend {}.", list(nodes)), &act);
     }
 }
