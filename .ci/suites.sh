@@ -5,15 +5,25 @@ simulator=target/debug/zipnet-sim
 
 sweep() { "$simulator" run "${@:2}" --junit "out/$1.xml"; }
 
-# Every scenario, with as many of the seeds below as fit its budget. It gets more if a check over all seeds needs them.
+# sweep_within SUITE EVENTS FLAGS...: a scenario whose seed draws faults, actions, durations or damage gets as many
+# seeds as fit EVENTS. Any other is scripted, and gets one. Both get more if a check over all seeds needs them.
+sweep_within() {
+  local draws='^\[\[fault\]\]|^\[generated\]|min = "|(corrupt|damage) = ' random scripted
+  mapfile -t random < <(grep --extended-regexp --files-with-matches "$draws" "scenarios/$1"/*.toml)
+  mapfile -t scripted < <(grep --extended-regexp --files-without-match "$draws" "scenarios/$1"/*.toml)
+  sweep "short-$1" "${random[@]}" --event-budget "$2" "${@:3}"
+  sweep "short-scripted-$1" "${scripted[@]}" --event-budget 1 "${@:3}"
+}
+
 stage_sweeps() {
   local sample=(--check-determinism 0.02)
   "$simulator" doctor
-  sweep short-recommended {,coded:}scenarios/runbooks --recommended --seed 0 "${sample[@]}"
+  sweep short-recommended {,coded:}scenarios/runbooks --send-as-join --seed 0 "${sample[@]}"
   sweep short-runbooks scenarios/runbooks --seeds 2 "${sample[@]}"
-  sweep short-regressions scenarios/regressions --seeds 8 --event-budget 40000 "${sample[@]}"
-  sweep short-misuse --builtin misuse --control --seeds 5 --event-budget 30000 "${sample[@]}"
-  sweep short-faults scenarios/faults --seeds 6 --event-budget 55000 "${sample[@]}"
+  sweep_within regressions 40000 --seeds 8 "${sample[@]}"
+  sweep short-coded-regressions coded:scenarios/regressions --seed 1 "${sample[@]}"
+  sweep_within misuse 30000 --control --seeds 5 "${sample[@]}"
+  sweep_within faults 100000 --seeds 6 "${sample[@]}"
   stage_generated
   stage_canaries
 }
@@ -21,7 +31,7 @@ stage_sweeps() {
 stage_runbooks() {
   # What is made twice is also compared with a run in which no client writes.
   sweep runbooks scenarios/runbooks --seeds 8 --check-determinism 0.2
-  sweep recommended {,coded:}scenarios/runbooks --recommended --seeds 1..3
+  sweep recommended {,coded:}scenarios/runbooks --send-as-join --seeds 1..3
   sweep coded scenarios/runbooks --layout coded --seeds 3
 }
 
