@@ -291,7 +291,7 @@ impl<H: Host> Endpoint<H> {
 
     /// Includes a freeze that has just ended, because a request for the status can arrive before the next housekeeping.
     fn freezes_at(&self, now: Time) -> Freezes {
-        self.freezes.after_housekeeping(self.housekeeping_at, now)
+        self.freezes.after_housekeeping(self.housekeeping_at, now, self.host.wall_clock())
     }
 
     /// Whether housekeeping has nothing to do until `later`, unless a peer or a connection changes. The answer must not

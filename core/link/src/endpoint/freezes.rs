@@ -1,4 +1,5 @@
-//! Detects from late housekeeping that this node was frozen or suspended, so that it blames no peer for that time.
+//! Detects from housekeeping that is late, by any clock, that this node was frozen or suspended, so that it blames no peer
+//! for that time.
 
 use std::time::Duration;
 
@@ -22,7 +23,9 @@ const _: () = assert!(
 pub(super) struct Freezes {
     /// The last housekeeping.
     ran_at: Option<Time>,
-    /// For how long the node has certainly been frozen since its start.
+    /// The wall clock then. Only that one may count the suspension of a virtual machine.
+    wall_clock: u64,
+    /// For how long the node has certainly been frozen since its start, by its monotonic clock.
     pub(super) total: Duration,
     /// Until then, a freeze can explain a missing link or message.
     pub(super) recovered_at: Time,
@@ -30,15 +33,20 @@ pub(super) struct Freezes {
 
 impl Freezes {
     /// The state if the housekeeping that is `due` runs `now`.
-    pub(super) fn after_housekeeping(mut self, due: Time, now: Time) -> Self {
-        let frozen = now.since(due.after(LATENESS_MAX));
-        if let Some(ran_at) = self.ran_at.replace(now).filter(|_| !frozen.is_zero()) {
+    pub(super) fn after_housekeeping(self, due: Time, now: Time, wall_clock: u64) -> Self {
+        let mut next = Self { ran_at: Some(now), wall_clock, ..self };
+        let Some(ran_at) = self.ran_at else { return next };
+
+        // The wall clock counts whole seconds, so one of them may not have passed.
+        let by_wall_clock = Duration::from_secs(wall_clock.saturating_sub(self.wall_clock).saturating_sub(1));
+        let elapsed = now.since(ran_at).max(by_wall_clock);
+        if ran_at.after(elapsed) > due.after(LATENESS_MAX) {
             // A short freeze breaks no link, so it must not hide a peer's fault for long.
-            let recovery = now.since(ran_at).saturating_mul(2).min(RECOVERY_MAX);
-            self.recovered_at = self.recovered_at.max(now.after(recovery));
-            self.total = self.total.saturating_add(frozen);
+            let recovery = elapsed.saturating_mul(2).min(RECOVERY_MAX);
+            next.recovered_at = self.recovered_at.max(now.after(recovery));
+            next.total = self.total.saturating_add(now.since(due.after(LATENESS_MAX)));
         }
-        self
+        next
     }
 }
 
@@ -49,9 +57,11 @@ mod tests {
     #[test]
     fn recovery_grows_with_the_freeze_up_to_a_limit() {
         let at = |seconds| Time(0).after(Duration::from_secs(seconds));
-        let started = Freezes::default().after_housekeeping(at(0), at(100));
-        for (now, total, recovered) in [(103, 0, 0), (104, 1, 112), (200, 97, 220)] {
-            let freezes = started.after_housekeeping(at(101), at(now));
+        let started = Freezes::default().after_housekeeping(at(0), at(100), 100);
+        for (now, wall_clock, total, recovered) in
+            [(103, 104, 0, 0), (104, 104, 1, 112), (200, 0, 97, 220), (101, 200, 0, 121)]
+        {
+            let freezes = started.after_housekeeping(at(101), at(now), wall_clock);
             assert_eq!((freezes.total.as_secs(), freezes.recovered_at), (total, at(recovered)));
         }
     }

@@ -22,6 +22,8 @@ pub(super) struct Freezes {
     frozen: LiteMap<usize, Time>,
     /// When each process last resumed after a long freeze.
     resumed: LiteMap<usize, Time>,
+    /// When each node's wall clock was last set forward, which looks like a suspension to it.
+    jumped: LiteMap<usize, Time>,
 }
 
 impl Freezes {
@@ -38,6 +40,7 @@ impl Freezes {
                 self.frozen.remove(&node);
                 self.resumed.remove(&node);
             }
+            Seen::WallClockJumps(_) => _ = self.jumped.insert(node, now),
             Seen::Paused { over: false } => _ = self.frozen.insert(node, now),
             Seen::Paused { over: true } => {
                 let frozen_at = self.frozen.remove(&node);
@@ -47,8 +50,9 @@ impl Freezes {
             }
             Seen::Fact(Fact::Stalled { causes }) => {
                 let has_just_resumed = self.resumed.get(&node).is_some_and(|at| now.since(*at) < REDIAL);
-                let had_fault =
-                    faults.affected_within(node, SETTLED, now) || faults.drifted_until(node).is_some();
+                let had_fault = faults.affected_within(node, SETTLED, now)
+                    || faults.drifted_until(node).is_some()
+                    || self.jumped.get(&node).is_some_and(|at| now.since(*at) < SETTLED);
                 for cause in causes.iter().map(|stall| &*stall.cause) {
                     if cause == "resuming" && !had_fault {
                         return Err(format!(
