@@ -463,6 +463,7 @@ impl<H: Host> Endpoint<H> {
         self.promote_connections(driver);
         driver.save(self);
         self.save_addresses(now);
+        self.retry_saving_statements();
         if self.is_renewal_due(now) {
             self.announce();
         }

@@ -4,8 +4,10 @@ use std::fs::{self, File};
 use std::io::Write as _;
 use std::path::Path;
 
+use zipnet_link::config::descriptor::parse_statement;
+
 use super::Mount;
-use crate::support::{Instance, NAME, Node, assert_lands, long_fold, zipnet};
+use crate::support::{Instance, NAME, Node, assert_lands, long_fold, until, zipnet};
 
 const SMALL: &str = "size=8m,nr_inodes=64";
 
@@ -45,6 +47,21 @@ fn rounds_go_on_after_a_restart_without_free_blocks() {
     instance.aggregator.process().wait_text("failed to write the audit log");
     assert_has_read_its_state(&instance.aggregator);
     relay.stop();
+
+    // A new statement takes effect at once, and is saved when there is room.
+    let [key, second] = ["key", "second"].map(|name| instance.folder().join(name).display().to_string());
+    instance.servers[0].stop();
+    instance.servers[0].set("ZIPNET_DESCRIPTOR", &descriptor);
+    instance.servers[0].start();
+    zipnet(&["descriptor", "sign", "--key", &key, "--to", &second]).assert_code(0);
+    zipnet(&["descriptor", "publish", &second, "--descriptor", &descriptor, "--force"]).assert_code(0);
+    let client = &instance.clients[0];
+    client.process().wait_text("failed to save a new operator statement");
+
+    fs::remove_file(client.folder.join("ballast")).unwrap();
+    let stored =
+        until("the statement is saved", || fs::read_to_string(client.folder.join("statements")).ok());
+    assert_eq!(parse_statement(&stored).unwrap().declares.sequence, 2);
 }
 
 #[test]

@@ -323,6 +323,8 @@ pub enum Seen<'a> {
     Killed,
     /// The node's disk was deliberately wiped or rolled back.
     DiskLost,
+    /// A process starts with these stored statements. A full disk may have kept the last one from saving newer ones.
+    KeptStatements(&'a [Statement]),
     /// The node has failed to read or write one of its small files.
     FileFailed,
     /// A fault that affects the node, its disk, its clock or its links begins or ends. Only simulations report this.
@@ -415,6 +417,7 @@ impl<'a> Seen<'a> {
             | Self::Killed
             | Self::DiskLost
             | Self::FileFailed
+            | Self::KeptStatements(_)
             | Self::Hindered { .. } => None,
         }
     }

@@ -567,6 +567,9 @@ impl Property for Reading {
         if let Seen::Described { operators, .. } = seen {
             self.note_former_operators(subject.node, operators);
         }
+        if let Seen::KeptStatements(_) = seen {
+            self.readers.entry(subject.node).or_default().sequences.clear();
+        }
         let mut accept = |operator: PeerId, sequence: u64, mut servers: BTreeSet<PeerId>| {
             let reader = self.readers.entry(subject.node).or_default();
             reader.held.insert((operator, sequence));
@@ -590,6 +593,11 @@ impl Property for Reading {
                 reader.sequences.retain(|operator, _| {
                     operators.statements().any(|statement| statement.operator == *operator)
                 });
+            }
+            (Seen::KeptStatements(kept), _) => {
+                for Statement { operator, declares, .. } in kept {
+                    accept(*operator, declares.sequence, declares.servers.clone());
+                }
             }
             (Seen::Declared(statement), _) => self.statements.push(statement.clone()),
             (Seen::Deviates, _) => _ = self.faulty.insert(subject.peer),

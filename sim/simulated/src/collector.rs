@@ -179,6 +179,10 @@ impl Collector {
         self.state().judge(node, now, Seen::DiskLost);
     }
 
+    pub(super) fn has_fault(&self, node: NodeId) -> bool {
+        self.state().nodes.get(node).is_some_and(|known| !known.link_faults.is_empty())
+    }
+
     /// Records that a fault starts or stops affecting a node.
     pub(super) fn hindered(&self, node: NodeId, now: Time, what: &str, over: bool) {
         let mut state = self.state();

@@ -69,6 +69,8 @@ pub(crate) struct Machine {
     pub(crate) quoted_by: Time,
     pub(crate) liar: Liar,
     pub(crate) late: LateSignatures,
+    /// After a full disk: for how many more monitoring intervals without a fault its statements may be unsaved.
+    pub(crate) unsaved_intervals: u8,
     pub(crate) archive: Option<Archive>,
     /// The folder in which an aggregator keeps its history.
     pub(crate) history: Option<Archive>,
@@ -179,6 +181,7 @@ impl Machines {
                 liar: Liar::new(heard, public_data.clone(), shown.clone(), ring.clone(), remembers)
                     .sharing(recorded.clone()),
                 late: LateSignatures::default(),
+                unsaved_intervals: 0,
                 archive: cast.is_archive(node).then(archive),
                 history: (cast.get(node).role == Role::Aggregator).then(|| Archive::plain(sizes)),
                 counters,

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use openraft_rt::AsyncRuntime as _;
 use zipnet_core::crypto::digest::chain_digest;
+use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::{PeerId, Round};
 use zipnet_node::descriptor::{STATEMENTS_FILE, parse_statement};
 use zipnet_node::node::Handle;
@@ -24,6 +25,9 @@ use crate::machines::Machines;
 /// How often gauges are compared with what servers hold.
 const EVERY: Duration = Duration::from_secs(5);
 
+/// Within how many of those intervals a node saves its statements once its disk has room. An idle client takes 8 s.
+pub(super) const UNSAVED_INTERVALS: u8 = 3;
+
 /// How long peers get to answer a survey. This is shorter than the time for which a node caches the answers.
 const SURVEY_WAIT: Duration = Duration::from_millis(500);
 
@@ -36,6 +40,12 @@ impl Machines {
         }
         self.gauged_at = self.simulation.now();
         self.queried = (self.queried + 1) % self.cast.len();
+        for (node, machine) in self.machines.iter_mut().enumerate() {
+            if machine.handle.is_some() && !self.collector.has_fault(node) {
+                machine.unsaved_intervals = machine.unsaved_intervals.saturating_sub(1);
+            }
+        }
+
         for (node, member) in self.cast.all() {
             let (is_server, has_turn) = (member.role == Role::Server, node == self.queried);
             let (Some(handle), collector) = (self.get(node).handle.clone(), self.collector.clone()) else {
@@ -65,12 +75,13 @@ impl Machines {
     fn query(&self, node: NodeId) {
         let Some(handle) = self.get(node).handle.clone() else { return };
         let (collector, platter) = (self.collector.clone(), self.get(node).host.platter().clone());
+        let may_be_unsaved = self.get(node).unsaved_intervals > 0;
         madsim::task::spawn(async move {
             let view = handle.view().await?;
             // The round before the open one is usually the newest record.
             let round = Round(view.open.map_or(0, |open| open.round.0.saturating_sub(1)));
             let flaws = [
-                flaw_in_statements(&handle, &platter).await,
+                if may_be_unsaved { None } else { flaw_in_statements(&handle, &platter).await },
                 flaw_in_parts(&handle, round).await,
                 flaw_in_table(&handle, view.me).await,
             ];
@@ -83,11 +94,16 @@ impl Machines {
 /// `zipnet descriptor publish` relies on this answer to say that a statement has arrived.
 async fn flaw_in_statements(handle: &Handle, platter: &DiskImage) -> Option<&'static str> {
     let in_force = handle.statements().await?.operators;
-    let stored: Vec<_> = platter.text(STATEMENTS_FILE)?.lines().flat_map(parse_statement).collect();
+    let stored = stored_statements(platter)?;
     let is_stored = in_force.statements().all(|used| {
         stored.iter().any(|it| it.operator == used.operator && it.declares.sequence >= used.declares.sequence)
     });
     (!is_stored).then_some("a statement that it has not stored")
+}
+
+/// `None` if the disk has no such file.
+pub(super) fn stored_statements(platter: &DiskImage) -> Option<Vec<Statement>> {
+    Some(platter.text(STATEMENTS_FILE)?.lines().flat_map(parse_statement).collect())
 }
 
 /// The answer to `zipnet parts`.

@@ -231,6 +231,9 @@ impl Site for Machines {
 
     fn change_disk(&mut self, node: NodeId, state: words::Disk) -> Result<(), Refusal> {
         self.collector.hindered(node, self.simulation.now(), "a bad disk", state == words::Disk::Sound);
+        if state == words::Disk::Full {
+            self.get_mut(node).unsaved_intervals = crate::monitoring::UNSAVED_INTERVALS;
+        }
         self.get(node).host.platter().lie_about_syncs(state == words::Disk::Forgetful);
         self.get(node).host.platter().set_trouble(match state {
             words::Disk::Sound | words::Disk::Forgetful => None,

@@ -230,6 +230,11 @@ impl Machines {
             Part::Aggregator(_) => {}
         }
         if let Some(descriptor) = &config.descriptor {
+            let machine = self.get(node);
+            if machine.unsaved_intervals > 0 {
+                let kept = crate::monitoring::stored_statements(machine.host.platter()).unwrap_or_default();
+                show(Seen::KeptStatements(&kept));
+            }
             show(Seen::Described { operators: &descriptor.operators, pins });
         }
         if usize::try_from(config.strangers_max).is_ok_and(|most| most < self.cast.len()) {

@@ -1,7 +1,7 @@
 //! Stores, uses and passes on the statements of a descriptor's operators.
 //!
-//! A statement takes effect only once it is on disk, so that a replay after a restart cannot restore an older one.
-//! Requests are triggered by links and a timer, never by a pending message, so they do not reveal authors.
+//! A statement takes effect only once it is on disk, unless that is full, so that a replay after a restart cannot restore
+//! an older one. Requests are triggered by links and a timer, never by a pending message, so they do not reveal authors.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -19,7 +19,7 @@ use crate::control::Distribution;
 use crate::endpoint::driver::Driver;
 use crate::event::Event;
 use crate::host::{Files, Host};
-use crate::state_files::statement_store::Statements;
+use crate::state_files::statement_store::{Statements, may_stay_unsaved};
 
 /// How long a reader with an outdated descriptor ignores records while it fetches newer statements. It requests those
 /// records again later.
@@ -95,8 +95,18 @@ impl<H: Host> Endpoint<H> {
     }
 
     fn save_statements(&mut self) {
-        let is_due = |it: &&mut Statements| !it.is_saving() && it.newest != it.current;
-        let Some(statements) = self.statements.as_mut().filter(is_due) else { return };
+        self.save_statements_if(|statements| statements.newest != statements.current);
+    }
+
+    /// Repeats a write for which the disk was full.
+    pub(super) fn retry_saving_statements(&mut self) {
+        self.save_statements_if(|statements| statements.awaits_space);
+    }
+
+    fn save_statements_if(&mut self, is_due: fn(&Statements) -> bool) {
+        let Some(statements) = self.statements.as_mut().filter(|it| !it.is_saving() && is_due(it)) else {
+            return;
+        };
         statements.saving = Some(statements.newest.clone());
         let text = statements.text();
         self.save(STATEMENTS_FILE, text, LoopEvent::StatementsSaved);
@@ -105,13 +115,29 @@ impl<H: Host> Endpoint<H> {
     pub(super) fn statements_saved(&mut self, driver: &mut dyn Driver<H>, result: io::Result<()>) {
         let Some(statements) = &mut self.statements else { return };
         let saved = statements.saving.take().expect("a write ended without being started");
-        if let Err(why) = result {
-            // This node is behind, so it asks again in the next announce interval.
-            statements.newest = statements.current.clone();
-            return self.host.observe(Event::Warned(format!(
-                "a new operator statement is not used, because it could not be saved: {why}"
-            )));
+        let is_repeated = saved == statements.current;
+        match result {
+            Ok(()) => statements.awaits_space = false,
+            Err(_) if is_repeated => {}
+            Err(why) if may_stay_unsaved(&self.config, &why) => {
+                statements.awaits_space = true;
+                self.host.observe(Event::FileFailed(format!(
+                    "failed to save a new operator statement: {why}; this node uses it, but forgets it if it restarts \
+                     before the disk has room"
+                )));
+            }
+            Err(why) => {
+                // This node is behind, so it asks again in the next announce interval.
+                statements.newest = statements.current.clone();
+                return self.host.observe(Event::Warned(format!(
+                    "a new operator statement is not used, because it could not be saved: {why}"
+                )));
+            }
         }
+        if is_repeated {
+            return self.save_statements();
+        }
+
         let before = core::mem::replace(&mut statements.current, saved.clone());
         if !statements.is_behind() {
             statements.catch_up_until = None;

@@ -1,6 +1,7 @@
 //! The operator statements that a node holds, and their file in the state folder.
 
 use std::collections::BTreeMap;
+use std::io;
 
 use zipnet_core::signatures::descriptor::{Operators, Statement};
 use zipnet_core::types::id::PeerId;
@@ -16,8 +17,10 @@ use crate::host::{Files, Host, is_disk_full, with_files};
 /// A node's operator statements.
 #[derive(Debug)]
 pub(crate) struct Statements {
-    /// Stored, and in force.
+    /// In force, and stored unless `awaits_space` is set.
     pub(crate) current: Operators,
+    /// Whether the disk was full, so that the write has to be repeated.
+    pub(crate) awaits_space: bool,
     /// Being written.
     pub(crate) saving: Option<Operators>,
     /// Includes those that are not stored yet.
@@ -45,6 +48,7 @@ impl Statements {
         let text = read.map_err(|why| unreadable(why.to_string()))?.unwrap_or_default();
         let mut statements = Self {
             current: descriptor.operators.clone(),
+            awaits_space: false,
             saving: None,
             newest: descriptor.operators.clone(),
             unused: Vec::new(),
@@ -67,7 +71,8 @@ impl Statements {
             match with_files::<H::Runtime, _, _>(host.files(), write).await {
                 Ok(()) => {}
                 // No peer can undo them, because the next start reads them from the descriptor again.
-                Err(why) if is_disk_full(&why) && !matches!(config.part, Part::Server(_)) => {
+                Err(why) if may_stay_unsaved(config, &why) => {
+                    statements.awaits_space = true;
                     host.observe(Event::FileFailed(format!(
                         "failed to save the descriptor's statements: {why}; this node uses them, but would not notice \
                          an older descriptor at its next start"
@@ -86,9 +91,9 @@ impl Statements {
 
     /// `described` has the statements of the descriptor.
     pub(crate) fn check_state(&self, described: &Operators) {
-        assert_eq!(
-            self.saving.is_some(),
-            self.newest != self.current,
+        let is_repeated = self.awaits_space && self.is_saving();
+        assert!(
+            is_repeated || self.is_saving() == (self.newest != self.current),
             "new statements are not being saved, or a save is running without any"
         );
         let ages = [described, &self.current, self.saving.as_ref().unwrap_or(&self.current), &self.newest];
@@ -127,4 +132,10 @@ impl Statements {
         };
         self.reported.values().flatten().any(is_newer)
     }
+}
+
+/// Whether a node uses statements that it has failed to save. On a full disk, refusing them would keep the older pins that
+/// a restart can at worst restore, and would also stall the rounds.
+pub(crate) fn may_stay_unsaved(config: &Config, failure: &io::Error) -> bool {
+    is_disk_full(failure) && !matches!(config.part, Part::Server(_))
 }

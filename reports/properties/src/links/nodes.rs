@@ -114,6 +114,11 @@ impl Nodes {
                 self.machine(node).stored.insert(*operator, *sequence);
                 self.change(node, |process| process.accepted_at = Some(now));
             }
+            Seen::KeptStatements(kept) => {
+                let stored = &mut self.machine(node).stored;
+                stored.clear();
+                kept.iter().for_each(|statement| raise(stored, statement));
+            }
             Seen::DiskLost => self.machine(node).stored.clear(),
             _ => {}
         }

@@ -41,6 +41,13 @@ impl Statements {
         match seen {
             Seen::Started(_) => _ = self.processes.remove(&node),
             Seen::DiskLost => self.stored.retain(|(owner, _), _| *owner != node),
+            Seen::KeptStatements(kept) => {
+                self.stored.retain(|(owner, _), _| *owner != node);
+                for statement in kept {
+                    let stored = self.stored.entry((node, statement.operator)).or_default();
+                    *stored = statement.declares.sequence.max(*stored);
+                }
+            }
             Seen::Declared(statement) => self.add(statement),
             Seen::Described { operators, pins } => {
                 for statement in operators.statements() {
