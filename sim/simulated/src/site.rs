@@ -262,6 +262,10 @@ impl Site for Machines {
     }
 
     fn migrate(&mut self, node: NodeId) -> Result<(), Refusal> {
+        // The release of that format kept no conversation.
+        if self.is_member(node) {
+            lock(&self.get(node).progress).forget();
+        }
         let machine = self.get(node);
         migration::migrate(machine.host.platter(), machine.committee.clone(), &self.secrets)
             .map_err(|error| Refusal(format!("the state cannot be migrated: {error}")))?;

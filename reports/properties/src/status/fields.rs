@@ -48,6 +48,8 @@ pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
     }
     match &own.part {
         Part::Server(part) => check_server(reading, part).and_then(|()| check_log(reading, part)),
+        // It may have returned to the live log, and still wait for the record after its position.
+        Part::Reader(_) if view.log.is_some() && view.log == reading.all.finished.live_log() => Ok(()),
         Part::Reader(_) if own.log.is_some() => same("its log", &view.log, &own.log),
         Part::Reader(_) => Ok(()),
         Part::Aggregator(_) | Part::Client(_) => check_header(reading),

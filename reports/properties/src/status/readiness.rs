@@ -41,6 +41,10 @@ struct FinishedRound {
 }
 
 impl FinishedRounds {
+    pub(super) fn live_log(&self) -> Option<LogId> {
+        self.rounds.back().map(|newest| newest.log)
+    }
+
     pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, faults: &Faults) {
         let is_disturbance = match seen {
             Seen::Hindered { .. } | Seen::Tampers { .. } => true,
