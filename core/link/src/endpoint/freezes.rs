@@ -29,6 +29,10 @@ pub(super) struct Freezes {
     pub(super) total: Duration,
     /// Until then, a freeze can explain a missing link or message.
     pub(super) recovered_at: Time,
+    /// The end of the last freeze, its length, and the part of that which the monotonic clock has missed.
+    thawed_at: Time,
+    length: Duration,
+    uncounted: Duration,
 }
 
 impl Freezes {
@@ -45,14 +49,44 @@ impl Freezes {
             let recovery = elapsed.saturating_mul(2).min(RECOVERY_MAX);
             next.recovered_at = self.recovered_at.max(now.after(recovery));
             next.total = self.total.saturating_add(now.since(due.after(LATENESS_MAX)));
+            next.thawed_at = now;
+            next.length = elapsed;
+            next.uncounted = elapsed.saturating_sub(now.since(ran_at));
         }
         next
+    }
+
+    /// How much older than `age` some news may be. What a node reads just after a freeze has waited in its buffers.
+    pub(super) fn hidden_age(&self, now: Time, age: Duration) -> Duration {
+        let since_thaw = now.since(self.thawed_at);
+        if age > since_thaw.saturating_add(HOUSEKEEPING) {
+            self.uncounted
+        } else if age.saturating_add(LATE) >= since_thaw {
+            self.length
+        } else {
+            Duration::ZERO
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn news_just_after_a_freeze_may_be_as_old_as_the_freeze() {
+        let at = |seconds| Time(0).after(Duration::from_secs(seconds));
+        let started = Freezes::default().after_housekeeping(at(0), at(100), 100);
+        let frozen = started.after_housekeeping(at(101), at(130), 130);
+        let virtual_machine = started.after_housekeeping(at(101), at(101), 132);
+
+        for (freezes, read_at, hidden) in
+            [(frozen, 99, 0), (frozen, 131, 30), (frozen, 135, 0), (virtual_machine, 99, 30)]
+        {
+            let age = at(140).since(at(read_at));
+            assert_eq!(freezes.hidden_age(at(140), age).as_secs(), hidden, "read at {read_at}");
+        }
+    }
 
     #[test]
     fn recovery_grows_with_the_freeze_up_to_a_limit() {

@@ -36,6 +36,10 @@ impl<H: Host> Endpoint<H> {
         for (peer, (reason, ..)) in &self.refusals {
             warnings.push(format!("{} refuses this node; its reason: {reason}", peer.short()));
         }
+
+        let now = self.host.now();
+        let hidden_round_age =
+            progress.finalized.map(|round| self.freezes_at(now).hidden_age(now, round.age));
         CommonView {
             instance: self.config.instance.name().to_owned(),
             params: self.config.build.params,
@@ -43,8 +47,9 @@ impl<H: Host> Endpoint<H> {
             announce_interval: self.config.announce_interval,
             progress,
             aggregator,
-            aggregator_just_linked: link.is_some_and(|link| self.host.now().since(link.entry.opened) < LATE),
-            is_resuming: self.is_resuming(self.host.now()),
+            aggregator_just_linked: link.is_some_and(|link| now.since(link.entry.opened) < LATE),
+            is_resuming: self.is_resuming(now),
+            hidden_round_age: hidden_round_age.unwrap_or_default(),
             evidence: self.evidence_seen(),
             evidence_rejected_by: refusing(|reason, _| reason == Refusal::Attestation),
             refusing_aggregators: refusing(|_, role| role == Some(Role::Aggregator)),
@@ -120,6 +125,7 @@ impl<H: Host> Endpoint<H> {
         View {
             aggregator_just_linked: common.aggregator_just_linked,
             is_resuming: common.is_resuming,
+            hidden_round_age: common.hidden_round_age,
             evidence: common.evidence,
             unfit_for: common.evidence_rejected_by,
             refusing_aggregators: common.refusing_aggregators,

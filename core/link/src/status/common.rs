@@ -28,6 +28,8 @@ pub struct CommonView {
     pub aggregator_just_linked: bool,
     /// Whether this node was frozen or suspended so recently that its peers may not have reached it again.
     pub is_resuming: bool,
+    /// How much older than it seems the last round may be, because this node was frozen or suspended.
+    pub hidden_round_age: Duration,
     /// This node's attestation results for itself, then for servers.
     pub evidence: Vec<(PeerId, Result<Clearance, Rejection>)>,
     /// The peers that reject this node's attestation evidence.

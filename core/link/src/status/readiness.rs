@@ -14,8 +14,8 @@ fn missing_evidence(view: &NodeView) -> Option<Cause> {
         return (!client.attendance.is_recently_included).then_some(Cause::AwaitingInclusion);
     }
 
-    let progress = view.common().progress;
-    let age = progress.finalized.map(|round| round.age);
-    let has_recent_round = age.is_some() && !progress.is_stalled();
+    let common = view.common();
+    let age = common.progress.finalized.map(|round| round.age.saturating_add(common.hidden_round_age));
+    let has_recent_round = age.is_some_and(|age| age <= common.progress.stall_after);
     (!has_recent_round).then_some(Cause::AwaitingRound { age })
 }

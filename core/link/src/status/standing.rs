@@ -19,11 +19,11 @@ pub enum Standing {
     NotAdmitted,
     /// It has been in rounds, and is excluded now.
     Excluded,
-    /// It waits for a confirmed record that lists it, or the newest header omits it.
+    /// No record has had it among its participants yet, or the newest header omits it.
     Registering,
     /// According to its aggregator, too few clients are online.
     WaitingForMembers(Shortage),
-    /// No round finishes or is confirmed, for a reason that it does not know.
+    /// No recent confirmed record lists it, for a reason that it does not know.
     Stalled,
     /// The offered rounds do not meet its conditions, which is how the absence of a pinned server shows.
     Declining,
@@ -58,7 +58,7 @@ impl Standing {
             Self::Declining
         } else if has(&["cover-only", "not-countersigned", "evidence-refused"]) {
             Self::Unable
-        } else if has(&["no-broadcast", "unconfirmed"]) && attendance.was_included {
+        } else if has(&["no-broadcast", "unconfirmed", "awaiting-inclusion"]) && attendance.was_included {
             Self::Stalled
         } else {
             Self::Registering

@@ -65,6 +65,8 @@ pub struct View {
     pub aggregator_just_linked: bool,
     /// Whether this node was frozen or suspended so recently that its peers may not have reached it again.
     pub is_resuming: bool,
+    /// How much older than it seems the last round may be, because this node was frozen or suspended.
+    pub hidden_round_age: Duration,
     /// The first entry of a server's `ZIPNET_AGGREGATOR`.
     pub configured: Option<PeerId>,
     /// All entries of that variable, if there are several.
@@ -248,6 +250,7 @@ impl View {
             aggregator: None,
             aggregator_just_linked: false,
             is_resuming: false,
+            hidden_round_age: Duration::ZERO,
             configured: None,
             listed: Vec::new(),
             standbys: Vec::new(),

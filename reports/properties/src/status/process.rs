@@ -31,7 +31,7 @@ pub(super) struct Process {
     /// Whether a fault has affected it.
     pub(super) was_hindered: bool,
     /// When its wall clock was last set forward.
-    pub(super) clock_jumped_at: Time,
+    pub(super) clock_jumped_at: Option<Time>,
     /// The role of each linked peer.
     pub(super) links: BTreeMap<PeerId, Role>,
     /// When it last made or lost a link with a server or an aggregator.
@@ -159,7 +159,7 @@ impl Process {
             listed_clients: config.allowed_clients.as_ref().map(|list| list.len()),
             reported_at: Time::default(),
             was_hindered: false,
-            clock_jumped_at: Time::default(),
+            clock_jumped_at: None,
             links: BTreeMap::new(),
             relinked_at: Time::default(),
             link_changes: BTreeMap::new(),
@@ -188,7 +188,7 @@ impl Process {
     pub(super) fn see(&mut self, now: Time, seen: Seen<'_>) {
         match seen {
             Seen::Hindered { .. } => self.was_hindered = true,
-            Seen::WallClockJumps(_) => self.clock_jumped_at = now,
+            Seen::WallClockJumps(_) => self.clock_jumped_at = Some(now),
             Seen::Fact(Fact::ServerRegistered { server, .. }) => self.has_registered |= *server == self.peer,
             Seen::Step(Step::Allows(list)) => {
                 (self.listed_clients, self.reported_at) = (Some(list.len()), now)

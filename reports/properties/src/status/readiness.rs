@@ -19,6 +19,8 @@ use crate::{Seen, Subject};
 const DEFAULT_DEADLINE: Duration = Duration::from_secs(15);
 /// How long the news of a round may take to reach a node without any fault.
 const DELIVERY_MAX: Duration = Duration::from_secs(5);
+/// How long an idle reader may take to look at its clocks.
+const IDLE_MAX: Duration = Duration::from_secs(8);
 const ROUNDS_KEPT: usize = 256;
 
 /// The rounds that have really finished.
@@ -78,7 +80,7 @@ impl FinishedRounds {
 }
 
 pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
-    let Reading { now, status, own, .. } = *reading;
+    let Reading { now, view, status, own, .. } = *reading;
     if status.ready && own.progress.is_stalled(now) == Some(true) {
         return Err(format!("is ready, but {}", own.progress.age(now)));
     }
@@ -90,7 +92,10 @@ pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
     }
 
     let has_round = own.progress.last.is_some() && own.progress.is_stalled(now) == Some(false);
-    if has_round && matters(&status.causes).contains_key("awaiting-round") {
+    // News that was read just after a freeze may be as old as the freeze.
+    let is_doubtful =
+        view.finalized.is_some_and(|round| may_have_slept(reading, round.age + DELIVERY_MAX + IDLE_MAX));
+    if has_round && !is_doubtful && matters(&status.causes).contains_key("awaiting-round") {
         return Err(format!("awaits a round, but {}", own.progress.age(now)));
     }
     Ok(())
@@ -129,7 +134,7 @@ fn check_round(reading: &Reading<'_>) -> Result<(), String> {
 }
 
 fn check_client(reading: &Reading<'_>) -> Result<(), String> {
-    let Reading { now, node, status, own, all, .. } = *reading;
+    let Reading { now, node, status, all, .. } = *reading;
     let envelopes = all.truth.envelopes(node);
     let newest = envelopes.iter().rposition(Envelope::is_in_record);
     let evidence = &envelopes[..newest.map_or(0, |index| index + 1)];
@@ -155,9 +160,7 @@ fn check_client(reading: &Reading<'_>) -> Result<(), String> {
     let lacks_evidence = causes.contains_key("awaiting-inclusion") || causes.contains_key("unconfirmed");
     let has_evidence = evidence.last().is_some_and(|newest| {
         let age = now.since(newest.sealed_at) + SLACK;
-        let may_have_slept =
-            own.clock_jumped_at >= newest.sealed_at || all.faults.affected_within(node, age, now);
-        newest.is_included == Some(true) && age < PATIENCE_MIN && !may_have_slept
+        newest.is_included == Some(true) && age < PATIENCE_MIN && !may_have_slept(reading, age)
     });
     if lacks_evidence && has_evidence {
         return Err("waits for a confirmed record that lists it, but has a recent one".to_owned());
@@ -176,6 +179,13 @@ fn recent_for(envelopes: &[Envelope]) -> Duration {
     let period = intervals.iter().nth_back(1).copied().unwrap_or_default();
 
     (period + period.max(DEFAULT_DEADLINE)).clamp(PATIENCE_MIN, PATIENCE_MAX)
+}
+
+/// Whether something has happened to the node within this time that may have looked like a suspension.
+fn may_have_slept(reading: &Reading<'_>, within: Duration) -> bool {
+    let Reading { now, node, own, all, .. } = *reading;
+    own.clock_jumped_at.is_some_and(|at| now.since(at) <= within)
+        || all.faults.affected_within(node, within, now)
 }
 
 /// The time since an event that the node's clock has certainly counted.

@@ -267,8 +267,8 @@ impl fmt::Display for Cause {
             }
             Self::AwaitingRound { age: Some(age) } => write!(
                 f,
-                "the last round finished {} s ago, and it is too early to tell what the next one lacks: ask \
-                 again in a few seconds",
+                "the last round finished up to {} s ago, and it is too early to tell what the next one lacks: \
+                 ask again in a few seconds",
                 age.as_secs()
             ),
             Self::AwaitingInclusion => {
