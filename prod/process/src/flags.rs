@@ -306,7 +306,7 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
         return Err(format!("it is ambiguous: {}", clarification(ambiguity)));
     }
     let time = zipnet_node::config::parse_duration(text).filter(|time| *time <= TIME_MAX);
-    time.ok_or_else(|| "expected a duration like 500ms, 60s, 2m or 7d, up to a year".to_owned())
+    time.ok_or_else(|| "expected a duration like 500ms, 60s, 2m or 7d, up to 365d".to_owned())
 }
 
 fn lenient_duration(flag: &str, text: &str) -> Result<Duration, &'static str> {

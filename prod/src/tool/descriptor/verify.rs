@@ -66,7 +66,8 @@ pub(in crate::tool) fn check_fingerprint(
 ) -> Result<(), CliError> {
     let actual = descriptor.fingerprint();
     if expected.is_some_and(|expected| *expected != actual) {
-        bail!("{} has a different fingerprint, so do not use it:\n  {actual}", path.display());
+        // The whole one could be pasted into the flag.
+        bail!("{} has a different fingerprint, so do not use it:\n  {}…", path.display(), actual.short());
     }
     Ok(())
 }

@@ -70,7 +70,7 @@ impl Unconfirmed {
 
     /// For the page and the terminal. Neither shows the fingerprint, which the member must not take from the file.
     pub(super) fn explanation(&self) -> String {
-        let instances = BTreeSet::from_iter(self.others.iter().map(|it| format!("{:?}", it.instance)));
+        let instances = BTreeSet::from_iter(self.others.iter().map(label));
         let existing = if instances.is_empty() {
             String::new()
         } else {
@@ -103,6 +103,13 @@ pub(super) fn confirm(folder: &Path, given: Option<&Digest>) -> Result<(), CliEr
         super::say("The fingerprint matches, so the page accepts messages.");
     }
     Ok(())
+}
+
+/// One that waits for its fingerprint may itself be from a forged descriptor.
+fn label(membership: &KnownMembership) -> String {
+    let is_unconfirmed = membership.folder.join(FILE).metadata().is_ok_and(|file| file.len() == 0);
+    let remark = if is_unconfirmed { " (never confirmed)" } else { "" };
+    format!("{:?}{remark}", membership.instance)
 }
 
 fn is_request(folder: &Path) -> bool {

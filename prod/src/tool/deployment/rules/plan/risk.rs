@@ -188,7 +188,7 @@ pub(crate) struct Consent {
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Refusal {
-    #[error("the description has a different fingerprint, so do not use it:\n  {0}")]
+    #[error("the description has a different fingerprint, so do not use it:\n  {}…", .0.short())]
     OtherFingerprint(Digest),
     #[error("{}\nNothing was changed. If this is intended, pass --force.", lines(.0))]
     Risks(Vec<Risk>),
