@@ -413,7 +413,12 @@ impl Reading {
                 reader.logs.entry(log).or_default().last.0 = Round(round.0.saturating_sub(1));
                 Ok(())
             }
-            Read::Lists(list) => reader.listing.check(list, |log| self.last_round(log)),
+            Read::Lists(list) => {
+                if list.is_restored {
+                    reader.listing.restart(list);
+                }
+                reader.listing.check(list, |log| self.last_round(log))
+            }
             Read::Saved(log, round) => {
                 reader.saved = Some((log, round));
                 Ok(())

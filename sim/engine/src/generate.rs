@@ -108,6 +108,7 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
         committee.maintain();
         committee.perhaps_move(left);
         committee.perhaps_suspend();
+        committee.perhaps_fill_store(left);
         committee.disturb_readers(left == 0);
     }
     committee.perhaps_readmit();

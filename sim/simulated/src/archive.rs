@@ -95,6 +95,16 @@ impl Archive {
         lock(&self.0).files.insert(name.to_owned(), Stored::new(bytes));
     }
 
+    /// The date of a record file.
+    pub(super) fn written_at(&self, log: LogId, number: u64) -> Option<Time> {
+        let state = lock(&self.0);
+        state
+            .files
+            .iter()
+            .find(|(name, _)| place(name) == Some((log, number)))
+            .map(|(_, stored)| stored.written)
+    }
+
     pub(super) fn clear(&self) {
         let mut state = lock(&self.0);
         (state.files, state.inventory, state.queue) = Default::default();

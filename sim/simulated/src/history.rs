@@ -6,6 +6,7 @@ use std::sync::Arc;
 use zipnet_core::signatures::history::History;
 use zipnet_core::signatures::signed::SignedRecord;
 use zipnet_core::types::id::{LogId, PeerId, Round};
+use zipnet_core::types::time::Time;
 use zipnet_link::connection::download::{Chunk, Range};
 use zipnet_link::control::{Archive, FillPlan, SweepReport, WantedFile};
 use zipnet_node::config::{Config, Part};
@@ -19,6 +20,7 @@ use zipnet_sim_world::chain::View;
 use zipnet_sim_world::runtime::now;
 
 use crate::archive::Folder;
+use crate::collector::Collector;
 use crate::machines::Machines;
 
 impl Machines {
@@ -41,6 +43,8 @@ impl Machines {
     ) -> impl FnOnce(&SimWorld, &Config) -> Option<Arc<dyn Archive>> + use<> {
         let (folder, rounds) = (self.get(node).history.clone(), self.sizes.retention.rounds);
         let is_outside = self.simulation.recorder().view() == View::Outside;
+        let collector = self.collector.clone();
+        let all = Vec::from_iter(self.machines.iter().filter_map(|machine| machine.history.clone()));
         move |world, config| {
             let Part::Aggregator(part) = &config.part else { return None };
             let (retention, archive) = (Retention { age: Some(part.history?), rounds }, folder?);
@@ -51,42 +55,64 @@ impl Machines {
             };
             let archive =
                 NodeArchive::new(files, open, (config.instance.name(), config.build.params), retention);
-            Some(if is_outside { Arc::new(WholeFiles(archive)) } else { Arc::new(archive) })
+            Some(Arc::new(SimulatedHistory { archive, node, collector, all, serves_whole_files: is_outside }))
         }
     }
 }
 
-/// Serves each file in one chunk. The size of a file shows its messages, which are public, and a run that is compared with a
-/// silent one must not depend on them.
 #[derive(Debug)]
-struct WholeFiles(NodeArchive);
+struct SimulatedHistory {
+    archive: NodeArchive,
+    node: NodeId,
+    collector: Collector,
+    /// The folders of all aggregators.
+    all: Vec<crate::archive::Archive>,
+    /// The size of a file shows its messages, which are public, and a run that is compared with a silent one must not depend
+    /// on them. Each file is then served in one chunk.
+    serves_whole_files: bool,
+}
 
-impl Archive for WholeFiles {
+impl SimulatedHistory {
+    /// The date of the copy of a file that will expire last.
+    fn latest_date(&self, file: &WantedFile) -> Option<Time> {
+        self.all.iter().filter_map(|folder| folder.written_at(file.log, file.number)).max()
+    }
+}
+
+impl Archive for SimulatedHistory {
     fn last(&self) -> io::Result<Option<(LogId, Round)>> {
-        self.0.last()
+        self.archive.last()
     }
 
     fn add(&self, records: &[SignedRecord]) -> io::Result<()> {
-        self.0.add(records)
+        self.archive.add(records)
     }
 
     fn add_history(&self, history: &History) -> io::Result<()> {
-        self.0.add_history(history)
+        self.archive.add_history(history)
     }
 
     fn sweep(&self) -> io::Result<SweepReport> {
-        self.0.sweep()
+        self.archive.sweep()
     }
 
     fn plan_fill(&self, listing: &[u8], live: Option<(LogId, Round)>) -> io::Result<FillPlan> {
-        self.0.plan_fill(listing, live)
+        self.archive.plan_fill(listing, live)
     }
 
     fn fill(&self, wanted: &WantedFile, bytes: Vec<u8>, servers: &[PeerId]) -> io::Result<usize> {
-        self.0.fill(wanted, bytes, servers)
+        let before = self.latest_date(wanted);
+        let added = self.archive.fill(wanted, bytes, servers);
+        if before.is_some() && self.latest_date(wanted) > before {
+            let mistake =
+                Read::Mishandles("keeps fetched records for longer than the aggregator that had them");
+            self.collector.look(self.node, now(), Seen::Read(&mistake));
+        }
+        added
     }
 
     fn read(&self, range: &Range) -> io::Result<Chunk> {
-        self.0.read(&Range { len: u32::MAX, ..range.clone() })
+        let len = if self.serves_whole_files { u32::MAX } else { range.len };
+        self.archive.read(&Range { len, ..range.clone() })
     }
 }

@@ -25,7 +25,7 @@ use zipnet_node::event::{Event, Observer as _};
 use zipnet_node::node::{Controls, Exit, Handle};
 use zipnet_node::world::{Disk as _, World as _};
 use zipnet_properties::Seen;
-use zipnet_properties::reading::Read;
+use zipnet_properties::reading::{MemberList, Read};
 use zipnet_properties::remembered::Remembering;
 use zipnet_reader::layout::{FileSize, QUEUE, history_name};
 use zipnet_reader::{
@@ -37,6 +37,7 @@ use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_engine::site::{Refusal, Site as _};
 use zipnet_sim_node::defect::Defects;
 use zipnet_sim_world::SimWorld;
+use zipnet_sim_world::disk::DiskImage;
 use zipnet_sim_world::runtime::{SimRuntime, now};
 use zipnet_sim_world::util::lock;
 
@@ -90,6 +91,7 @@ pub(super) struct Application {
     collector: Collector,
     progress: Arc<Mutex<Progress>>,
     counters: Counters,
+    disk: DiskImage,
     sizes: Sizes,
     resumes: bool,
     /// A member's way to the aggregator's history, which comes before its other archives.
@@ -110,6 +112,7 @@ impl Machines {
             collector: self.collector.clone(),
             progress: Arc::clone(&machine.progress),
             counters: machine.counters.clone(),
+            disk: machine.host.platter().clone(),
             sizes: self.sizes,
             resumes: self.cast.resumes(node),
             downloader: self.is_member(node).then(|| Downloader::new(handle.clone())),
@@ -152,7 +155,7 @@ impl Machines {
     pub(super) fn show_archives(&self) {
         for (node, machine) in self.machines.iter().enumerate() {
             if let Some(member) = &lock(&machine.progress).member {
-                member.show(|read| self.collector.look(node, now(), Seen::Read(read)));
+                self.collector.look(node, now(), Seen::Read(&Read::Lists(&member.list())));
             }
             if let Some(archive) = &machine.archive {
                 self.collector.look(node, now(), Seen::Read(&Read::Holds(&archive.held())));
@@ -294,7 +297,7 @@ impl Application {
     fn restart_member(&self) -> Positions {
         let mut progress = lock(&self.progress);
         let member = Member::after(progress.member.take());
-        member.show(|read| self.show(read));
+        self.show(&Read::Lists(&MemberList { is_restored: true, ..member.list() }));
         progress.member.insert(member).positions()
     }
 
@@ -411,7 +414,10 @@ impl Process {
             self.world.disk().write(POSITION_FILE, &saved.current)?;
             progress.history.push(delivered.position());
         }
-        if application.resumes || self.writer.is_some() || progress.member.is_some() {
+        if application.resumes
+            || self.writer.is_some()
+            || progress.member.is_some() && !application.disk.is_full()
+        {
             let (log, round, _) = progress.saved.current().expect("it has just advanced").parts();
             application.show(&Read::Saved(log, round));
         }
@@ -464,7 +470,8 @@ impl Io for Process {
 
     async fn deliver(&mut self, item: Item) {
         self.count_overflows();
-        lock(&self.application.progress).member.iter_mut().for_each(|member| member.take(&item));
+        let has_room = !self.application.disk.is_full();
+        lock(&self.application.progress).member.iter_mut().for_each(|member| member.take(&item, has_room));
         match item {
             Item::Record(delivered) => {
                 if let Err(error) = self.take(&delivered).await {

@@ -172,6 +172,12 @@ impl DiskImage {
         state.recorder.note(crate::runtime::now(), state.node, Kind::Fault, text);
     }
 
+    /// Whether it has no free space.
+    #[must_use]
+    pub fn is_full(&self) -> bool {
+        self.state().trouble == Some(Trouble::Full)
+    }
+
     /// Corrupts this many of the database pages that were ever written.
     pub fn damage(&self, how: Damage, pages: u64) {
         let mut state = self.state();

@@ -25,6 +25,8 @@ pub struct MemberList {
     pub marks: Vec<(LogId, Range<Round>)>,
     /// The round of each log up to which it will not read again, with the current log last.
     pub positions: Vec<(LogId, Round)>,
+    /// Whether a new process has just read it from its file.
+    pub is_restored: bool,
 }
 
 /// The confirmed records that any process of one member has received.
@@ -32,6 +34,7 @@ pub struct MemberList {
 pub(super) struct Listing {
     records: BTreeMap<(LogId, Round), Received>,
     first_log: Option<LogId>,
+    received: usize,
 }
 
 #[derive(Debug)]
@@ -45,11 +48,22 @@ struct Received {
 
 impl Listing {
     pub(super) fn receive(&mut self, record: &Record) {
-        let index = self.records.len();
+        let index = self.received;
+        self.received += 1;
         let received =
             Received { index, digest: record.digest(), previous: record.previous, messages: record.messages };
         self.records.entry((record.log, record.round)).or_insert(received);
         self.first_log.get_or_insert(record.log);
+    }
+
+    /// A new process gets the records after its positions again, so it need not have saved them.
+    pub(super) fn restart(&mut self, list: &MemberList) {
+        let is_passed =
+            |place: &(LogId, Round)| list.positions.iter().any(|at| at.0 == place.0 && place.1 <= at.1);
+        self.records.retain(|place, _| is_passed(place) || list.messages.contains_key(place));
+        if self.records.is_empty() {
+            self.first_log = None;
+        }
     }
 
     /// `last_round` gives the true end of a log, if it is known.

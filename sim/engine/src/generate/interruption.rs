@@ -56,13 +56,14 @@ impl Committee {
         }
     }
 
-    /// A node exits if it cannot write its state, so its operator restarts it after making room.
+    /// The operator restarts the node after making room. Only a server may have exited by then.
     fn fill_disk_and_restart(&mut self, node: (Role, u32)) {
         let start = self.start_each(&[node]);
         let name = name(node);
         let seconds = self.random.range(2, 12);
+        let may_exit = node.0 == Role::Server;
         let acts = [
-            format!("{{ disk = {{ node = \"{name}\", state = \"full\", may_exit = true }} }}"),
+            format!("{{ disk = {{ node = \"{name}\", state = \"full\", may_exit = {may_exit} }} }}"),
             format!("{{ wait = {{ for = \"{seconds}s\" }} }}"),
             format!("{{ stop = {{ node = \"{name}\", signal = \"KILL\" }} }}"),
             format!("{{ disk = {{ node = \"{name}\", state = \"sound\" }} }}"),

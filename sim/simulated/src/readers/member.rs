@@ -2,7 +2,7 @@
 
 use zipnet_core::types::id::Round;
 use zipnet_core::types::time::Time;
-use zipnet_properties::reading::{MemberList, Read};
+use zipnet_properties::reading::MemberList;
 use zipnet_reader::conversation::{Conversation, Journal, Kind, Moment, Write};
 use zipnet_reader::{Delivered, Item, MemberStart, Positions};
 use zipnet_sim_world::runtime::now;
@@ -38,17 +38,18 @@ impl Member {
     }
 
     /// Saves every position, so that a restart continues at the same one as in a silent run.
-    pub(super) fn take(&mut self, item: &Item) {
+    pub(super) fn take(&mut self, item: &Item, has_room: bool) {
         self.conversation.take(moment(), item);
         match self.journal.next_write(moment(), &mut self.conversation, true) {
+            Some(_) if !has_room => self.journal.failed(),
             Some(Write::Replace(text)) => self.file = text,
             Some(Write::Append(text)) => self.file.push_str(&text),
             None => {}
         }
     }
 
-    /// Shows the properties what its page would list.
-    pub(super) fn show(&self, show: impl FnOnce(&Read<'_>)) {
+    /// What its page would list.
+    pub(super) fn list(&self) -> MemberList {
         let mut list = MemberList::default();
         let mut marks = Vec::from_iter(self.conversation.unconfirmed().map(|(rounds, _)| rounds));
         for entry in self.conversation.list().entries() {
@@ -68,7 +69,7 @@ impl Member {
         }
         list.positions
             .extend(self.positions().iter().map(|at| at.parts()).map(|(log, round, _)| (log, round)));
-        show(&Read::Lists(&list));
+        list
     }
 }
 
