@@ -129,6 +129,8 @@ pub struct Status {
     pub votes: bool,
     /// The leader's short id.
     pub leader: Option<String>,
+    /// Whether a server has just heard from that leader or, if it leads, from a majority.
+    pub leader_active: bool,
     /// One line per server.
     pub servers: Vec<ServerStatus>,
     /// The attestation results for this node, then for servers, if evidence is required.
@@ -283,6 +285,7 @@ impl Status {
             members_settled: view.members_settled,
             votes: view.votes,
             leader: view.leader.map(|leader| leader.short()),
+            leader_active: view.is_leader_active,
             servers: ServerStatus::table(view),
             evidence: view.evidence.iter().map(EvidenceStatus::of).collect(),
             aggregator: view.aggregator.map(|aggregator| aggregator.short()),

@@ -74,7 +74,8 @@ spec:
           # rolling update could never finish.
           startupProbe: { httpGet: { path: /livez, port: metrics }, periodSeconds: 2, failureThreshold: 60 }
           livenessProbe: { httpGet: { path: /livez, port: metrics }, timeoutSeconds: 5 }
-          readinessProbe: { httpGet: { path: /status, port: metrics }, timeoutSeconds: 5 }
+          # A rolling update must stop at a server that answers, but that the others refuse. This needs no round.
+          readinessProbe: { exec: { command: [zipnet, wait, leader, --within, 3s] }, timeoutSeconds: 5 }
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

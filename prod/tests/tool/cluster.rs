@@ -95,6 +95,23 @@ fn leadership_is_handed_over_and_a_server_leaves_with_one_command() {
 }
 
 #[test]
+fn a_server_that_restarts_alone_has_no_leader() {
+    let mut instance = Instance::start(2, |_| {});
+    instance.nodes_mut().for_each(|node| node.process_mut().kill());
+
+    // Each one remembers the leader, and one of them was it.
+    for server in &mut instance.servers {
+        server.start();
+        until("it answers", || server.page("/status"));
+        server.tool(&["wait", "leader", "--within=300ms"]).assert_code(1);
+        server.process_mut().kill();
+    }
+
+    instance.servers.iter_mut().for_each(Node::start);
+    instance.servers[0].tool(&["wait", "leader"]).assert_code(0);
+}
+
+#[test]
 fn libraries_log_only_where_the_filter_names_them() {
     let mut instance = Instance::new(0, |_| {});
     for (server, filter) in instance.servers.iter_mut().zip(["info,openraft=debug", "debug"]) {

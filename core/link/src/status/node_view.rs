@@ -71,6 +71,7 @@ impl From<NodeView> for View {
                     astray: server.unjoined,
                     new_log: server.new_log,
                     leader: consensus.leader,
+                    is_leader_active: consensus.is_leader_active,
                     leader_is_silent: consensus.leader_is_silent,
                     voters_are_outdated: consensus.voters_are_outdated,
                     voters: consensus.voters,
@@ -294,6 +295,7 @@ fn server_of(view: &View, common: CommonView) -> ServerView {
         new_log: view.new_log,
         consensus: ConsensusView {
             leader: view.leader,
+            is_leader_active: view.is_leader_active,
             leader_is_silent: view.leader_is_silent,
             voters_are_outdated: view.voters_are_outdated,
             voters: view.voters.clone(),

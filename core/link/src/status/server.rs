@@ -75,6 +75,8 @@ pub struct ServerView {
 pub struct ConsensusView {
     /// The leader, if this server knows one.
     pub leader: Option<PeerId>,
+    /// Whether this server has just heard from that leader or, if it leads, from a majority.
+    pub is_leader_active: bool,
     /// Whether this server is a follower that has missed several of the leader's heartbeats.
     pub leader_is_silent: bool,
     /// Whether the leader has named other voters, from an entry that this server has not received yet.

@@ -39,6 +39,8 @@ pub struct View {
     pub members_settled: bool,
     /// The leader, as far as this node knows.
     pub leader: Option<PeerId>,
+    /// Whether a server has just heard from that leader or, if it leads, from a majority.
+    pub is_leader_active: bool,
     /// Whether a follower has missed several of the leader's heartbeats.
     pub leader_is_silent: bool,
     /// Whether the leader has named other voters, from an entry that this server has not received yet.
@@ -237,6 +239,7 @@ impl View {
             log: None,
             members_settled: true,
             leader: None,
+            is_leader_active: false,
             leader_is_silent: false,
             voters_are_outdated: false,
             voters: BTreeSet::new(),

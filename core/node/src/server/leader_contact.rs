@@ -7,7 +7,7 @@ use zipnet_core::server::LATE;
 use zipnet_core::types::time::Time;
 
 /// A leader counts as silent after this long: four default heartbeat intervals.
-const SILENCE: Duration = Duration::from_secs(2);
+pub(super) const SILENCE: Duration = Duration::from_secs(2);
 
 const _: () = assert!(SILENCE.as_millis() < LATE.as_millis(), "it is noticed before a round is late");
 
@@ -17,11 +17,13 @@ pub(super) struct LeaderContact {
     last: Time,
     /// The end of the last election or silence.
     pub(super) since: Time,
+    /// False until this leader's first message. A server that has just started knows its leader only from its disk.
+    has_heard: bool,
 }
 
 impl LeaderContact {
     pub(super) const fn new(now: Time) -> Self {
-        Self { last: now, since: now }
+        Self { last: now, since: now, has_heard: false }
     }
 
     pub(super) fn hear(&mut self, now: Time) {
@@ -29,6 +31,7 @@ impl LeaderContact {
             self.since = now;
         }
         self.last = now;
+        self.has_heard = true;
     }
 
     pub(super) fn check_state(&self, led_since: Time, has_leader: bool) {
@@ -46,5 +49,9 @@ impl LeaderContact {
 
     pub(super) fn is_lost(&self, now: Time) -> bool {
         now.since(self.last) >= SILENCE
+    }
+
+    pub(super) fn is_recent(&self, now: Time) -> bool {
+        self.has_heard && !self.is_lost(now)
     }
 }

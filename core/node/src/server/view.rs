@@ -16,6 +16,7 @@ use zipnet_link::host::lock;
 use zipnet_link::status::own_rounds::series_status;
 
 use super::ServerDriver;
+use super::leader_contact::SILENCE;
 use crate::event::Observer;
 use crate::host::{Node, NodeHost};
 use crate::server::members::ServerState;
@@ -147,8 +148,15 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         let is_new =
             |voter: &&RaftId| self.told_voters.get(*voter).is_none_or(|since| now.since(*since) < LATE);
         let of_leader = leader.and_then(|leader| self.servers.get(&leader)?.voters.as_ref());
+        let is_leader_active = match leader {
+            Some(leader) if leader == self.me.peer => state.quorum_acked.is_some_and(|ago| ago < SILENCE),
+            Some(_) => self.leader_contact.is_recent(now),
+            None => false,
+        };
+
         ConsensusView {
             leader,
+            is_leader_active,
             leader_is_silent: leader.is_some_and(|leader| leader != self.me.peer)
                 && self.leader_contact.is_lost(now),
             voters_are_outdated: of_leader.is_some_and(|(named_at, named)| {

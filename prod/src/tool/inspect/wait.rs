@@ -15,7 +15,7 @@ use crate::tool::node::{self, NotFound};
 
 pub(crate) fn command() -> Command {
     with_endpoint(Command::new("wait").about(
-        "Wait, by default for up to 60 s, for the condition that you name: this node is ready, knows a \
+        "Wait, by default for up to 60 s, for the condition that you name: this node is ready, has a \
          leader, has a vote, or has seen more rounds finalized",
     ))
     .arg(
@@ -24,7 +24,7 @@ pub(crate) fn command() -> Command {
             .value_name("WHAT")
             .value_parser(PossibleValuesParser::new(["ready", "leader", "vote", "rounds"]))
             .help(
-                "ready: zipnet health succeeds; leader: a leader is elected; vote: the server votes with \
+                "ready: zipnet health succeeds; leader: the server has just heard from an elected leader or, if it leads, from a majority; vote: the server votes with \
                  its current disk, and none of its old disks has a vote; rounds: --count more \
                          rounds are finalized",
             ),
@@ -63,7 +63,7 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
                 }
                 let met = match what {
                     "ready" => is_ready(page),
-                    "leader" => page["leader"].is_string(),
+                    "leader" => has_active_leader(page),
                     "vote" => page["votes"] == true,
                     _ => rounds.more >= count,
                 };
@@ -78,6 +78,11 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         }
         tokio::time::sleep(POLL).await;
     }
+}
+
+/// Releases up to 0.1.3 report only the leader that they last knew.
+fn has_active_leader(page: &Value) -> bool {
+    page["leader"].is_string() && page["leader_active"] != false
 }
 
 /// Counts the rounds that a node finalizes while it is polled. The node's own counter restarts from zero with its

@@ -40,11 +40,9 @@ pub(crate) fn seconds(duration: Duration) -> String {
     }
 }
 
-/// Whether a node is ready. Releases up to 0.1.3 say so even before their first round, which only a standby may.
+/// Whether a node is ready. Releases up to 0.1.3 say so even before their first round.
 pub(crate) fn is_ready(page: &Value) -> bool {
-    let mut notes = page["notes"].as_array().into_iter().flatten();
-    let is_standby = notes.any(|note| note["name"] == "standby");
-    page["ready"] == true && (page["finalized_round"].is_u64() || is_standby)
+    page["ready"] == true && page["finalized_round"].is_u64()
 }
 
 pub(crate) fn causes(page: &Value) -> String {

@@ -121,9 +121,13 @@ fn check_server(Reading { now, view, own, all, .. }: &Reading<'_>, part: &Server
         same("the voters that it has learned of a moment ago", &view.new_voters, &view.voters)?;
     }
     let is_timely = !own.was_hindered && !all.faults.affect(&own.peer) && now.since(own.led_at) >= LATE;
+    let is_out_of_reach = |leader| !own.reaches(&leader) && own.link_age(&leader, *now) >= LATE;
+    if !own.was_hindered && view.leader.is_none_or(is_out_of_reach) {
+        same("whether its leader is active", &view.is_leader_active, &false)?;
+    }
     match view.leader.filter(|leader| *leader != own.peer) {
         None => same("whether its leader is silent", &view.leader_is_silent, &false),
-        Some(leader) if is_timely && !own.reaches(&leader) && own.link_age(&leader, *now) >= LATE => {
+        Some(leader) if is_timely && is_out_of_reach(leader) => {
             same("whether its leader is silent", &view.leader_is_silent, &true)
         }
         Some(_) => Ok(()),
