@@ -338,6 +338,7 @@ async fn serve(
     let publishing =
         stdin.map(|stdin| tokio::spawn(publish_lines(stdin, handle.clone(), journal.clone(), params, end)));
 
+    drop(tokio::spawn(supervisor::notify_start(handle.clone())));
     let exit = run_to_exit(world, config, controls).await;
 
     let spent = departed.get().map_or(Duration::ZERO, Instant::elapsed);
@@ -393,7 +394,6 @@ fn event_sink(
     journal: Journal,
     departed: Arc<OnceLock<Instant>>,
 ) -> impl Fn(Event) + Send + Sync + use<> {
-    let role = config.role();
     let unanswered = Unanswered::new(link.clone(), &config.bootstrap);
     move |event: Event| {
         if matches!(event, Event::Departing) {
@@ -401,7 +401,7 @@ fn event_sink(
             departed.set(Instant::now()).unwrap_or_default();
         }
         observed.observe(&event);
-        supervisor::notify(role, &event);
+        supervisor::notify(&event);
         if let Some(text) = unanswered.observe(&event) {
             journal.tell(Fact::Warning { text });
         }

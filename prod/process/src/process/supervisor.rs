@@ -4,7 +4,6 @@ use std::sync::{Arc, OnceLock};
 
 use sd_notify::NotifyState;
 use tokio::signal::unix::{SignalKind, signal};
-use zipnet_core::types::id::Role;
 use zipnet_facts::ExitCode;
 use zipnet_node::event::Event;
 use zipnet_node::node::Handle;
@@ -37,17 +36,18 @@ impl Signals {
     }
 }
 
-/// Tells systemd the node's state, if `NOTIFY_SOCKET` is set. A node is ready once it has opened its state and listens:
-/// rounds depend on other machines, so they only show in the status text.
-pub(super) fn notify(role: Role, event: &Event) {
-    let send = |states: &[NotifyState<'_>]| {
-        // A supervisor that does not listen is no reason to stop.
-        drop(sd_notify::notify(states));
-    };
-    let running = [NotifyState::Ready, NotifyState::Status("running")];
+/// Tells systemd that the node is up, once it has opened its state and answers. Rounds depend on other machines, so they
+/// only show in the status text.
+pub(super) async fn notify_start(node: Handle) {
+    if node.view().await.is_some() {
+        send(&[NotifyState::Ready]);
+    }
+}
+
+/// Tells systemd the node's state.
+pub(super) fn notify(event: &Event) {
     match event {
-        Event::Opened { .. } | Event::GoesOn => send(&running),
-        Event::Booting { .. } if role != Role::Server => send(&running),
+        Event::Booting { .. } | Event::GoesOn => send(&[NotifyState::Status("running")]),
         Event::Stalled { causes } => {
             let names: Vec<_> = causes.iter().map(|cause| cause.name()).collect();
             send(&[NotifyState::Status(&format!("rounds have stalled: {}", names.join(", ")))]);
@@ -55,4 +55,10 @@ pub(super) fn notify(role: Role, event: &Event) {
         Event::Departing => send(&[NotifyState::Stopping]),
         _ => {}
     }
+}
+
+/// This does nothing without `NOTIFY_SOCKET`.
+fn send(states: &[NotifyState<'_>]) {
+    // A supervisor that does not listen is no reason to stop.
+    drop(sd_notify::notify(states));
 }

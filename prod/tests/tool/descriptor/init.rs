@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::process::Command;
 
@@ -126,4 +127,28 @@ fn init_lists_aggregators_in_order_and_writes_nothing_after_a_mistake() {
     let key = read("offline/operator-1.key");
     init(&folder, three, "127.0.0.1:4", &[]).assert_code(1).assert_stderr("never overwrites");
     assert_eq!(read("offline/operator-1.key"), key);
+}
+
+#[test]
+fn systemd_is_not_told_that_a_failed_start_is_ready() {
+    let scratch = tempfile::tempdir().unwrap();
+    let deployment = scratch.path().join("deployment");
+    let servers = [(); 3].map(|()| reserved_address().to_string()).join(",");
+    init(&deployment, &servers, &reserved_address().to_string(), &[]).assert_code(0);
+
+    // A node reads this file only after it has begun to listen.
+    let state = deployment.join("client-1/state");
+    fs::create_dir(&state).unwrap();
+    fs::write(state.join("statements"), "damaged\n").unwrap();
+
+    let socket = scratch.path().join("notify");
+    let systemd = UnixDatagram::bind(&socket).unwrap();
+    let mut client = start(&deployment, "client-1", &[("NOTIFY_SOCKET", socket.to_str().unwrap())]);
+    assert_eq!(client.code(), 65);
+
+    systemd.set_nonblocking(true).unwrap();
+    let mut text = [0; 256];
+    while let Ok(len) = systemd.recv(&mut text) {
+        assert!(!String::from_utf8_lossy(&text[..len]).contains("READY=1"));
+    }
 }

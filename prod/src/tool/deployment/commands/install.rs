@@ -28,6 +28,9 @@ struct Options<'a> {
     starts: bool,
 }
 
+/// The package does not create this user.
+const ADD_ARCHIVE_USER: &str = "useradd --system zipnet-archive";
+
 pub(crate) fn command() -> Command {
     Command::new("install")
         .about("Install or update a node as a systemd service; run it as root")
@@ -190,7 +193,8 @@ fn next_steps(service: &Service, decision: &Decision, needs_restart: bool, start
     match (service.is_installed(), needs_restart) {
         (false, _) if starts => vec![format!("installed {unit}")],
         (false, _) => {
-            let user = if service.kind == Kind::Archive { "  useradd --system zipnet-archive\n" } else { "" };
+            let user =
+                if service.kind == Kind::Archive { format!("  {ADD_ARCHIVE_USER}\n") } else { String::new() };
             vec![format!(
                 "installed; start it with:\n{user}  systemctl daemon-reload\n  systemctl enable --now {unit}"
             )]
@@ -206,7 +210,12 @@ fn next_steps(service: &Service, decision: &Decision, needs_restart: bool, start
 fn start(service: &Service) -> Result<(), CliError> {
     let unit = service.unit();
     systemctl(&["daemon-reload"])?;
-    systemctl(&["enable", "--now", &unit]).advice(format!("see journalctl -u {unit}"))?;
+
+    let mut advice = format!("see journalctl -u {unit}");
+    if service.kind == Kind::Archive {
+        advice += &format!(". If its user is missing, run {ADD_ARCHIVE_USER}");
+    }
+    systemctl(&["enable", "--now", &unit]).advice(advice)?;
     terminal::to_stdout(&format!("started {unit}\n"));
     Ok(())
 }
