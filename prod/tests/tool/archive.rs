@@ -103,16 +103,22 @@ fn tail_resumes_from_an_archive_and_fetches_only_whole_files() {
 }
 
 #[test]
-fn an_archive_without_a_record_is_not_ready() {
-    let mut instance = Instance::new(0, |_| {});
-    instance.servers[0].start();
+fn an_archive_with_only_old_records_is_not_ready() {
+    let mut instance = Instance::start(2, |_| {});
+    instance.clients.iter_mut().for_each(Node::stop);
+    until("a stall", || instance.servers[0].page("/readyz").filter(|(code, _)| *code == 503));
+
     let folder = instance.folder().join("archive").display().to_string();
     let metrics = reserved_address().to_string();
     let reader = ["--instance", NAME, "--bootstrap", &instance.servers[0].peer, "--listen", "127.0.0.1:0"];
     let archive = [&["archive", &folder, "--metrics", &metrics], &reader[..]].concat();
     let _archiver = Process::of("zipnet", &archive, &variables([]));
 
-    let (code, text) =
-        until("an answer", || exchange(&mut TcpStream::connect(&metrics).ok()?, "/readyz?verbose"));
-    assert!(code == 503 && text.contains("cause: "), "{code} {text}");
+    let page = |path| exchange(&mut TcpStream::connect(&metrics).ok()?, path);
+    until("a stored record", || {
+        let (_, metrics) = page("/metrics")?;
+        let (code, text) = page("/readyz?verbose")?;
+        assert!(code == 503 && text.contains("cause: "), "{code} {text}");
+        (!metrics.contains("\nzipnet_archive_records_total 0\n")).then_some(())
+    });
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
 use axum::Router;
 use axum::extract::{RawQuery, State};
@@ -12,6 +13,9 @@ use zipnet_node::status::{Cause, Diagnostic, Status};
 
 use super::{gone, readiness_of, status_of, with_usage};
 use crate::usage;
+
+/// For this long after a reader has connected, the nodes may be sending it old records. Records carry no time.
+const BACKLOG: Duration = Duration::from_secs(3);
 
 /// The counters behind the archive's metrics.
 #[derive(Debug, Default)]
@@ -38,11 +42,14 @@ struct Archive {
     handle: Handle,
     counters: Arc<Counters>,
     is_behind: Box<dyn Fn() -> bool + Send + Sync>,
+    connected_at: Instant,
 }
 
 impl Archive {
     async fn status(&self) -> Option<Status> {
-        let mut status = Status::of(&self.handle.view().await?);
+        let connected_for = self.connected_at.elapsed();
+        let view = self.handle.view().await?;
+        let mut status = Status::of(&view);
         let matter = |name: &'static str, text: &str| Diagnostic {
             name: name.into(),
             peers: Vec::new(),
@@ -54,8 +61,12 @@ impl Archive {
                 .causes
                 .push(matter("archive-behind", "the archive is fetching records that it has missed"));
         }
-        if status.ready && self.counters.records.load(Ordering::Relaxed) == 0 {
-            let text = "the archive has stored no confirmed record since it started";
+
+        let has_stored = self.counters.records.load(Ordering::Relaxed) > 0;
+        let has_new_round = view.finalized.is_some_and(|round| round.age + BACKLOG < connected_for);
+        if status.ready && !(has_stored && has_new_round) {
+            let text =
+                "the archive has stored no confirmed record of a round that has finished since it started";
             status.ready = false;
             status.causes.push(matter(Cause::NoBroadcast.name(), text));
         }
@@ -88,7 +99,7 @@ impl Archive {
     }
 }
 
-/// The pages of an archive whose reader has this handle.
+/// The pages of an archive whose reader has this handle, and has just connected.
 pub fn pages(
     handle: Handle,
     counters: Arc<Counters>,
@@ -105,5 +116,5 @@ pub fn pages(
         .route("/readyz", page(readiness_of))
         .route("/status", page(status_of))
         .route("/metrics", get(move |State(archive): State<Arc<Archive>>| async move { with_usage(archive.metrics(), started) }))
-        .with_state(Arc::new(Archive { handle, counters, is_behind: Box::new(is_behind) }))
+        .with_state(Arc::new(Archive { handle, counters, is_behind: Box::new(is_behind), connected_at: Instant::now() }))
 }

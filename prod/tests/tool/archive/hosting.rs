@@ -247,15 +247,21 @@ fn rounds_read_from_a_socket_are_saved() {
 }
 
 #[test]
-fn resuming_into_a_network_socket_warns() {
-    let (scratch, all) = small_archive();
+fn resuming_into_a_network_socket_or_a_terminal_warns() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let output = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-    let tail = resume_into(scratch.path(), output.into());
+    let socket = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+    let terminal = nix::pty::openpty(None, None).unwrap();
+    let mut screen = fs::File::from(terminal.master);
+    thread::spawn(move || io::copy(&mut screen, &mut io::sink()));
 
-    let stderr = String::from_utf8(tail.wait_with_output().unwrap().stderr).unwrap();
-    assert!(stderr.contains("warning: the system cannot tell what has been read"), "{stderr}");
-    assert_eq!(Some(&saved(&name(scratch.path(), "at"))), all.last());
+    for output in [socket.into(), terminal.slave] {
+        let (scratch, all) = small_archive();
+        let tail = resume_into(scratch.path(), output);
+
+        let stderr = String::from_utf8(tail.wait_with_output().unwrap().stderr).unwrap();
+        assert!(stderr.contains("warning: the system cannot tell what has been read"), "{stderr}");
+        assert_eq!(Some(&saved(&name(scratch.path(), "at"))), all.last());
+    }
 }
 
 /// Starts to print the archive in `scratch`, with the position in its file `at`.
