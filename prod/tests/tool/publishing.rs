@@ -155,6 +155,23 @@ fn a_list_without_pins_is_refused() {
 }
 
 #[test]
+fn a_reader_that_gets_no_round_says_so() {
+    let mut instance = Instance::new(0, |_| {});
+    let server = &mut instance.servers[0];
+    server.start();
+
+    let state = server.folder.with_file_name("reader").display().to_string();
+    let flags =
+        ["--instance", NAME, "--bootstrap", &server.peer, "--servers", server.id(), "--state-dir", &state];
+    // On a busy machine, the time can end before the reader has linked, which is an error.
+    until("the reader has linked in time", || {
+        let read = zipnet(&[&["tail", "--within=2s"], &flags[..]].concat());
+        (read.code == 0).then_some(read)
+    })
+    .assert_stderr("no round has arrived");
+}
+
+#[test]
 fn a_reader_resumes_without_a_gap_and_follows_a_new_log_from_its_start() {
     let mut instance = pinned(2, long_fold);
     let file = instance.folder().join("position").display().to_string();

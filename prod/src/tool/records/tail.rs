@@ -115,7 +115,12 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         outcome = follow(&mut reader, output, folders, &mut bookmark, limits, &mut tally) => outcome.map(|()| false),
         () = over => match count {
             Some(count) => Err(format!("timed out waiting for rounds: received {} of {count}{}", tally.printed(), tally.skipped_remark()).into()),
-            None => Ok(true),
+            None => {
+                if tally.rounds == 0 {
+                    terminal::to_stderr("warning: no round has arrived in that time");
+                }
+                Ok(true)
+            }
         },
         () = asked => Ok(true),
         // The consumer has closed the pipe, which is a normal end.

@@ -49,6 +49,9 @@ pub(crate) fn run(matches: &ArgMatches) -> Outcome {
         "restored: start the node with the secrets of {}. A server joins as a new member and gets the log from the others",
         backup.node.as_deref().unwrap_or("before")
     ));
+    if peers.is_empty() {
+        terminal::to_stderr("warning: the backup has no peers, so the node needs ZIPNET_BOOTSTRAP");
+    }
     Ok(0)
 }
 

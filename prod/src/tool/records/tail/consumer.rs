@@ -1,6 +1,6 @@
 //! Asks the system how much of standard output its consumer has not read yet.
 
-use std::io;
+use std::io::{self, IsTerminal as _};
 
 use rustix::fs::{FileType, fstat};
 
@@ -10,7 +10,7 @@ mod unix_socket;
 /// What standard output is connected to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Consumer {
-    /// A file or a terminal, where text has arrived once it is written.
+    /// A file, where text has arrived once it is written.
     #[default]
     Direct,
     /// A pipe on Linux. Other systems report 0 bytes at the writing end.
@@ -18,7 +18,7 @@ pub(super) enum Consumer {
     /// A Unix stream socket, which Node.js and systemd give to their children.
     #[cfg(target_os = "linux")]
     UnixSocket,
-    /// Any other pipe or socket. The system never tells what was read from it.
+    /// A terminal, or any other pipe or socket. The system never tells what was read from it.
     Unobservable,
 }
 
@@ -29,6 +29,7 @@ impl Consumer {
             #[cfg(target_os = "linux")]
             Ok(FileType::Socket) if unix_socket::is_stdout() => Self::UnixSocket,
             Ok(FileType::Fifo | FileType::Socket) | Err(_) => Self::Unobservable,
+            Ok(_) if io::stdout().is_terminal() => Self::Unobservable,
             Ok(_) => Self::Direct,
         }
     }
