@@ -3,7 +3,7 @@
 //! The library decides everything about rounds. `session` runs its publisher and reader, `board` holds what the page
 //! shows, `page` serves it, and `memory` keeps its messages for the `period` that `keep` sets.
 //! `location` finds the member's `folder`, `consent` guards the descriptor in it,
-//! and `confirmation` guards a folder that adds to the user's `memberships`.
+//! and `confirmation` guards a folder that adds to the `memberships` in the user's `state_roots`.
 //! `settings` configures the client, and `service` installs the command for systemd.
 
 mod board;
@@ -15,10 +15,12 @@ pub(super) mod location;
 mod memberships;
 mod memory;
 pub(super) mod page;
+mod path_list;
 mod period;
 mod service;
 pub(super) mod session;
 mod settings;
+mod state_roots;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

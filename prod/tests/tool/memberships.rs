@@ -5,7 +5,7 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
 use super::home::Home;
-use crate::support::{Process, until_fits};
+use crate::support::{Process, run, until_fits, variables};
 
 const GENUINE: &str = "join ~/genuine/descriptor.json";
 const SIMILAR: &str = "join ~/similar/descriptor.json";
@@ -45,6 +45,28 @@ fn requests_and_other_folders_count_as_memberships() {
         home.run(earlier).assert_code(0);
         assert!(is_held(&home.start(&format!("{SIMILAR}{flags}"))), "{earlier}");
     }
+}
+
+#[test]
+fn a_membership_counts_in_a_shell_without_its_state_home() {
+    let (home, _) = with_two_descriptors();
+    let [root, state] = ["", "state"].map(|name| home.path(name).display().to_string());
+    let shell = variables([("HOME", &root), ("XDG_STATE_HOME", &state)]);
+    run("zipnet", &["join", "--instance", "acme"], &shell).assert_code(0);
+
+    assert!(is_held(&home.start(SIMILAR)));
+}
+
+#[test]
+fn a_membership_counts_after_its_secret_is_lost() {
+    let (home, _) = with_two_descriptors();
+    home.run(&format!("{GENUINE} --request-to ~/request")).assert_code(0);
+    for name in ["secret", "member.request"] {
+        fs::remove_file(home.path(&format!(".local/state/zipnet/acme/member/{name}"))).unwrap();
+    }
+
+    assert!(is_held(&home.start(SIMILAR)));
+    assert!(!is_held(&home.start(GENUINE)));
 }
 
 #[test]

@@ -79,7 +79,8 @@ impl Unconfirmed {
         format!(
             "{existing}This descriptor is not an update, but a separate membership. If it is forged, its sender can \
              identify your messages, so the page sends none. Ask an operator whom you already trust for the fingerprint, \
-             over another channel, and repeat your zipnet join command with --fingerprint."
+             over another channel, and repeat your zipnet join command with --fingerprint. If you expected \
+             only an update, stop the program and tell your operators."
         )
     }
 

@@ -1,26 +1,26 @@
 //! Finds a member's folder, so that a forgotten `--state-dir` never creates a second identity.
 
 use std::collections::BTreeMap;
-use std::fs::{DirBuilder, OpenOptions};
-use std::io::Write as _;
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use zipnet_transport::addresses::instance_folder;
 
 use super::FOLDER;
 use super::folder::{REQUEST, has_identity};
+use super::path_list;
+use super::state_roots::StateRoots;
 use crate::error::{CliError, Context as _, bail};
 use crate::terminal;
 use crate::tool::shell::word;
 
 /// This file, beside the default folder, lists the user's other member folders of the instance, one per line.
-const LIST: &str = "member-folders";
+pub(super) const LIST: &str = "member-folders";
 
 /// Where one user keeps identities for one instance.
 pub(in crate::tool) struct Locations {
     /// `None` for a user without a home folder.
     parent: Option<PathBuf>,
+    roots: StateRoots,
 }
 
 impl Locations {
@@ -29,6 +29,7 @@ impl Locations {
             parent: instance_folder(environment, instance)
                 .ok()
                 .and_then(|path| std::path::absolute(path).ok()),
+            roots: StateRoots::new(environment),
         }
     }
 
@@ -85,18 +86,15 @@ impl Locations {
 
     /// Lists a folder that has a member's secret. A home folder may be read-only, so a failure is only a warning.
     pub(in crate::tool) fn remember(&self, folder: &Path) {
+        self.roots.remember();
+
         let (Some(parent), Ok(folder)) = (&self.parent, folder.canonicalize()) else { return };
         if parent.join(FOLDER).canonicalize().is_ok_and(|default| default == folder)
             || self.listed().contains(&folder)
         {
             return;
         }
-        let written = DirBuilder::new().recursive(true).mode(0o700).create(parent).and_then(|()| {
-            let mut list =
-                OpenOptions::new().create(true).append(true).mode(0o600).open(parent.join(LIST))?;
-            list.write_all(format!("{}\n", folder.display()).as_bytes())
-        });
-        if let Err(reason) = written {
+        if let Err(reason) = path_list::append(&parent.join(LIST), &folder) {
             terminal::to_stderr(&format!(
                 "warning: failed to note this folder in {}: {reason}\nAlways run zipnet join with {}",
                 parent.display(),
@@ -111,14 +109,8 @@ impl Locations {
     }
 
     fn listed(&self) -> Vec<PathBuf> {
-        self.parent.as_ref().and_then(|parent| read_list(parent).ok()).unwrap_or_default()
+        self.parent.as_ref().and_then(|parent| path_list::read(&parent.join(LIST)).ok()).unwrap_or_default()
     }
-}
-
-/// The member folders that are listed in an instance's folder.
-pub(super) fn read_list(parent: &Path) -> std::io::Result<Vec<PathBuf>> {
-    let text = zipnet_input::text(&parent.join(LIST), zipnet_input::FILE_BYTES_MAX)?;
-    Ok(text.lines().map(PathBuf::from).filter(|path| path.is_absolute()).collect())
 }
 
 pub(in crate::tool) fn warn_of_second(first: &Path) {

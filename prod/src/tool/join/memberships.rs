@@ -5,9 +5,10 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use percent_encoding::percent_decode_str;
-use zipnet_transport::addresses::instance_folder;
 
-use super::{FOLDER, folder, location};
+use super::state_roots::StateRoots;
+use super::{FOLDER, folder, location, path_list};
+use crate::tool::descriptor;
 
 /// A folder in which the user has joined an instance, or has asked to. It may be on a drive that is not mounted.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -18,14 +19,8 @@ pub(super) struct KnownMembership {
 
 /// A place that cannot be read counts as a membership, because it may have one.
 pub(super) fn all(environment: &BTreeMap<String, String>) -> BTreeSet<KnownMembership> {
-    // Another shell or a service may lack this variable.
-    let mut without_xdg = environment.clone();
-    without_xdg.remove("XDG_STATE_HOME");
-
     let mut found = BTreeSet::new();
-    for environment in [environment, &without_xdg] {
-        let Ok(mut root) = instance_folder(environment, "any") else { continue };
-        root.pop();
+    for root in StateRoots::new(environment).all() {
         match subfolders(&root) {
             Ok(parents) => found.extend(parents.iter().flat_map(|parent| of_instance(parent))),
             Err(reason) if is_absent(&reason) => {}
@@ -47,13 +42,16 @@ fn subfolders(root: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 fn of_instance(parent: &Path) -> Vec<KnownMembership> {
-    let mut folders = match location::read_list(parent) {
+    let mut folders = match path_list::read(&parent.join(location::LIST)) {
         Ok(listed) => listed,
         Err(reason) if is_absent(&reason) => Vec::new(),
         Err(_) => vec![parent.to_owned()],
     };
+
+    // A member who has lost its secret still has the descriptor.
     let default = parent.join(FOLDER);
-    if folder::has_identity(&default) || default.read_dir().is_err_and(|reason| !is_absent(&reason)) {
+    let is_used = folder::has_identity(&default) || default.join(descriptor::FILE).exists();
+    if is_used || default.read_dir().is_err_and(|reason| !is_absent(&reason)) {
         folders.push(default);
     }
 
