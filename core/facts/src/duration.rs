@@ -50,6 +50,23 @@ pub enum Ambiguity {
     SplitNumber,
 }
 
+impl Ambiguity {
+    /// The ambiguity in a text, if that is a duration.
+    #[must_use]
+    pub fn of(text: &str) -> Option<Self> {
+        parse_lenient(text).ok()?.1
+    }
+
+    /// How to avoid it, as a clause for an error or a warning.
+    #[must_use]
+    pub const fn advice(self) -> &'static str {
+        match self {
+            Self::CapitalM => "instead of M, write m for minutes, or the word months",
+            Self::SplitNumber => "give each number a unit, and put no space between its digits",
+        }
+    }
+}
+
 /// Parses a duration such as `500ms`, `2.5s`, `1m30s`, `7d` or `2 hours`. Nothing is rounded, and an
 /// [ambiguous](Ambiguity) spelling is refused.
 pub fn parse(text: &str) -> Result<Duration, Invalid> {

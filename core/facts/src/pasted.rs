@@ -6,11 +6,12 @@ use alloc::string::String;
 
 use crate::untrusted::is_hidden;
 
-/// The text without invisible characters, and with plain spaces and double quotes. Its lines keep their numbers.
+/// The text without invisible characters, and with plain spaces, line ends and double quotes.
 #[must_use]
 pub fn plain(text: &str) -> String {
     let replacement = |c: char| match c {
         '“' | '”' | '„' => Some('"'),
+        '\u{2028}' | '\u{2029}' => Some('\n'),
         _ if !is_artifact(c) => Some(c),
         _ if c.is_whitespace() => Some(' '),
         _ => None,
@@ -55,7 +56,7 @@ mod tests {
 
     #[test]
     fn visible_text_and_lines_stay() {
-        assert_eq!(plain("\u{feff}\u{a0} “ä\u{200b}b”\r\n\t#\u{2028}c\0"), "  \"äb\"\r\n\t# c\0");
+        assert_eq!(plain("\u{feff}\u{a0} “ä\u{200b}b”\r\n\t#\u{2028}c\0"), "  \"äb\"\r\n\t#\nc\0");
         assert_eq!(digits("\u{2068}ab\u{202f}c\u{ad}d\n e\u{2069}"), "abcde");
     }
 

@@ -302,8 +302,8 @@ pub fn binary(role: Role) -> String {
 
 /// Parses the value of a duration flag.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    if let Ok((_, Some(ambiguity))) = parse_lenient(text) {
-        return Err(format!("it is ambiguous: {}", clarification(ambiguity)));
+    if let Some(ambiguity) = Ambiguity::of(text) {
+        return Err(format!("it is ambiguous: {}", ambiguity.advice()));
     }
     let time = zipnet_node::config::parse_duration(text).filter(|time| *time <= TIME_MAX);
     time.ok_or_else(|| "expected a duration like 500ms, 60s, 2m or 7d, up to 365d".to_owned())
@@ -322,17 +322,10 @@ fn lenient_duration(flag: &str, text: &str) -> Result<Duration, &'static str> {
         terminal::to_stderr(&format!(
             "warning: --{flag} is read as {}:\n{}",
             meaning.trim_end(),
-            clarification(ambiguity)
+            ambiguity.advice()
         ));
     }
     Ok(time)
-}
-
-const fn clarification(ambiguity: Ambiguity) -> &'static str {
-    match ambiguity {
-        Ambiguity::CapitalM => "instead of M, write m for minutes, or the word months",
-        Ambiguity::SplitNumber => "give each number a unit, and put no space between its digits",
-    }
 }
 
 /// A flag with a list of peers, in any form that `ZIPNET_SERVERS` takes. Addresses are ignored.

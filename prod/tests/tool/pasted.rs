@@ -6,12 +6,14 @@ use proptest::prelude::*;
 use zipnet_facts::duration;
 
 use super::home::Home;
+use crate::support::{run, variables};
 
-const CHANGES: [fn(&str) -> String; 4] = [
+const CHANGES: [fn(&str) -> String; 5] = [
     |text| text.replace(' ', "\u{a0}") + "\u{a0}",
     |text| format!("\u{2068}{text}\u{2069}"),
     |text| text.chars().flat_map(|c| [c, '\u{200b}']).collect(),
     |text| text.replace('"', "”"),
+    |text| text.replace('\n', "\u{2028}"),
 ];
 
 #[test]
@@ -52,6 +54,16 @@ fn duration_flags_share_their_units() {
     }
     home.run("join --instance acme --keep 30M").assert_code(0).assert_stderr("read as 30 months");
     home.run("join --instance acme --within 5M").assert_code(78).assert_stderr("m for minutes");
+}
+
+#[test]
+fn an_ambiguous_setting_is_explained() {
+    let home = Home::new();
+    home.init("group", "acme");
+    home.run("deployment set ~/group --key-lifetime 30M").assert_stderr("m for minutes");
+
+    let settings = variables([("ZIPNET_INSTANCE", "acme"), ("ZIPNET_KEY_LIFETIME", "30M")]);
+    run("client", &["check"], &settings).assert_code(78).assert_stderr("m for minutes");
 }
 
 #[test]

@@ -4,6 +4,7 @@ use core::fmt;
 use core::time::Duration;
 
 use zipnet_core::types::id::Role;
+use zipnet_facts::duration::Ambiguity;
 use zipnet_facts::variable::{ALLOWED_CLIENTS, DESCRIPTOR, INSTANCE, MESSAGE, SERVERS};
 use zipnet_facts::{VARIABLES, Variable, pasted};
 
@@ -235,6 +236,12 @@ impl fmt::Display for ConfigError {
                 f,
                 "{variable} is invalid: expected {expected}. It has an invisible character or a no-break space"
             ),
+            Self::Invalid { variable, value, expected }
+                if expected.contains("duration")
+                    && let Some(ambiguity) = Ambiguity::of(value) =>
+            {
+                write!(f, "{variable} is invalid: expected {expected}; {}", ambiguity.advice())
+            }
             Self::Invalid { variable, value, expected } if is_harmless(value) => {
                 write!(f, "{variable}={value} is invalid: expected {expected}")
             }

@@ -51,7 +51,7 @@ pub(in crate::tool) fn fingerprint_flag() -> clap::Arg {
     let fingerprint = |text: &str| {
         parse_peer(&pasted::digits(text))
             .map(|bytes| Digest(bytes.0))
-            .ok_or("expected all 64 hexadecimal digits")
+            .ok_or("expected all 64 hexadecimal digits, and no quotes or punctuation")
     };
     flags::option("fingerprint", "DIGITS")
         .value_parser(fingerprint)

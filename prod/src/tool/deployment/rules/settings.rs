@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use zipnet_core::server::MaxAbsent;
 use zipnet_facts::Variable;
-use zipnet_facts::duration::{UNITS, canonical};
+use zipnet_facts::duration::{Ambiguity, UNITS, canonical};
 use zipnet_facts::variable::{
     Holds, KEY_LIFETIME, MAX_ABSENT, Origin, Policy, ROUND_PERIOD, Recommended, SEND_DELAY, SEND_DELAY_MOST,
     Unset, Weakens,
@@ -74,6 +74,9 @@ pub(crate) const SHARED: [Shared; 4] = [
 const PERIOD_MAX: Duration = Duration::from_secs(30);
 
 fn duration(text: &str, range: RangeInclusive<Duration>, in_words: &str) -> Result<String, String> {
+    if let Some(ambiguity) = Ambiguity::of(text) {
+        return Err(format!("expected a duration {in_words}; {}", ambiguity.advice()));
+    }
     let valid = parse_duration(text).filter(|time| range.contains(time));
     let time = valid.ok_or_else(|| format!("expected a duration {in_words}"))?;
 
