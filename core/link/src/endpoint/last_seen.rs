@@ -22,6 +22,8 @@ pub(super) struct Remembered {
     pub(super) file: Written<BTreeMap<PeerId, Address>>,
     /// When to check whether the file needs an update.
     pub(super) check_at: Time,
+    /// The last update has failed.
+    pub(super) is_unsaved: bool,
 }
 
 impl Remembered {

@@ -454,8 +454,11 @@ impl<H: Host> Endpoint<H> {
 
     pub(super) fn addresses_saved(&mut self, result: io::Result<()>) {
         self.remembered.file.end();
-        if let Err(reason) = result {
-            self.remembered.file.forget();
+        let was_unsaved = core::mem::replace(&mut self.remembered.is_unsaved, result.is_err());
+        let Err(reason) = result else { return };
+
+        self.remembered.file.forget();
+        if !was_unsaved {
             self.host.observe(Event::Warned(format!("the address book could not be saved: {reason}")));
         }
     }
