@@ -1,10 +1,12 @@
 //! How long a member keeps the group's messages. The choice stays in its folder, and a running program follows it.
 
-use std::io;
+use std::fs::OpenOptions;
+use std::io::{self, Write as _};
 use std::path::Path;
 use std::time::Duration;
 
 use zipnet_facts::duration::{canonical, parse_lenient};
+use zipnet_link::host::is_disk_full;
 
 use super::{folder, memory};
 use crate::files;
@@ -54,7 +56,13 @@ impl Period {
         }
         let mut text = format!("{}\n", canonical(self.length));
         text.extend(self.applies_from.map(|date| format!("{date}\n")));
-        files::replace_privately(folder, &folder.join(FILE), &text)
+
+        let path = folder.join(FILE);
+        match files::replace_privately(folder, &path, &text) {
+            // A shorter period may be what makes room.
+            Err(reason) if is_disk_full(&reason) && path.is_file() => overwrite(&path, &text),
+            result => result,
+        }
     }
 
     /// Shortens a notice that began while the calendar was ahead.
@@ -65,5 +73,29 @@ impl Period {
     /// The seconds until it applies, unless it does already.
     pub(super) fn notice_left(self, today: u64) -> Option<u64> {
         self.applies_from?.checked_sub(today)
+    }
+}
+
+/// Needs no free space, because the text fits into the block that the file has. A running program may read it meanwhile, so
+/// one write covers all of the old text.
+fn overwrite(path: &Path, text: &str) -> io::Result<()> {
+    let mut file = OpenOptions::new().write(true).open(path)?;
+    let width = usize::try_from(file.metadata()?.len()).unwrap_or_default();
+    file.write_all(format!("{text:width$}").as_bytes())?;
+    file.sync_data()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn overwriting_leaves_nothing_of_a_longer_text() {
+        let folder = tempfile::tempdir().unwrap();
+        Period { length: DEFAULT, applies_from: Some(1_800_000_000) }.store(folder.path()).unwrap();
+
+        overwrite(&folder.path().join(FILE), "1h\n").unwrap();
+
+        assert_eq!(Period::stored(folder.path()), Some(Period::chosen(Duration::from_hours(1))));
     }
 }
