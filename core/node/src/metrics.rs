@@ -97,7 +97,7 @@ const TABLE: &[(&str, Kind, &str)] = &[
         Kind::Gauge,
         "Nodes whose evidence is accepted today and will soon be refused, by reason.",
     ),
-    (HISTORY_DAMAGED, Kind::Gauge, "Files of this aggregator's history that cannot be read to their end."),
+    (HISTORY_DAMAGED, Kind::Gauge, "Files of this aggregator's history that are or were damaged."),
     (HISTORY_FIRST, Kind::Gauge, "First round of the newest log in this aggregator's history, or 0."),
     (HISTORY_HOLES, Kind::Gauge, "Places in this aggregator's history where records are missing."),
     (HISTORY_LAST, Kind::Gauge, "Last round of the newest log in this aggregator's history, or 0."),

@@ -13,7 +13,7 @@ pub struct HistoryStatus {
     pub ranges: Vec<RoundRange>,
     /// The rounds within those ranges among which records are missing.
     pub holes: Vec<RoundRange>,
-    /// The files that cannot be read to their end.
+    /// The files that cannot be read to their end, or that have a damaged copy beside them.
     pub damaged_files: Vec<String>,
     /// How many of the oldest files this process has not read yet. The other fields leave them out.
     pub unchecked_files: usize,
@@ -57,7 +57,7 @@ impl HistoryStatus {
         }
         if !self.damaged_files.is_empty() {
             warnings.push(format!(
-                "its history has damage in {}: check the disk",
+                "its history has damage in {}: check the disk, and then delete any file `*.damaged` in it",
                 first_few(&self.damaged_files)
             ));
         }

@@ -164,7 +164,6 @@ impl<W: Observer, C: Checks> History<W, C> {
             self.filling.hurry(now);
         }
 
-        // A repair soon removes the damage from the status.
         let damaged = status.damaged_files.iter().filter(|file| !earlier.damaged_files.contains(file));
         for warning in damaged.map(|file| format!("{file} is damaged; check the disk")).chain(warnings) {
             node.host.observe(Event::Warned(format!("history: {warning}")));

@@ -7,6 +7,7 @@ use zipnet_core::archive::{Entry, File};
 use zipnet_core::types::id::{Digest, LogId, Round};
 use zipnet_link::status::{HistoryStatus, RoundRange};
 
+use crate::layout::damaged_name;
 use crate::{Catalog, Writer};
 
 /// How many files one update reads. New records wait meanwhile.
@@ -69,14 +70,16 @@ impl Survey {
         let unchecked_files = catalog.files().filter(|file| !self.files.contains_key(file)).count();
         let mut status = HistoryStatus { unchecked_files, ..HistoryStatus::default() };
         for (log, _) in catalog.index().logs {
-            self.describe_log(log, &mut status);
+            self.describe_log(catalog, log, &mut status);
         }
         status
     }
 
-    fn describe_log(&self, log: LogId, status: &mut HistoryStatus) {
+    fn describe_log(&self, catalog: &Catalog, log: LogId, status: &mut HistoryStatus) {
         let files = self.files.range((log, 0)..=(log, u64::MAX));
-        let damaged = files.clone().filter(|(_, summary)| summary.is_damaged);
+        // Repairing a file can drop records without leaving a hole, so it counts for as long as its damaged copy is kept.
+        let has_copy = |number| catalog.store.age(&damaged_name(log, number, 0)).is_some();
+        let damaged = files.clone().filter(|((_, number), summary)| summary.is_damaged || has_copy(*number));
         status
             .damaged_files
             .extend(damaged.map(|((_, number), _)| format!("file {number} of log {}", log.short())));

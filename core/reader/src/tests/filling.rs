@@ -5,7 +5,7 @@ use zipnet_link::control::Archive as _;
 use zipnet_link::status::HistoryStatus;
 
 use super::*;
-use crate::layout::{FileSize, INDEX, SEALED, file_name};
+use crate::layout::{FileSize, INDEX, SEALED, damaged_name, file_name};
 
 const DAY: Duration = Duration::from_secs(86_400);
 const PERIOD_DAYS: u32 = 7;
@@ -54,7 +54,11 @@ fn holes_and_damage_are_shown_until_they_are_filled() {
     assert_eq!(Vec::from_iter(status.holes.iter().map(|hole| [hole.first, hole.last])), [[6, 9], [13, 16]]);
     assert_eq!(status.damaged_files.len(), 1);
 
+    // The damage is shown until the operator has deleted the copy.
     own.fill_from(&peer);
+    assert_eq!(own.status().damaged_files.len(), 1);
+    own.disk.remove(&damaged_name(LOG, 3, 0)).unwrap();
+    own.restart();
     assert_eq!(own.status(), peer.status());
 }
 
