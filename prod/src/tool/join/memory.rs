@@ -91,7 +91,13 @@ impl Memory {
     }
 
     fn follow_member(&mut self, now: Moment, board: &SharedBoard) {
-        let mut is_deleted = self.file != FileState::Absent && self.is_file_gone();
+        let mut is_deleted = false;
+        if self.file != FileState::Absent && self.is_file_gone() {
+            // The page advises moving an unreadable file away, and lists nothing from it.
+            is_deleted = self.file == FileState::Present;
+            self.file = FileState::Absent;
+        }
+
         let stored = Period::stored(self.folder.path());
         if let Some(period) = stored
             && stored != self.stored_period

@@ -59,6 +59,17 @@ fn a_newer_file_is_left_alone_for_its_period() {
 }
 
 #[test]
+fn moving_an_unreadable_file_away_deletes_no_message() {
+    let folder = with_file(&FIXTURE.replace("conversation 1", "conversation 99"));
+    let (mut memory, board) = open(&folder);
+    Journal::restore(at(1_000), FIXTURE, &mut board.lock().conversation).unwrap();
+
+    fs::remove_file(folder.path().join(FILE)).unwrap();
+    memory.maintain(at(1_000), &board, false).unwrap();
+    assert!(stored(&folder).contains("Shall we meet?"));
+}
+
+#[test]
 fn expired_messages_leave_even_a_file_that_cannot_be_replaced() {
     for is_blocked in [false, true] {
         let folder = with_file(FIXTURE);
