@@ -187,7 +187,9 @@ impl<'a> HistoryUpdate<'a> {
             }
             ServedHistory::Found(_) | ServedHistory::Missing | ServedHistory::Unknown => &local,
         };
-        if !served_history::store(self.node, newest).await {
+        if served_history::store(self.node, newest).await {
+            terminal::to_stderr("the aggregator has your history");
+        } else {
             warn(
                 "the aggregator has not stored your history. Give the file to its operator, for the folder \
                  history/history of its state, or repeat zipnet descriptor publish",
