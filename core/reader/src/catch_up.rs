@@ -2,7 +2,7 @@
 //!
 //! A record that does not follow the last one waits until it or a descendant is confirmed. Then `logs` finishes the logs
 //! before it, and `fill` fetches what is missing from its own. `confirm` checks the signers of older records,
-//! and `member` adds what only `zipnet join` does.
+//! and `member` and `recovery` add what only `zipnet join` does.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -17,6 +17,8 @@ use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
 
 pub use self::member::{MemberStart, Notice, OperatorPins};
+pub use self::recovery::OpenGap;
+use self::recovery::Recovery;
 use crate::archives::Archives;
 use crate::feed::Event;
 use crate::{Delivered, Feed, Gap, Io, Item, Position, Positions};
@@ -25,6 +27,7 @@ mod confirm;
 mod fill;
 mod logs;
 mod member;
+mod recovery;
 
 /// The default of [`Settings::archive_wait`].
 pub const ARCHIVE_WAIT: Duration = Duration::from_secs(600);
@@ -72,6 +75,7 @@ pub struct CatchUp<I, C> {
     previews: bool,
     /// See [`Self::for_member`].
     member: Option<MemberStart>,
+    recovery: Recovery,
 }
 
 /// How far a log was delivered.
@@ -137,6 +141,7 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
             has_been_live: false,
             previews: false,
             member: None,
+            recovery: Recovery::default(),
         }
     }
 
@@ -227,6 +232,9 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
                 self.trust_current_operators().await;
             }
             self.deliver(live, is_authentic).await;
+            if is_authentic {
+                self.recover_gaps(log).await;
+            }
         } else if !is_old && (live.confirmed || !self.checks.enforce(Check::GapsConfirmed)) {
             self.reach(live).await;
         } else if !is_old {
@@ -323,7 +331,12 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
         if cursor.provisional.len() > PROVISIONAL_MAX {
             cursor.provisional.pop_front();
         }
-        self.archives.io.deliver(Item::Record(delivered)).await;
+
+        if self.recovery.is_running() {
+            self.notify(Notice::Recovered(Box::new(delivered))).await;
+        } else {
+            self.archives.io.deliver(Item::Record(delivered)).await;
+        }
     }
 
     /// Reports the rounds before `oldest` as missing, and continues with that one.

@@ -1,7 +1,7 @@
 //! What a member's page lists: the group's messages, and a mark wherever some may be missing.
 //!
 //! All of it follows from public records and the member's own clocks, so nothing here depends on who wrote. `list` bounds
-//! the entries, `presence` dates them, `expiry` ends them, and `file` keeps them across restarts.
+//! the entries, `presence` dates them, `recovery` closes gaps, `expiry` ends entries, and `file` keeps them across restarts.
 
 use core::time::Duration;
 
@@ -12,12 +12,14 @@ use self::expiry::Expiry;
 pub use self::file::{Journal, NewerFormat, VERSION, Write, version_of};
 pub use self::list::{Arrival, Entry, Kind, List, Place};
 use self::presence::Presence;
+use self::recovery::Recovered;
 use crate::{Bookmark, Delivered, Gap, Item, MemberStart, Notice, OperatorPins, Position, Positions};
 
 mod expiry;
 mod file;
 mod list;
 mod presence;
+mod recovery;
 mod wording;
 
 /// A member's list, and where its reading continues.
@@ -35,6 +37,7 @@ pub struct Conversation {
     /// The member has deleted its messages, so they must not be fetched again.
     was_deleted: bool,
     presence: Presence,
+    recovered: Recovered,
     expiry: Expiry,
     display: fn(&str) -> String,
 }
@@ -74,6 +77,7 @@ impl Conversation {
             trusted: OperatorPins::new(),
             was_deleted: false,
             presence: Presence::default(),
+            recovered: Recovered::default(),
             expiry: Expiry::default(),
             display,
         }
@@ -120,7 +124,11 @@ impl Conversation {
     #[must_use]
     pub fn start(&self) -> MemberStart {
         let has_read = self.positions().current().is_some() || self.list.has_records();
-        MemberStart { is_newcomer: !has_read && !self.was_deleted, trusted: self.trusted.clone() }
+        MemberStart {
+            is_newcomer: !has_read && !self.was_deleted,
+            trusted: self.trusted.clone(),
+            gaps: self.list.entries().filter_map(Entry::open_gap).collect(),
+        }
     }
 
     /// The rounds that may still be confirmed, and the sentence that the page shows for them meanwhile.
@@ -139,6 +147,10 @@ impl Conversation {
         match item {
             Item::Record(delivered) if delivered.confirmed => self.receive(now, delivered),
             Item::Record(Delivered { record, .. }) => self.bookmark.wait_for(record.log, record.round),
+            // The `Item::Gap` that follows finds its mark there, and adds none.
+            Item::Notice(Notice::GapOpened(gap)) => self.mark_open(now, *gap),
+            Item::Notice(Notice::Recovered(delivered)) => self.recover(now, delivered),
+            &Item::Notice(Notice::GapShrunk { rounds, remaining }) => self.shrink_gap(now, rounds, remaining),
             Item::Gap(gap) => self.mark(now, Some(*gap), wording::gap(*gap)),
             Item::Dropped(_) => self.mark(now, None, wording::BEHIND.to_owned()),
             Item::Notice(Notice::Trusts(pins)) => self.trusted.clone_from(pins),

@@ -28,7 +28,7 @@ mod verification;
 mod writer;
 
 pub use self::bookmark::Bookmark;
-pub use self::catch_up::{ARCHIVE_WAIT, CatchUp, MemberStart, Notice, OperatorPins, Settings};
+pub use self::catch_up::{ARCHIVE_WAIT, CatchUp, MemberStart, Notice, OpenGap, OperatorPins, Settings};
 pub use self::download::Downloader;
 pub use self::feed::Feed;
 pub use self::io::{Delivered, FetchError, Gap, Io, Item, Limits};

@@ -12,7 +12,7 @@
 //! | `requests` | a reader warns of an unavailable archive, respects its `Retry-After`, and waits only in order to ask again |
 //! | `unconfirmed` | a forged provisional record does not lead across a gap, or far ahead |
 //! | `gap` | no record is passed that an archive served, or that the nodes offered to a healthy reader |
-//! | `history` | in the end, each history and each member has every confirmed record that it could have got |
+//! | `history` | in the end, each history and each member has every confirmed record that it could have got, also after a gap |
 //! | `confirmation` | a record does not stay provisional if its source had all signatures |
 //! | `archive` | an archive soon stores its confirmed records, ends up with all that the nodes offered it, keeps them, seals only complete files, and notices damage |
 //! | `list` | a member's list has each message of its confirmed records exactly once, and marks whatever may be missing |
@@ -84,6 +84,13 @@ pub enum Read<'a> {
         rounds: (Round, Round),
         /// Fully signed records of these rounds, in archives whose web servers are at worst slow or down.
         archived: &'a [Record],
+    },
+    /// A member gets a confirmed record of an earlier gap.
+    Recovered {
+        /// The record.
+        record: &'a Record,
+        /// The servers whose signatures on it are valid.
+        signers: &'a [PeerId],
     },
     /// A member that has read nothing yet begins at this round.
     StartsAt(LogId, Round),
@@ -308,12 +315,14 @@ impl Reading {
         let has_waited = reader.progress.after(reader.wait) <= now;
         let member = Member { node, pins: &self.pins(reader), wait: reader.wait, has_waited };
         match read {
-            Read::HistoryHolds(held) => return self.completeness.check_history(node, held),
-            Read::MemberEnds => return self.completeness.check_member(now, &member),
-            _ if reader.is_member => self.completeness.follow_member(now, &member, read),
-            _ => {}
+            Read::HistoryHolds(held) => self.completeness.check_history(node, held),
+            Read::MemberEnds => self.completeness.check_member(now, &member),
+            _ if reader.is_member => {
+                self.completeness.follow_member(now, &member, read);
+                self.completeness.check_gaps(now, &member, read)
+            }
+            _ => Ok(()),
         }
-        Ok(())
     }
 
     fn judge(&mut self, reader: &mut Reader, now: Time, read: &Read<'_>) -> Verdict {
@@ -408,6 +417,10 @@ impl Reading {
                 reader.owed.iter_mut().try_for_each(|owed| owed.leave(Round(reached)))?;
                 let is_back = reader.logs.contains_key(&new) && self.is_ended(reader, new);
                 need(!is_back, "ended-log", || format!("goes back into the ended log {}", new.short()))
+            }
+            Read::Recovered { record, signers } => {
+                reader.listing.recover(record);
+                self.judge_confirmed(reader, record, signers)
             }
             Read::StartsAt(log, round) => {
                 reader.logs.entry(log).or_default().last.0 = Round(round.0.saturating_sub(1));

@@ -15,7 +15,7 @@ use zipnet_core::archive::Entry;
 use zipnet_core::checks::Checks as _;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::signatures::descriptor::Statement;
-use zipnet_core::types::id::{Digest, LogId, Role, Round};
+use zipnet_core::types::id::{Digest, LogId, PeerId, Role, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::ExitCode;
 use zipnet_facts::variable::HISTORY_DAYS;
@@ -53,8 +53,6 @@ mod counters;
 mod member;
 mod sizes;
 
-/// The readers' `--archive-wait`. It is short, so that runs reach it.
-const ARCHIVE_WAIT: Duration = Duration::from_secs(45);
 /// How long a request takes, and how long it takes to save a record or a position.
 const REQUEST: Duration = Duration::from_millis(50);
 const SAVE: Duration = Duration::from_millis(100);
@@ -238,7 +236,7 @@ impl Application {
             None => Positions::default(),
         };
         let loaded = Vec::from_iter(positions.iter().map(|position| position.parts()));
-        self.show(&Read::Begins { positions: &loaded, pins, wait: ARCHIVE_WAIT });
+        self.show(&Read::Begins { positions: &loaded, pins, wait: self.sizes.archive_wait });
         let (is_archive, is_member) = (writer.is_some(), self.downloader.is_some());
         let names = is_member
             .then_some(Downloader::NAME)
@@ -254,7 +252,7 @@ impl Application {
             pins: pins.clone(),
             positions,
             archives: names.chain(is_archive.then_some(QUEUE)).map(str::to_owned).collect(),
-            archive_wait: ARCHIVE_WAIT,
+            archive_wait: self.sizes.archive_wait,
         };
         let feed = Arc::new(self.sizes.queue.into_iter().fold(Feed::new(&settings), Feed::with_capacity));
         lock(&queue).iter().try_for_each(|queue| queue.resume(&feed))?;
@@ -371,12 +369,7 @@ impl Process {
 
     async fn take(&mut self, delivered: &Delivered) -> io::Result<()> {
         let (Delivered { record, confirmed, note, params, .. }, application) = (delivered, &self.application);
-        let text = note.checkpoint.to_string();
-        let valid = note
-            .signatures
-            .iter()
-            .filter(|(server, signature)| Remembering.verify(server, text.as_bytes(), signature));
-        let signers = Vec::from_iter(valid.map(|(server, _)| *server));
+        let signers = signers(delivered);
         if !confirmed {
             self.show_served(record.log, &(record.round..record.round.next()));
         }
@@ -423,6 +416,15 @@ impl Process {
         }
         Ok(())
     }
+}
+
+/// The servers whose signatures on a record are valid.
+fn signers(delivered: &Delivered) -> Vec<PeerId> {
+    let text = delivered.note.checkpoint.to_string();
+    let signatures = delivered.note.signatures.iter();
+    let valid =
+        signatures.filter(|(server, signature)| Remembering.verify(server, text.as_bytes(), signature));
+    valid.map(|(server, _)| *server).collect()
 }
 
 impl Io for Process {
@@ -500,6 +502,10 @@ impl Io for Process {
             }
             Item::Notice(Notice::StartsAt { log, round }) => {
                 self.application.show(&Read::StartsAt(log, round))
+            }
+            Item::Notice(Notice::Recovered(delivered)) if delivered.confirmed => {
+                let signers = signers(&delivered);
+                self.application.show(&Read::Recovered { record: &delivered.record, signers: &signers });
             }
             Item::Doubt(_) | Item::Dropped(_) | Item::Notice(_) => {}
         }

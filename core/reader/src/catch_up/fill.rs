@@ -41,7 +41,8 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
                 break;
             }
             let anchor = beyond.anchor.unwrap_or(goal);
-            let walk = self.walk(log, anchor).await;
+            let start = self.cursor(log).start;
+            let walk = self.walk(log, start, anchor).await;
             if let Progress::Needs(missing) = walk.progress() {
                 self.archives.lag(&beyond.lagging, log, Some(missing.round)).await;
                 if self.retry().await {
@@ -156,8 +157,8 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
     }
 
     /// Verifies backward from an anchor as far as any archive allows.
-    async fn walk(&mut self, log: LogId, anchor: Link) -> Walk {
-        let mut walk = Walk::new(self.cursor(log).start, anchor);
+    pub(super) async fn walk(&mut self, log: LogId, start: Start, anchor: Link) -> Walk {
+        let mut walk = Walk::new(start, anchor);
         'steps: while let Progress::Needs(next) = walk.progress() {
             for source in self.archives.order() {
                 if self.step(source, log, next, &mut walk).await.is_some() {
@@ -202,18 +203,23 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
             )),
             Progress::Needs(_) | Progress::Complete => {}
         }
-        if walk.progress() != Progress::Complete {
-            self.skip(log, oldest).await;
+
+        match walk.progress() {
+            Progress::Needs(last) => self.skip_through(log, last).await,
+            Progress::Forked => self.skip(log, oldest).await,
+            Progress::Complete => {}
         }
+
         for span in walk.spans() {
             while !self.read_span(log, span).await {
-                if !self.retry().await {
-                    let readable = self.next_readable(log, span).await;
-                    self.skip(log, readable.unwrap_or(after(span.last.round))).await;
-                    if readable.is_none() {
-                        break;
-                    }
+                if self.retry().await {
+                    continue;
                 }
+                let Some(readable) = self.next_readable(log, span).await else {
+                    self.skip_through(log, span.last).await;
+                    break;
+                };
+                self.skip(log, readable).await;
             }
         }
     }
@@ -244,7 +250,7 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
 
     /// Delivers the rest of a span, and returns whether that was possible. Copies with more signatures come first, because
     /// an archive could strip some.
-    async fn read_span(&mut self, log: LogId, span: Span) -> bool {
+    pub(super) async fn read_span(&mut self, log: LogId, span: Span) -> bool {
         let (mut incomplete, number) = (Vec::new(), self.archives.io.file_size().file_of(span.first));
         for source in self.archives.order() {
             let Some(copy) = self.archives.file(source, log, number).await else { continue };

@@ -11,9 +11,9 @@ use zipnet_core::checks::Checks;
 use zipnet_core::signatures::signed::SignedRecord;
 use zipnet_core::types::id::{LogId, PeerId, Round};
 
-use super::{CatchUp, Cursor};
+use super::{CatchUp, Cursor, OpenGap};
 use crate::trust::Trust;
-use crate::{Io, Item};
+use crate::{Delivered, Gap, Io, Item};
 
 /// The servers that each operator names.
 pub type OperatorPins = BTreeMap<PeerId, BTreeSet<PeerId>>;
@@ -24,10 +24,12 @@ pub struct MemberStart {
     pub(crate) is_newcomer: bool,
     /// The operators under which it has last confirmed a record.
     pub(crate) trusted: OperatorPins,
+    /// Those of its list, oldest first.
+    pub(crate) gaps: Vec<OpenGap>,
 }
 
 /// What only a member's catch-up reports.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub enum Notice {
     /// A newcomer begins here.
     StartsAt {
@@ -49,12 +51,24 @@ pub enum Notice {
     },
     /// The operators name an ended log that the member has not read, and whose place no archive knows.
     LogUnread,
+    /// The gap that the next item reports will be tried again.
+    GapOpened(OpenGap),
+    /// A record of such a gap. Those of one attempt come in their order.
+    Recovered(Box<Delivered>),
+    /// An attempt has delivered all that it could get of a gap.
+    GapShrunk {
+        /// The gap so far.
+        rounds: Gap,
+        /// The part at its start that is still missing.
+        remaining: Option<OpenGap>,
+    },
 }
 
 impl<I: Io, C: Checks> CatchUp<I, C> {
     /// The catch-up of a member, [with previews](Self::with_previews) and [notices](Notice).
     #[must_use]
     pub fn for_member(mut self, start: MemberStart) -> Self {
+        start.gaps.iter().for_each(|gap| self.recovery.add(*gap));
         self.member = Some(start);
         self.with_previews()
     }

@@ -4,10 +4,10 @@ use core::ops::Not;
 use std::collections::{BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
-use zipnet_core::types::id::LogId;
+use zipnet_core::types::id::{Digest, LogId};
 
 use super::Moment;
-use crate::{Delivered, Gap};
+use crate::{Delivered, Gap, OpenGap};
 
 /// A list drops its oldest entries beyond either of these.
 const ENTRIES_MAX: usize = 10_000;
@@ -52,6 +52,9 @@ pub struct Entry {
     /// The rounds of a gap, if any are known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing: Option<Gap>,
+    /// The digest of that gap's last record, if the gap is tried again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_missing: Option<Digest>,
     /// It is the first message since the program was stopped, suspended or disconnected.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub follows_absence: bool,
@@ -201,7 +204,11 @@ impl List {
 
 impl Entry {
     pub(super) const fn new(arrival: Arrival, kind: Kind, place: Option<Place>, text: String) -> Self {
-        Self { id: 0, arrival, kind, place, missing: None, follows_absence: false, text }
+        Self { id: 0, arrival, kind, place, missing: None, last_missing: None, follows_absence: false, text }
+    }
+
+    pub(super) fn open_gap(&self) -> Option<OpenGap> {
+        Some(OpenGap { rounds: self.missing?, last: self.last_missing? })
     }
 
     pub(super) const fn is_message(&self) -> bool {

@@ -14,6 +14,8 @@ pub(super) const START_UNKNOWN: &str =
     "Earlier messages may be missing, because the history was unavailable.";
 pub(super) const LOG_UNREAD: &str =
     "A whole log may be missing here. The operators have declared its end, but no history lists it.";
+pub(super) const RECOVERED: &str =
+    "Missing rounds have arrived after all, so some messages here are out of order.";
 pub(super) const CALENDAR_JUMPED: &str = "This computer's date has jumped ahead. If it is wrong, correct it now. \
      Messages that are too old by this date are deleted an hour after the jump, or at the next start.";
 

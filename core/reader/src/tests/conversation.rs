@@ -92,6 +92,36 @@ fn an_undeclared_end_and_the_trusted_operators_survive_a_restart() {
 }
 
 #[test]
+fn a_gap_shrinks_as_its_messages_arrive_once() {
+    let gap = |oldest| OpenGap {
+        rounds: Gap { log: LogId([1; 32]), from: Round(2), oldest: Round(oldest) },
+        last: Digest([7; 32]),
+    };
+    let mut conversation = with_message(at(0));
+    for item in [Item::Notice(Notice::GapOpened(gap(5))), Item::Gap(gap(5).rounds), record(5, true)] {
+        conversation.take(at(0), &item);
+    }
+
+    // A crash interrupts the first attempt.
+    conversation.take(at(0), &recovered(3, true));
+    conversation = restored(&saved(&mut conversation));
+    assert_eq!(conversation.start().gaps, [gap(5)]);
+
+    let shrunk = Notice::GapShrunk { rounds: gap(5).rounds, remaining: Some(gap(3)) };
+    for item in [recovered(3, true), recovered(4, false), Item::Notice(shrunk)] {
+        conversation.take(at(0), &item);
+    }
+    assert_eq!(texts(&conversation, Kind::Message), ["text 1", "text 5", "text 3"]);
+    assert_eq!(conversation.start().gaps, [gap(3)]);
+    let marked = conversation.list().entries().filter_map(|entry| entry.missing);
+    assert!(marked.map(|gap| (gap.from.0, gap.oldest.0)).eq([(4, 5), (2, 3)]));
+
+    conversation.delete(at(0));
+    conversation.take(at(0), &recovered(2, true));
+    assert!(texts(&conversation, Kind::Message).is_empty());
+}
+
+#[test]
 fn long_messages_are_bounded_by_their_bytes() {
     let mut conversation = Conversation::new(|_| "x".repeat(1 << 20));
     (1..7).for_each(|round| conversation.take(at(0), &record(round, true)));
@@ -151,6 +181,11 @@ fn with_message(now: Moment) -> Conversation {
 
 fn record(round: u64, confirmed: bool) -> Item {
     record_with(round, confirmed, &[format!("text {round}")])
+}
+
+fn recovered(round: u64, confirmed: bool) -> Item {
+    let Item::Record(delivered) = record(round, confirmed) else { unreachable!() };
+    Item::Notice(Notice::Recovered(Box::new(delivered)))
 }
 
 fn record_with(round: u64, confirmed: bool, texts: &[String]) -> Item {

@@ -59,6 +59,27 @@ fn former_operators_confirm_nothing_outside_the_verified_chain() {
 }
 
 #[test]
+fn a_gap_is_fetched_as_far_as_the_history_has_it_by_then() {
+    let log = pinned(1, 1..=7);
+    let mut world = World::new([archive(&log[4..])]);
+    let stream = read(&mut world, trusting(100, PINNED), &operators(&[]), &[log[0].position()], &log[5]);
+    assert_eq!(stream, "GapOpened r2..r5 r5 r6");
+
+    let rounds = Gap { log: log[0].record.log, from: Round(2), oldest: Round(5) };
+    let start = MemberStart { gaps: vec![OpenGap { rounds, last: log[3].digest }], ..trusting(100, PINNED) };
+    let other_chain = history(1, (1..=4).map(|round| (round, RETIRED)));
+    for (history, expected) in [
+        (archive(&log[4..]), "r7"),
+        (archive(&other_chain), "r7"),
+        (archive(&log[3..]), "r7 Recovered GapShrunk"),
+        (archive(&log), "r7 Recovered Recovered Recovered GapShrunk"),
+    ] {
+        let mut world = World::new([history]);
+        assert_eq!(read(&mut world, start.clone(), &operators(&[]), &[log[5].position()], &log[6]), expected);
+    }
+}
+
+#[test]
 fn the_rest_of_a_download_is_estimated_from_the_index() {
     let log = pinned(1, [1, 1025, 2049, 3073]);
     let id = log[0].record.log;
@@ -78,7 +99,8 @@ fn newcomer() -> MemberStart {
 }
 
 fn trusting(operator: u8, server: u8) -> MemberStart {
-    MemberStart { is_newcomer: false, trusted: [(key(operator).peer(), [key(server).peer()].into())].into() }
+    let trusted = [(key(operator).peer(), [key(server).peer()].into())].into();
+    MemberStart { trusted, ..MemberStart::default() }
 }
 
 /// A member's stream, with only the names of notices.

@@ -13,9 +13,12 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 use zipnet_link::config::Part;
 
+use self::gaps::Gaps;
 use super::nodes::{FETCH, SERVER_KEEPS};
 use super::{Held, Read};
 use crate::{Seen, Subject};
+
+mod gaps;
 
 /// How long the aggregator in use may take to have its links and its disk back after a fault.
 const RECOVERY: Duration = Duration::from_secs(12);
@@ -59,6 +62,7 @@ struct NodeState {
     delivered: BTreeSet<Place>,
     /// The log that a member reads, and the first round that it has not reached.
     cursor: Option<Place>,
+    gaps: Gaps,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -166,6 +170,7 @@ impl Completeness {
             Seen::DiskLost => {
                 node.owed.clear();
                 node.delivered.clear();
+                node.gaps = Gaps::default();
             }
             Seen::Read(Read::KeepsRounds(rounds)) => node.kept_rounds = Some(*rounds),
             _ => {}
@@ -240,6 +245,10 @@ impl Completeness {
                 state.cursor = Some((record.log, next.max(record.round.next())));
                 (record.log, next.min(record.round)..record.round)
             }
+            Read::Recovered { record, .. } => {
+                state.delivered.insert((record.log, record.round));
+                return;
+            }
             Read::Enters(_) => match state.cursor.take() {
                 Some((log, next)) => (log, next..Round(u64::MAX)),
                 None => return,
@@ -247,6 +256,65 @@ impl Completeness {
             _ => return,
         };
         self.skip(now, member, log, skipped);
+    }
+
+    /// Follows a member's gaps. The error follows its name.
+    pub(super) fn check_gaps(
+        &mut self,
+        now: Time,
+        member: &Member<'_>,
+        read: &Read<'_>,
+    ) -> Result<(), String> {
+        let mut gaps = core::mem::take(&mut self.nodes.entry(member.node).or_default().gaps);
+        let mut overdue = None;
+        match *read {
+            Read::Begins { positions: [], .. } => gaps = Gaps::default(),
+            Read::Begins { .. } | Read::Pauses => gaps.interrupt(),
+            // A Byzantine node can make a record look invalid, which is final.
+            Read::Gap { log, rounds: (from, oldest), .. }
+                if !self.sources().any(|node| node.is_byzantine) =>
+            {
+                let missing = self.records.range((log, from)..(log, oldest.max(from)));
+                missing.for_each(|(place, _)| gaps.add(now, *place));
+            }
+            Read::Recovered { record, .. } => gaps.remove(&(record.log, record.round)),
+            Read::Record { record, confirmed: true, .. } => {
+                gaps.remove(&(record.log, record.round));
+                overdue = gaps.find_overdue(now, |place| self.is_recoverable(now, member, place));
+            }
+            _ => {}
+        }
+        self.nodes.entry(member.node).or_default().gaps = gaps;
+
+        match overdue {
+            Some((_, round)) => {
+                Err(format!("keeps {round} in a gap, although the histories have got it since"))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Whether the histories have a record that the member's pins confirm, and the chain from it to a delivered one.
+    fn is_recoverable(&self, now: Time, member: &Member<'_>, place: &Place) -> bool {
+        let Some(state) = self.nodes.get(&member.node) else { return false };
+        let mut path = self.sources().filter(|node| node.is_running).chain([state]);
+        if !path.all(|node| node.is_healthy_for(RECOVERY, now)) || !self.is_in_every_history(place) {
+            return false;
+        }
+
+        let is_confirmed = self.pins(member).iter().all(|pin| self.records[place].servers.contains(pin));
+        let mut chain = self.later(place).take_while(|(later, _)| self.is_in_every_history(later));
+        is_confirmed && chain.any(|(later, _)| state.delivered.contains(later))
+    }
+
+    /// The nodes from which, or through which, a member downloads.
+    fn sources(&self) -> impl Iterator<Item = &NodeState> {
+        self.nodes.values().filter(|node| node.is_aggregator() || node.duty == Duty::Relay)
+    }
+
+    /// A member without pins trusts the current roster.
+    fn pins<'a>(&'a self, member: &Member<'a>) -> &'a [PeerId] {
+        if member.pins.is_empty() { &self.records[&self.newest].servers } else { member.pins }
     }
 
     fn skip(&mut self, now: Time, member: &Member<'_>, log: LogId, rounds: Range<Round>) {
@@ -257,11 +325,10 @@ impl Completeness {
 
     /// Why a member may go past this record now, if it may.
     fn excuse(&self, now: Time, member: &Member<'_>, place: &Place) -> Option<&'static str> {
-        let sources = self.nodes.values().filter(|node| node.is_aggregator() || node.duty == Duty::Relay);
-        if sources.clone().any(|node| node.is_byzantine) {
+        if self.sources().any(|node| node.is_byzantine) {
             return Some("a Byzantine node may have withheld it");
         }
-        let mut path = sources.chain(self.nodes.get(&member.node));
+        let mut path = self.sources().chain(self.nodes.get(&member.node));
         if member.has_waited && path.any(|node| node.was_hindered_within(member.wait, now)) {
             return Some("a fault has used up its waiting time");
         }
@@ -273,7 +340,7 @@ impl Completeness {
         }
 
         // A record of other servers is verified along the chain from one that the pinned servers have signed.
-        let pins = if member.pins.is_empty() { &self.records[&self.newest].servers } else { member.pins };
+        let pins = self.pins(member);
         let is_anchor = |record: &TrueRecord| pins.iter().all(|pin| record.servers.contains(pin));
         let mut chain = self.later(place).take_while(|(later, _)| self.is_in_every_history(later));
         let is_verifiable = is_anchor(&self.records[place]) || chain.any(|(_, record)| is_anchor(record));
@@ -327,6 +394,7 @@ impl Completeness {
         for node in self.nodes.values_mut() {
             node.owed.clear();
             node.delivered.clear();
+            node.gaps = Gaps::default();
         }
     }
 

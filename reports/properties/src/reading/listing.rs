@@ -44,23 +44,41 @@ struct Received {
     digest: Digest,
     previous: Digest,
     messages: Tree,
+    /// It came after later ones, so no position says whether it was saved.
+    is_recovered: bool,
 }
 
 impl Listing {
     pub(super) fn receive(&mut self, record: &Record) {
+        self.add(record, false);
+    }
+
+    pub(super) fn recover(&mut self, record: &Record) {
+        self.add(record, true);
+    }
+
+    fn add(&mut self, record: &Record, is_recovered: bool) {
         let index = self.received;
         self.received += 1;
-        let received =
-            Received { index, digest: record.digest(), previous: record.previous, messages: record.messages };
+        let received = Received {
+            index,
+            digest: record.digest(),
+            previous: record.previous,
+            messages: record.messages,
+            is_recovered,
+        };
         self.records.entry((record.log, record.round)).or_insert(received);
         self.first_log.get_or_insert(record.log);
     }
 
-    /// A new process gets the records after its positions again, so it need not have saved them.
+    /// A new process gets the records after its positions and in its gaps again, so it need not have saved them.
     pub(super) fn restart(&mut self, list: &MemberList) {
         let is_passed =
             |place: &(LogId, Round)| list.positions.iter().any(|at| at.0 == place.0 && place.1 <= at.1);
-        self.records.retain(|place, _| is_passed(place) || list.messages.contains_key(place));
+        self.records.retain(|place, record| {
+            let is_in_gap = record.is_recovered && list.is_marked(place.0, &(place.1..place.1.next()));
+            is_passed(place) && !is_in_gap || list.messages.contains_key(place)
+        });
         if self.records.is_empty() {
             self.first_log = None;
         }
@@ -119,11 +137,13 @@ impl Listing {
 impl MemberList {
     /// Some rounds of a hole may have been abandoned, so a mark need not cover all.
     fn check_marked(&self, log: LogId, hole: Range<Round>) -> Verdict {
-        let is_marked =
-            self.marks.iter().any(|(of, mark)| *of == log && mark.start < hole.end && hole.start < mark.end);
-        need(hole.is_empty() || is_marked, "list", || {
+        need(hole.is_empty() || self.is_marked(log, &hole), "list", || {
             format!("lacks records from {} of log {}, and its list marks no gap", hole.start, log.short())
         })
+    }
+
+    fn is_marked(&self, log: LogId, rounds: &Range<Round>) -> bool {
+        self.marks.iter().any(|(of, mark)| *of == log && mark.start < rounds.end && rounds.start < mark.end)
     }
 }
 

@@ -42,6 +42,29 @@ fn a_member_waits_for_a_record_that_the_servers_still_keep() {
     assert!(run.completeness.check_member(run.now, &member()).is_err());
 }
 
+#[test]
+fn a_member_must_fetch_a_gap_that_the_history_has_closed() {
+    for is_fetched in [false, true] {
+        let mut run = Run::new();
+        run.start("client-1");
+        run.rounds(20);
+        let missing = &record(10, Digest::default()).0;
+        run.read(&Read::Gap { log: missing.log, rounds: (Round(10), Round(11)), archived: &[] }).unwrap();
+        run.read(&Read::Record { record: &record(11, Digest::default()).0, confirmed: true, signers: &[] })
+            .unwrap();
+        if is_fetched {
+            run.read(&Read::Recovered { record: missing, signers: &[] }).unwrap();
+        }
+
+        let holds = (21..40).all(|round| {
+            run.rounds(1);
+            let record = &record(round, Digest::default()).0;
+            run.read(&Read::Record { record, confirmed: true, signers: &[] }).is_ok()
+        });
+        assert_eq!(holds, is_fetched);
+    }
+}
+
 struct Run {
     completeness: Completeness,
     now: Time,
@@ -84,6 +107,11 @@ impl Run {
             );
             self.held.insert((next.0.log, next.0.round), (true, next.0.digest()));
         }
+    }
+
+    fn read(&mut self, read: &Read<'_>) -> Result<(), String> {
+        self.completeness.follow_member(self.now, &member(), read);
+        self.completeness.check_gaps(self.now, &member(), read)
     }
 
     fn history_may_lack(&self, name: &str, round: u64) -> bool {
