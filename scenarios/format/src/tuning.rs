@@ -26,6 +26,8 @@ pub const ROUNDS_PER_FILE: &str = "rounds_per_file";
 pub const KEEP_ROUNDS: &str = "keep_rounds";
 /// How many reports of a reader's node can wait for its application.
 pub const READER_QUEUE: &str = "reader_queue";
+/// The readers' and members' `--archive-wait`, in seconds.
+pub const ARCHIVE_WAIT: &str = "archive_wait_s";
 /// How many bytes beside a vector the message of an untrusted peer may have.
 pub const MESSAGE_OVERHEAD: &str = "message_overhead";
 /// Its least value, which is enough for every message of a client.
@@ -38,6 +40,7 @@ pub fn all() -> impl Iterator<Item = (&'static str, u64, u64)> {
         (KEEP_ROUNDS, 1, 100_000),
         (READER_QUEUE, 2, 4_096),
         (MESSAGE_OVERHEAD, MESSAGE_OVERHEAD_MIN, 16 << 10),
+        (ARCHIVE_WAIT, 45, 600),
     ])
 }
 

@@ -5,12 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use zipnet_core::machine::Input;
 use zipnet_core::signatures::descriptor::{Pins, Statement};
 use zipnet_core::step::Step;
 use zipnet_core::types::id::{Digest, PeerId};
 use zipnet_facts::Fact;
 
-use super::turn::{Verdict, need};
+use super::turn::{Verdict, common_input, need};
 use crate::Seen;
 
 type Servers = BTreeSet<PeerId>;
@@ -34,6 +35,16 @@ struct Process {
     accepted: BTreeMap<(PeerId, u64), usize>,
     min_operators: usize,
     local: Servers,
+    /// The state machines that need pins, and whether each has those of the newest accepted statement.
+    is_pinned: BTreeMap<PinnedMachine, bool>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum PinnedMachine {
+    /// The node's client or reader.
+    Own,
+    /// The reader that shares a client's links.
+    Shared,
 }
 
 impl Statements {
@@ -60,6 +71,7 @@ impl Statements {
                     accepted: BTreeMap::new(),
                     min_operators: operators.min_operators() as usize,
                     local: pins.clone(),
+                    is_pinned: BTreeMap::new(),
                 };
                 self.processes.insert(node, process);
             }
@@ -74,6 +86,8 @@ impl Statements {
                         && process.operators.insert(*operator, Some(servers.clone())).is_some(),
                     "accepts a statement that none of its operators has signed",
                 )?;
+                process.is_pinned.values_mut().for_each(|is_pinned| *is_pinned = false);
+
                 let accepted = process.accepted.entry((*operator, *sequence)).or_default();
                 *accepted += 1;
                 let stored = self.stored.insert((node, *operator), *sequence);
@@ -84,17 +98,41 @@ impl Statements {
                     "accepts a statement that is not newer than its stored one",
                 )?;
             }
-            Seen::Step(Step::Pinned(pins)) => {
+            Seen::Step(Step::Shared(step)) => self.follow_machine(node, PinnedMachine::Shared, *step)?,
+            Seen::Step(step) => self.follow_machine(node, PinnedMachine::Own, step)?,
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn follow_machine(&mut self, node: usize, machine: PinnedMachine, step: Step<'_>) -> Verdict {
+        match step {
+            Step::Client(_) | Step::Reader(_) => self.set_pinned(node, machine, false),
+            Step::Pinned(pins) => {
                 let process =
                     self.processes.get(&node).ok_or("takes pins from a descriptor that it does not have")?;
                 need(
                     self.may_hold(node, process).iter().any(|held| process.pins(held) == *pins),
                     "has pins that do not follow from the statements that it has stored",
                 )?;
+                self.set_pinned(node, machine, true);
+            }
+            Step::Took { input, .. } if matches!(common_input(input), Some(Input::Received { .. })) => {
+                let is_pinned = self.processes.get(&node).and_then(|process| process.is_pinned.get(&machine));
+                need(
+                    is_pinned != Some(&false),
+                    "handles a message without the pins of its newest statement",
+                )?;
             }
             _ => {}
         }
         Ok(())
+    }
+
+    fn set_pinned(&mut self, node: usize, machine: PinnedMachine, is_pinned: bool) {
+        if let Some(process) = self.processes.get_mut(&node) {
+            process.is_pinned.insert(machine, is_pinned);
+        }
     }
 
     fn add(&mut self, statement @ Statement { operator, declares, .. }: &Statement) {
@@ -139,6 +177,10 @@ impl Process {
 
 #[cfg(test)]
 mod tests {
+    use zipnet_core::machine::Outbox;
+    use zipnet_core::step;
+    use zipnet_core::types::time::Time;
+
     use super::*;
     use crate::Start;
     use crate::sample::{descriptor, statement};
@@ -168,6 +210,22 @@ mod tests {
         model.see(0, Seen::Declared(&statement(2, 2))).unwrap();
         assert!(!accepts(&mut model, 2, 3) && !accepts(&mut model, 3, 2));
         assert!(accepts(&mut model, 2, 2) && !accepts(&mut model, 1, 1));
+    }
+
+    #[test]
+    fn a_shared_reader_needs_the_pins_of_each_statement() {
+        let mut model = Statements::default();
+        start(&mut model);
+        let input = step::Input::Common(Input::Received { from: PeerId([9; 32]), bytes: vec![0].into() });
+        let took = Step::Took { now: Time(0), input: &input, effects: &Outbox::new(), wakes: Time::NEVER };
+        let mut see = |step: Step<'_>| model.see(0, Seen::Step(Step::Shared(&step))).is_ok();
+        assert!(see(Step::Pinned(&descriptor(statement(1, 1)).pins(&Servers::new()))));
+        assert!(see(took));
+
+        model.see(0, Seen::Declared(&statement(2, 2))).unwrap();
+        assert!(accepts(&mut model, 2, 2) && pins(&mut model, 2));
+        model.see(0, Seen::Step(took)).unwrap();
+        model.see(0, Seen::Step(Step::Shared(&took))).expect_err("only the client has the new pins");
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::node::Role;
-use zipnet_scenarios_format::tuning::{KEEP_ROUNDS, READER_QUEUE, ROUNDS_PER_FILE};
+use zipnet_scenarios_format::tuning::{ARCHIVE_WAIT, KEEP_ROUNDS, READER_QUEUE, ROUNDS_PER_FILE};
 use zipnet_scenarios_format::words::{Corruption, Hosting, Word as _};
 use zipnet_sim_world::random::Random;
 
@@ -16,10 +16,11 @@ pub(super) fn draw_tuning(scenario: &mut Scenario, mut random: Random) {
     // A queue that fills while its reader waits for archives causes the next gap and the next wait. If the archives do not
     // get those records either, the reader never catches up. `faults/damaged-archive` fills one beside an archive that does.
     let small_queue = if scenario.main().archives.is_empty() { 700 } else { 0 };
-    let choices: [(&str, u32, &[u64]); 3] = [
+    let choices: [(&str, u32, &[u64]); 4] = [
         (ROUNDS_PER_FILE, 850, &[2, 4, 8]),
         (KEEP_ROUNDS, 500, &[8, 24]),
         (READER_QUEUE, small_queue, &[2, 4, 8]),
+        (ARCHIVE_WAIT, 300, &[120]),
     ];
     for (name, permille, values) in choices {
         let value = *random.pick(values).expect("there are some");
@@ -31,11 +32,17 @@ pub(super) fn draw_tuning(scenario: &mut Scenario, mut random: Random) {
 impl Committee {
     /// Follows each action. After the last one, no reader stays away.
     pub(super) fn disturb_readers(&mut self, is_last: bool) {
+        if self.has_history && self.random.permille(100) {
+            let member = self.a_member();
+            self.delay_signatures(member);
+        }
         if self.readers.is_empty() {
             return;
         }
+
         if self.random.permille(250) {
-            self.delay_signatures();
+            let reader = self.random.pick(&self.readers).copied();
+            self.delay_signatures(reader.filter(|node| self.away != Some(*node)));
         }
         if self.away.is_none() && self.random.permille(400) {
             self.send_away();
@@ -73,8 +80,8 @@ impl Committee {
         self.step("forge", "The aggregators forge provisional records of the next rounds.", &body);
     }
 
-    /// Records stay provisional for a while. A reader may lose power meanwhile.
-    fn delay_signatures(&mut self) {
+    /// Records stay provisional for a while. The given reader or member loses power meanwhile.
+    fn delay_signatures(&mut self, reader: Option<(Role, u32)>) {
         self.settle();
         let (seconds, records) = (self.random.range(13, 20), if self.random.permille(500) { 1 } else { 8 });
         // A server keeps eight records, so a signature that is this late never arrives.
@@ -85,7 +92,6 @@ impl Committee {
             "{{ delay-signatures = {{ node = \"server:follower\", for = \"{seconds}s\", records = {records} }} }}, "
         );
         let mut acts = delay.repeat(followers) + "{ wait = { for = \"9s\" } }";
-        let reader = self.random.pick(&self.readers).copied().filter(|node| self.away != Some(*node));
         if let Some(node) = reader {
             acts = format!("{acts}, {}, {{ {} }}", self.power_failure(node), self.starts(node, ""));
         }

@@ -22,13 +22,27 @@ impl Committee {
         self.suspend(node.as_slice());
     }
 
-    /// Suspends these running nodes together.
+    /// Suspends these running nodes together, and sometimes a second time.
     pub(super) fn suspend(&mut self, nodes: &[(Role, u32)]) {
         if nodes.is_empty() {
             return;
         }
-        let millis = if self.random.permille(50) { LONG_MS } else { self.random.range(100, 20_000) };
         let is_virtual = self.random.permille(400);
+        self.suspend_once(nodes, is_virtual);
+
+        if self.random.permille(250) {
+            let millis = self.random.range(1, 12_000);
+            self.step(
+                "awake",
+                "The machines are awake for a while.",
+                &format!("do.wait = {{ for = \"{millis}ms\" }}"),
+            );
+            self.suspend_once(nodes, is_virtual);
+        }
+    }
+
+    fn suspend_once(&mut self, nodes: &[(Role, u32)], is_virtual: bool) {
+        let millis = if self.random.permille(50) { LONG_MS } else { self.random.range(100, 20_000) };
         let act = format!(
             "do.suspend = {{ node = {}, for = \"{millis}ms\", virtual_machine = {is_virtual} }}",
             names(nodes)

@@ -1,5 +1,5 @@
-//! The sizes of readers' queues, archives' files and clients' messages, which
-//! `[tuning]` makes small enough for a short run to exceed.
+//! The sizes of readers' queues, archives' files and clients' messages, which `[tuning]` makes small enough for a short run
+//! to exceed, and how long readers wait for archives.
 
 use core::time::Duration;
 
@@ -7,10 +7,15 @@ use zipnet_link::connection::allowance::OVERHEAD;
 use zipnet_node::tuning::count;
 use zipnet_reader::Retention;
 use zipnet_reader::layout::FileSize;
-use zipnet_scenarios_format::tuning::{KEEP_ROUNDS, MESSAGE_OVERHEAD, READER_QUEUE, ROUNDS_PER_FILE, Tuning};
+use zipnet_scenarios_format::tuning::{
+    ARCHIVE_WAIT, KEEP_ROUNDS, MESSAGE_OVERHEAD, READER_QUEUE, ROUNDS_PER_FILE, Tuning,
+};
 
 /// The archives' `--keep`. It is short, so that runs reach it.
 const KEEP: Duration = Duration::from_secs(600);
+/// The readers' `--archive-wait` without tuning. It is short for the same reason, and hardly outlasts a reader's minimum of
+/// retries.
+const ARCHIVE_WAIT_S: u64 = 45;
 
 /// The sizes of one run.
 #[derive(Clone, Copy, Debug)]
@@ -20,6 +25,7 @@ pub(crate) struct Sizes {
     /// `None` means the size in production.
     pub(crate) queue: Option<usize>,
     pub(crate) message_overhead: usize,
+    pub(crate) archive_wait: Duration,
 }
 
 impl Sizes {
@@ -30,6 +36,7 @@ impl Sizes {
             retention: Retention { age: Some(KEEP), rounds: value(KEEP_ROUNDS) },
             queue: value(READER_QUEUE).and_then(|reports| usize::try_from(reports).ok()),
             message_overhead: value(MESSAGE_OVERHEAD).map_or(OVERHEAD, count),
+            archive_wait: Duration::from_secs(value(ARCHIVE_WAIT).unwrap_or(ARCHIVE_WAIT_S)),
         }
     }
 }
