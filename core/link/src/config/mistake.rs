@@ -236,14 +236,10 @@ impl fmt::Display for ConfigError {
                 f,
                 "{variable} is invalid: expected {expected}. It has an invisible character or a no-break space"
             ),
-            Self::Invalid { variable, value, expected }
-                if expected.contains("duration")
-                    && let Some(ambiguity) = Ambiguity::of(value) =>
-            {
-                write!(f, "{variable} is invalid: expected {expected}; {}", ambiguity.advice())
-            }
             Self::Invalid { variable, value, expected } if is_harmless(value) => {
-                write!(f, "{variable}={value} is invalid: expected {expected}")
+                write!(f, "{variable}={value} is invalid: expected {expected}")?;
+                let ambiguity = Ambiguity::of(value).filter(|_| expected.contains("duration"));
+                ambiguity.map_or(Ok(()), |ambiguity| write!(f, "; {}", ambiguity.advice()))
             }
             Self::Invalid { variable, expected, .. } => {
                 write!(f, "{variable} is invalid: expected {expected}")
