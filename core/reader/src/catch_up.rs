@@ -332,7 +332,7 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
             cursor.provisional.pop_front();
         }
 
-        if self.recovery.is_running() {
+        if self.recovery.attempt.is_some() {
             self.notify(Notice::Recovered(Box::new(delivered))).await;
         } else {
             self.archives.io.deliver(Item::Record(delivered)).await;
@@ -343,7 +343,10 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
     async fn skip(&mut self, log: LogId, oldest: Round) {
         let from = self.cursor(log).start.round();
         *self.cursor(log) = Cursor::new(Start::From(oldest));
-        self.archives.io.deliver(Item::Gap(Gap { log, from, oldest })).await;
+        match &mut self.recovery.attempt {
+            Some(attempt) => attempt.has_failed = true,
+            None => self.archives.io.deliver(Item::Gap(Gap { log, from, oldest })).await,
+        }
     }
 
     fn cursor(&mut self, log: LogId) -> &mut Cursor {
@@ -351,7 +354,8 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
     }
 
     async fn retry(&mut self) -> bool {
-        self.checks.enforce(Check::ArchivesRetried) && self.archives.retry().await
+        let may_wait = self.recovery.attempt.is_none();
+        may_wait && self.checks.enforce(Check::ArchivesRetried) && self.archives.retry().await
     }
 
     fn warn(&mut self, text: String) {

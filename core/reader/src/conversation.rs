@@ -150,7 +150,7 @@ impl Conversation {
             // The `Item::Gap` that follows finds its mark there, and adds none.
             Item::Notice(Notice::GapOpened(gap)) => self.mark_open(now, *gap),
             Item::Notice(Notice::Recovered(delivered)) => self.recover(now, delivered),
-            &Item::Notice(Notice::GapShrunk { rounds, remaining }) => self.shrink_gap(now, rounds, remaining),
+            Item::Notice(Notice::GapTried { gap, remaining }) => self.shrink_gap(now, *gap, remaining),
             Item::Gap(gap) => self.mark(now, Some(*gap), wording::gap(*gap)),
             Item::Dropped(_) => self.mark(now, None, wording::BEHIND.to_owned()),
             Item::Notice(Notice::Trusts(pins)) => self.trusted.clone_from(pins),
@@ -199,6 +199,7 @@ impl Conversation {
     pub fn delete(&mut self, now: Moment) {
         self.list.retain(|_| false);
         self.ahead.retain(|_| false);
+        self.recovered = Recovered::default();
         self.bookmark = Bookmark::new(self.bookmark.reached().clone());
         self.was_deleted = true;
         self.note(now, wording::DELETED.to_owned());
@@ -224,12 +225,7 @@ impl Conversation {
             self.message_count += u64::from(preview.is_none());
             self.list.push(entry);
         }
-
-        let has_failed =
-            contents.garbled > 0 || contents.status.is_some_and(|it| it.verdict != Verdict::Delivered);
-        if has_failed && !contents.status.is_some_and(|it| it.continues) {
-            self.note_loss(arrival, place);
-        }
+        self.note_loss(arrival, place, &contents);
     }
 
     /// Moves on to a confirmed record, and lists what precedes its messages.
@@ -275,7 +271,14 @@ impl Conversation {
         }
     }
 
-    fn note_loss(&mut self, arrival: Arrival, place: Place) {
+    /// Marks a round that has lost messages.
+    fn note_loss(&mut self, arrival: Arrival, place: Place, contents: &Contents<'_>) {
+        let has_failed =
+            contents.garbled > 0 || contents.status.is_some_and(|it| it.verdict != Verdict::Delivered);
+        if !has_failed || contents.status.is_some_and(|it| it.continues) {
+            return;
+        }
+
         let mut rounds = 1;
         if let Some(&Entry { kind: Kind::Lost { rounds: earlier }, .. }) = self.list.last() {
             self.list.pop();

@@ -41,8 +41,7 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
                 break;
             }
             let anchor = beyond.anchor.unwrap_or(goal);
-            let start = self.cursor(log).start;
-            let walk = self.walk(log, start, anchor).await;
+            let walk = self.walk(log, anchor).await;
             if let Progress::Needs(missing) = walk.progress() {
                 self.archives.lag(&beyond.lagging, log, Some(missing.round)).await;
                 if self.retry().await {
@@ -157,8 +156,8 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
     }
 
     /// Verifies backward from an anchor as far as any archive allows.
-    pub(super) async fn walk(&mut self, log: LogId, start: Start, anchor: Link) -> Walk {
-        let mut walk = Walk::new(start, anchor);
+    async fn walk(&mut self, log: LogId, anchor: Link) -> Walk {
+        let mut walk = Walk::new(self.cursor(log).start, anchor);
         'steps: while let Progress::Needs(next) = walk.progress() {
             for source in self.archives.order() {
                 if self.step(source, log, next, &mut walk).await.is_some() {
@@ -250,7 +249,7 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
 
     /// Delivers the rest of a span, and returns whether that was possible. Copies with more signatures come first, because
     /// an archive could strip some.
-    pub(super) async fn read_span(&mut self, log: LogId, span: Span) -> bool {
+    async fn read_span(&mut self, log: LogId, span: Span) -> bool {
         let (mut incomplete, number) = (Vec::new(), self.archives.io.file_size().file_of(span.first));
         for source in self.archives.order() {
             let Some(copy) = self.archives.file(source, log, number).await else { continue };

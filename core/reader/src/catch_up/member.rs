@@ -13,7 +13,7 @@ use zipnet_core::types::id::{LogId, PeerId, Round};
 
 use super::{CatchUp, Cursor, OpenGap};
 use crate::trust::Trust;
-use crate::{Delivered, Gap, Io, Item};
+use crate::{Delivered, Io, Item};
 
 /// The servers that each operator names.
 pub type OperatorPins = BTreeMap<PeerId, BTreeSet<PeerId>>;
@@ -56,11 +56,11 @@ pub enum Notice {
     /// A record of such a gap. Those of one attempt come in their order.
     Recovered(Box<Delivered>),
     /// An attempt has delivered all that it could get of a gap.
-    GapShrunk {
+    GapTried {
         /// The gap so far.
-        rounds: Gap,
-        /// The part at its start that is still missing.
-        remaining: Option<OpenGap>,
+        gap: OpenGap,
+        /// The parts of it that are still missing.
+        remaining: Vec<OpenGap>,
     },
 }
 

@@ -1,12 +1,12 @@
 //! Fetches the records of a member's gaps later, because an aggregator can get them from another one at any time.
 //!
-//! The record after a gap names the last missing one, so whatever arrives is verified along the hash chain. Attempts follow
+//! The record after a gap names the last missing one, so an attempt is an ordinary `fill` up to that one. Attempts follow
 //! the clock and the public records, and never the member's own messages.
 
 use core::time::Duration;
 use std::collections::VecDeque;
 
-use zipnet_core::archive::{Link, Progress, Start, Walk};
+use zipnet_core::archive::{Link, Start};
 use zipnet_core::checks::Checks;
 use zipnet_core::types::id::{Digest, LogId, Round};
 use zipnet_core::types::time::Time;
@@ -35,8 +35,16 @@ pub(super) struct Recovery {
     gaps: VecDeque<OpenGap>,
     due: Time,
     pause: Duration,
-    /// The records that are being delivered belong to a gap.
-    is_running: bool,
+    /// While there is one, the delivered records belong to a gap.
+    pub(super) attempt: Option<Attempt>,
+}
+
+/// What has stayed missing of the gap that is being tried.
+#[derive(Debug, Default)]
+pub(super) struct Attempt {
+    remaining: Vec<OpenGap>,
+    /// It has skipped records that no digest names, so the gap stays whole.
+    pub(super) has_failed: bool,
 }
 
 impl OpenGap {
@@ -53,10 +61,6 @@ impl Recovery {
         }
     }
 
-    pub(super) const fn is_running(&self) -> bool {
-        self.is_running
-    }
-
     fn postpone(&mut self, now: Time) {
         self.pause = (self.pause * 2).clamp(PAUSE_MIN, PAUSE_MAX);
         self.due = now.after(self.pause);
@@ -67,6 +71,12 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
     /// Reports the rounds up to an authentic record as missing. A member tries them again later.
     pub(super) async fn skip_through(&mut self, log: LogId, last: Link) {
         let gap = OpenGap::new(log, self.cursor(log).start.round(), last);
+        if let Some(attempt) = &mut self.recovery.attempt {
+            attempt.remaining.push(gap);
+            *self.cursor(log) = Cursor::new(Start::From(gap.rounds.oldest));
+            return;
+        }
+
         if self.member.is_some() {
             self.recovery.add(gap);
             self.recovery.pause = Duration::ZERO;
@@ -76,56 +86,38 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
         self.skip(log, gap.rounds.oldest).await;
     }
 
-    /// Makes an attempt, if one is due. The current operators must just have confirmed a record of the `live` log, so that
+    /// Tries each gap, if that is due. The current operators must just have confirmed a record of the `live` log, so that
     /// former ones no longer count.
     pub(super) async fn recover_gaps(&mut self, live: LogId) {
         if self.recovery.gaps.is_empty() || self.archives.io.now() < self.recovery.due {
             return;
         }
 
-        self.recovery.is_running = true;
+        self.begin_filling(live, None);
         for gap in core::mem::take(&mut self.recovery.gaps) {
-            let remaining = self.recover(live, gap).await;
-            self.recovery.gaps.extend(remaining);
+            let remaining = self.recover(gap).await;
+            remaining.iter().for_each(|part| self.recovery.add(*part));
+            self.notify(Notice::GapTried { gap, remaining }).await;
         }
-        self.recovery.is_running = false;
 
         self.recovery.postpone(self.archives.io.now());
         self.archives.reset();
         self.feed.set_filling(false);
     }
 
-    /// Returns what remains of the gap.
-    async fn recover(&mut self, live: LogId, gap: OpenGap) -> Option<OpenGap> {
+    /// Fills a gap without waiting, and without moving its log's cursor. Returns the parts that are still missing.
+    async fn recover(&mut self, gap: OpenGap) -> Vec<OpenGap> {
         let Gap { log, from, oldest } = gap.rounds;
-        let walk = self.walk(log, Start::From(from), Link::before(oldest, gap.last)).await;
-        let remaining = match walk.progress() {
-            Progress::Needs(last) => Some(OpenGap::new(log, from, last)),
-            Progress::Complete | Progress::Forked => None,
-        };
-        if remaining == Some(gap) {
-            return remaining;
+        let cursor = self.cursors.insert(log, Cursor::new(Start::From(from)));
+        self.recovery.attempt = Some(Attempt::default());
+
+        self.fill(log, Link::before(oldest, gap.last)).await;
+
+        self.cursors.remove(&log);
+        self.cursors.extend(cursor.map(|cursor| (log, cursor)));
+        match self.recovery.attempt.take() {
+            Some(Attempt { remaining, has_failed: false }) => remaining,
+            Some(_) | None => vec![gap],
         }
-
-        self.begin_filling(live, None);
-        if !self.read_aside(gap.rounds, &walk).await {
-            return Some(gap);
-        }
-        self.notify(Notice::GapShrunk { rounds: gap.rounds, remaining }).await;
-        remaining
-    }
-
-    /// Delivers a walk's records without moving the log's cursor. Returns whether it got all.
-    async fn read_aside(&mut self, gap: Gap, walk: &Walk) -> bool {
-        let cursor = self.cursors.insert(gap.log, Cursor::new(Start::From(gap.from)));
-
-        let mut is_complete = true;
-        for span in walk.spans() {
-            is_complete = is_complete && self.read_span(gap.log, span).await;
-        }
-
-        self.cursors.remove(&gap.log);
-        self.cursors.extend(cursor.map(|cursor| (gap.log, cursor)));
-        is_complete
     }
 }

@@ -166,14 +166,17 @@ impl Journal {
     /// result can overwrite the file on a full disk.
     #[must_use]
     pub fn erase_deleted(file: &[u8], conversation: &Conversation) -> Vec<u8> {
-        let is_listed = |entry: &Entry| {
-            conversation.list.entries_from(entry.id).next().is_some_and(|it| it.id == entry.id)
+        let is_kept = |entry: &Entry| {
+            let is_listed =
+                conversation.list.entries_from(entry.id).next().is_some_and(|it| it.id == entry.id);
+            // The file lacks the messages that have closed a gap, so the next start must fetch them again.
+            is_listed || entry.open_gap().is_some() && !conversation.was_deleted
         };
         let erase = |bytes: &[u8]| {
             let text = String::from_utf8_lossy(bytes);
             let mut kept = match Line::parse(&text) {
-                Some((mut line, _)) if !line.entries.iter().all(is_listed) => {
-                    line.entries.retain(is_listed);
+                Some((mut line, _)) if !line.entries.iter().all(is_kept) => {
+                    line.entries.retain(is_kept);
                     line.json().into_bytes()
                 }
                 // A damaged line may hold any message. It stays damaged, so that it is marked.

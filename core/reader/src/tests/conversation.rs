@@ -93,21 +93,14 @@ fn an_undeclared_end_and_the_trusted_operators_survive_a_restart() {
 
 #[test]
 fn a_gap_shrinks_as_its_messages_arrive_once() {
-    let gap = |oldest| OpenGap {
-        rounds: Gap { log: LogId([1; 32]), from: Round(2), oldest: Round(oldest) },
-        last: Digest([7; 32]),
-    };
-    let mut conversation = with_message(at(0));
-    for item in [Item::Notice(Notice::GapOpened(gap(5))), Item::Gap(gap(5).rounds), record(5, true)] {
-        conversation.take(at(0), &item);
-    }
+    let mut conversation = with_gap();
 
     // A crash interrupts the first attempt.
     conversation.take(at(0), &recovered(3, true));
     conversation = restored(&saved(&mut conversation));
     assert_eq!(conversation.start().gaps, [gap(5)]);
 
-    let shrunk = Notice::GapShrunk { rounds: gap(5).rounds, remaining: Some(gap(3)) };
+    let shrunk = Notice::GapTried { gap: gap(5), remaining: vec![gap(3)] };
     for item in [recovered(3, true), recovered(4, false), Item::Notice(shrunk)] {
         conversation.take(at(0), &item);
     }
@@ -119,6 +112,35 @@ fn a_gap_shrinks_as_its_messages_arrive_once() {
     conversation.delete(at(0));
     conversation.take(at(0), &recovered(2, true));
     assert!(texts(&conversation, Kind::Message).is_empty());
+}
+
+#[test]
+fn a_closed_gap_stays_open_in_a_file_that_cannot_take_its_messages() {
+    let mut conversation = with_gap();
+    let file = saved(&mut conversation);
+    conversation.take(at(0), &recovered(3, true));
+    conversation.take(at(0), &Item::Notice(Notice::GapTried { gap: gap(5), remaining: Vec::new() }));
+
+    let erased = Journal::erase_deleted(file.as_bytes(), &conversation);
+    assert_eq!(restored(str::from_utf8(&erased).unwrap()).start().gaps, [gap(5)]);
+
+    conversation.delete(at(0));
+    let erased = Journal::erase_deleted(file.as_bytes(), &conversation);
+    assert_eq!(restored(str::from_utf8(&erased).unwrap()).start().gaps, []);
+}
+
+#[test]
+fn a_gap_is_listed_to_its_end_although_its_messages_displace_its_mark() {
+    let mut conversation = Conversation::new(|_| "x".repeat(3 << 20));
+    conversation.take(at(0), &Item::Notice(Notice::GapOpened(gap(6))));
+    for round in 3..6 {
+        conversation.take(at(0), &recovered(round, true));
+    }
+    conversation.take(at(0), &Item::Notice(Notice::GapTried { gap: gap(6), remaining: vec![gap(3)] }));
+
+    let rounds = conversation.list().entries().filter_map(|entry| entry.place).map(|place| place.round);
+    assert_eq!(Vec::from_iter(rounds), [5]);
+    assert_eq!(conversation.start().gaps, [gap(3)]);
 }
 
 #[test]
@@ -181,6 +203,23 @@ fn with_message(now: Moment) -> Conversation {
 
 fn record(round: u64, confirmed: bool) -> Item {
     record_with(round, confirmed, &[format!("text {round}")])
+}
+
+/// The rounds from 2 on.
+fn gap(oldest: u64) -> OpenGap {
+    OpenGap {
+        rounds: Gap { log: LogId([1; 32]), from: Round(2), oldest: Round(oldest) },
+        last: Digest([7; 32]),
+    }
+}
+
+/// It has the messages of rounds 1 and 5.
+fn with_gap() -> Conversation {
+    let mut conversation = with_message(at(0));
+    for item in [Item::Notice(Notice::GapOpened(gap(5))), Item::Gap(gap(5).rounds), record(5, true)] {
+        conversation.take(at(0), &item);
+    }
+    conversation
 }
 
 fn recovered(round: u64, confirmed: bool) -> Item {

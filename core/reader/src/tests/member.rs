@@ -68,11 +68,13 @@ fn a_gap_is_fetched_as_far_as_the_history_has_it_by_then() {
     let rounds = Gap { log: log[0].record.log, from: Round(2), oldest: Round(5) };
     let start = MemberStart { gaps: vec![OpenGap { rounds, last: log[3].digest }], ..trusting(100, PINNED) };
     let other_chain = history(1, (1..=4).map(|round| (round, RETIRED)));
+    let with_hole = [&log[..3], &log[4..]].concat();
     for (history, expected) in [
-        (archive(&log[4..]), "r7"),
-        (archive(&other_chain), "r7"),
-        (archive(&log[3..]), "r7 Recovered GapShrunk"),
-        (archive(&log), "r7 Recovered Recovered Recovered GapShrunk"),
+        (archive(&log[4..]), "r7 GapTried"),
+        (archive(&other_chain), "r7 GapTried"),
+        (archive(&log[3..]), "r7 Recovered GapTried"),
+        (archive(&with_hole), "r7 Recovered Recovered GapTried"),
+        (archive(&log), "r7 Recovered Recovered Recovered GapTried"),
     ] {
         let mut world = World::new([history]);
         assert_eq!(read(&mut world, start.clone(), &operators(&[]), &[log[5].position()], &log[6]), expected);

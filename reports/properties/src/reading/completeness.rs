@@ -294,7 +294,7 @@ impl Completeness {
         }
     }
 
-    /// Whether the histories have a record that the member's pins confirm, and the chain from it to a delivered one.
+    /// Whether the histories have a record that the member's pins confirm, and the member has a later one of that log.
     fn is_recoverable(&self, now: Time, member: &Member<'_>, place: &Place) -> bool {
         let Some(state) = self.nodes.get(&member.node) else { return false };
         let mut path = self.sources().filter(|node| node.is_running).chain([state]);
@@ -303,8 +303,7 @@ impl Completeness {
         }
 
         let is_confirmed = self.pins(member).iter().all(|pin| self.records[place].servers.contains(pin));
-        let mut chain = self.later(place).take_while(|(later, _)| self.is_in_every_history(later));
-        is_confirmed && chain.any(|(later, _)| state.delivered.contains(later))
+        is_confirmed && self.later(place).any(|(later, _)| state.delivered.contains(later))
     }
 
     /// The nodes from which, or through which, a member downloads.

@@ -1,6 +1,7 @@
 use std::collections::BTreeMap;
 
 use tempfile::TempDir;
+use zipnet_core::types::id::Digest;
 
 use super::*;
 use crate::tool::join::board::tests::{at, board, broadcast, messages};
@@ -30,6 +31,14 @@ fn the_second_version_keeps_every_field() {
     let rest = stored(&folder).strip_prefix(entries).unwrap().to_owned();
     assert!(rest.contains("have not all signed round 2"), "{rest}");
     assert!(rest.contains(&state[state.find("\"trusted\"").unwrap()..]), "{rest}");
+}
+
+#[test]
+fn a_stored_gap_keeps_the_digest_of_its_last_record() {
+    let (_, board) = open(&with_file(include_str!("../../../../tests/fixtures/conversation-2-open-gap")));
+
+    let digests = Vec::from_iter(board.lock().conversation.list().entries().map(|entry| entry.last_missing));
+    assert_eq!(digests, [Some(Digest([7; 32]))]);
 }
 
 #[test]
