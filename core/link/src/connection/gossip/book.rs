@@ -406,10 +406,11 @@ impl PeerBook {
     }
 
     /// The known peers and sequences, for the other side's [`PeerBook::newer_than`]. That repeats the entries which do
-    /// not fit.
+    /// not fit, and the unvouched ones, so that a trusted peer's copy can vouch for them.
     #[must_use]
     pub fn digest(&self) -> Vec<(PeerId, u64)> {
-        self.kept.iter().map(|(peer, kept)| (*peer, kept.entry.sequence)).take(DIGEST_LEN_MAX).collect()
+        let trusted = self.kept.iter().filter(|(peer, _)| self.hands_on(peer));
+        trusted.map(|(peer, kept)| (*peer, kept.entry.sequence)).take(DIGEST_LEN_MAX).collect()
     }
 
     /// The entries that are newer than in `have`: precious ones, then vouched ones, each in PeerId order.
@@ -682,6 +683,19 @@ mod tests {
         assert_eq!(forwarded(&book), [me, second, third].into());
         assert_eq!(book.set_precious(BTreeSet::new()), []);
         assert!(book.hands_on(&third), "a peer that was precious stays vouched for");
+    }
+
+    #[test]
+    fn a_pull_vouches_for_a_peer_that_has_introduced_itself_first() {
+        let (mut own, mut trusted) = (book(1), book(2));
+        own.receive_from(Time(0), entry(3, 1), untrusted(3)).expect("there is room");
+        trusted.receive(Time(0), entry(3, 1)).expect("there is room");
+
+        for entry in trusted.newer_than(&own.digest()) {
+            own.receive(Time(1), entry).unwrap_or_default();
+        }
+
+        assert!(own.hands_on(&identity(3).peer()));
     }
 
     #[test]
