@@ -329,7 +329,10 @@ impl Reading {
         self.judge_stream(reader, now, read)?;
         let needs_pins = reader.durability.is_some() || matches!(read, Read::Served(_));
         let pins = if needs_pins { self.pins(reader) } else { Vec::new() };
-        reader.durability.iter_mut().try_for_each(|archive| archive.follow(read, &pins))?;
+        reader
+            .durability
+            .iter_mut()
+            .try_for_each(|archive| archive.follow(read, &pins, &self.completeness))?;
         let Some(owed) = &mut reader.owed else { return Ok(()) };
         if reader.durability.is_some() {
             reader.holdings.follow(read, owed, &self.genuine)?;

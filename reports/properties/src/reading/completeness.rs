@@ -338,12 +338,22 @@ impl Completeness {
             return Some("an aggregator has had no chance to get it");
         }
 
-        // A record of other servers is verified along the chain from one that the pinned servers have signed.
-        let pins = self.pins(member);
-        let is_anchor = |record: &TrueRecord| pins.iter().all(|pin| record.servers.contains(pin));
-        let mut chain = self.later(place).take_while(|(later, _)| self.is_in_every_history(later));
-        let is_verifiable = is_anchor(&self.records[place]) || chain.any(|(_, record)| is_anchor(record));
+        let is_verifiable =
+            self.is_verifiable(place, self.pins(member), |later| self.is_in_every_history(later));
         (!is_verifiable).then_some("no record of its pinned servers leads to it")
+    }
+
+    /// Whether the pinned servers have signed a record, or a later one from which an available chain leads to it. An
+    /// unknown record is no excuse.
+    pub(super) fn is_verifiable(
+        &self,
+        place: &Place,
+        pins: &[PeerId],
+        is_available: impl Fn(&Place) -> bool,
+    ) -> bool {
+        let is_anchor = |record: &TrueRecord| pins.iter().all(|pin| record.servers.contains(pin));
+        let mut chain = self.later(place).take_while(|(later, _)| is_available(later));
+        self.records.get(place).is_none_or(is_anchor) || chain.any(|(_, record)| is_anchor(record))
     }
 
     /// Checks the files of a history. The error follows the aggregator's name.

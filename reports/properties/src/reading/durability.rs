@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use zipnet_core::types::id::{LogId, PeerId, Round};
 use zipnet_core::types::time::Time;
 
+use super::completeness::Completeness;
 use super::{Read, Verdict, need};
 
 /// Enough to store all records that the nodes keep, and less than a simulated archive waits for others.
@@ -34,7 +35,7 @@ impl Durability {
         self.volatile = None;
     }
 
-    pub(super) fn follow(&mut self, read: &Read<'_>, pins: &[PeerId]) -> Verdict {
+    pub(super) fn follow(&mut self, read: &Read<'_>, pins: &[PeerId], truth: &Completeness) -> Verdict {
         match *read {
             Read::Begins { .. } | Read::Overflows => self.excuse(),
             Read::Queued(log, round) | Read::Saved(log, round) => {
@@ -47,9 +48,12 @@ impl Durability {
             }
             Read::Edited(_) => self.queued.clear(),
             Read::Gap { log, rounds: (from, oldest), .. } if from < oldest => {
-                // Under other pins, it may be unable to verify them.
-                let mut lost = self.queued.range((log, from)..(log, oldest));
-                if let Some(((_, round), _)) = lost.find(|(_, then)| !pins.is_empty() && *then == pins) {
+                // Under other pins, it may be unable to verify them. A statement can also overtake an accepted record.
+                let is_verifiable =
+                    |place| truth.is_verifiable(place, pins, |later| self.queued.contains_key(later));
+                let queued = self.queued.range((log, from)..(log, oldest));
+                let mut lost = queued.filter(|(_, then)| !pins.is_empty() && *then == pins);
+                if let Some(((_, round), _)) = lost.find(|(place, _)| is_verifiable(place)) {
                     return Err((
                         "archive",
                         format!("reports {round} as missing, although it has queued it"),
@@ -72,10 +76,10 @@ mod tests {
         let mut archive = Durability::default();
         archive.receive(Time(0), log, Round(7)).expect("it has time");
         archive.receive(late, log, Round(8)).expect_err("r7 is only in memory");
-        archive.follow(&Read::Queued(log, Round(7)), &pins).expect("it is queued");
+        archive.follow(&Read::Queued(log, Round(7)), &pins, &Completeness::default()).expect("it is queued");
         archive.receive(late, log, Round(8)).expect("r7 is on disk");
         let gap = |oldest| Read::Gap { log, rounds: (Round(2), Round(oldest)), archived: &[] };
-        archive.follow(&gap(7), &pins).expect("it never had these");
-        archive.follow(&gap(8), &pins).expect_err("it has lost r7");
+        archive.follow(&gap(7), &pins, &Completeness::default()).expect("it never had these");
+        archive.follow(&gap(8), &pins, &Completeness::default()).expect_err("it has lost r7");
     }
 }
