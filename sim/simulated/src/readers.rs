@@ -266,8 +266,14 @@ impl Application {
         let (failed, failure) = oneshot::channel();
         let member = lock(&self.progress).member.as_ref().map(Member::start);
         let progress = Arc::clone(&self.progress);
-        let queuing =
-            pin!(fill_queue(feed.clone(), Arc::clone(&queue), progress, self.collector.clone(), self.node));
+        let queuing = pin!(fill_queue(
+            feed.clone(),
+            Arc::clone(&queue),
+            progress,
+            self.own.clone(),
+            self.collector.clone(),
+            self.node
+        ));
         let failure = select(failure, queuing.map(Ok)).map(|either| either.factor_first().0);
         let process = Process {
             application: self,
@@ -322,12 +328,16 @@ async fn fill_queue(
     feed: Arc<Feed>,
     queue: Arc<Mutex<Option<Queue>>>,
     progress: Arc<Mutex<Progress>>,
+    archive: Option<Archive>,
     collector: Collector,
     node: NodeId,
 ) -> io::Error {
     loop {
         let live = feed.next_to_queue().await;
         lock(&progress).member.iter_mut().for_each(|member| member.preview(&live));
+        if let Some(archive) = &archive {
+            archive.expect_queued(Entry::new(&live.record, &live.note));
+        }
         let Some(added) = lock(&queue).as_mut().map(|queue| queue.add(&live)) else { continue };
         if let Err(error) = added {
             return error;

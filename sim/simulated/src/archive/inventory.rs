@@ -19,6 +19,8 @@ use super::{Archive, Files, State, entry_ranges, place};
 #[derive(Debug, Default)]
 pub(super) struct Inventory {
     records: BTreeMap<(LogId, Round), Given>,
+    /// The live records of its queue. The writer moves those that it has passed into its files.
+    queued: BTreeMap<(LogId, Round), Entry>,
     /// The newest round of each log, oldest log first.
     logs: Vec<(LogId, Round)>,
     /// The sealed files, as they were at the last comparison.
@@ -62,6 +64,12 @@ impl Inventory {
         newer > 0 && (is_old || retention.rounds.is_some_and(|rounds| newer >= rounds))
     }
 
+    /// The confirmed record with these bytes, if the writer or its queue was given it.
+    fn find(&self, bytes: &[u8]) -> Option<&Entry> {
+        let delivered = self.records.values().map(|given| &given.entry);
+        delivered.chain(self.queued.values()).find(|entry| entry.as_bytes() == bytes)
+    }
+
     /// A sealed file has consecutive confirmed records, and is only ever deleted.
     fn check_sealed(&mut self, files: &Files) -> Result<(), String> {
         self.sealed.retain(|name, _| files.contains_key(name));
@@ -73,10 +81,8 @@ impl Inventory {
                 }
                 continue;
             }
-            let given =
-                |bytes: &[u8]| self.records.values().map(|it| &it.entry).find(|it| it.as_bytes() == bytes);
             let entries: Option<Vec<_>> =
-                entry_ranges(&stored.bytes).map(|at| given(&stored.bytes[at])).collect();
+                entry_ranges(&stored.bytes).map(|at| self.find(&stored.bytes[at])).collect();
             if !entries.is_some_and(|all| all.array_windows().all(|[one, next]| next.previous == one.digest))
             {
                 return Err(format!("seals {file}, which lacks a record or a signature"));
@@ -144,6 +150,13 @@ impl Archive {
         }
         let given = Given { entry: entry.clone(), given_at: now(), stored: None, is_behind_damage: false };
         records.insert((entry.log, entry.round), given);
+    }
+
+    /// The queue is about to be given a record.
+    pub(crate) fn expect_queued(&self, entry: Entry) {
+        if entry.confirmed {
+            lock(&self.0).inventory.queued.insert((entry.log, entry.round), entry);
+        }
     }
 
     /// The writer says that this record is durable.
