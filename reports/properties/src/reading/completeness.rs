@@ -60,6 +60,8 @@ struct NodeState {
     kept_rounds: Option<u64>,
     /// The records that any of a member's processes has delivered.
     delivered: BTreeSet<Place>,
+    /// The records that a member has fetched after it had reported them as a gap. That does not excuse the gap.
+    recovered: BTreeSet<Place>,
     /// The log that a member reads, and the first round that it has not reached.
     cursor: Option<Place>,
     gaps: Gaps,
@@ -84,6 +86,12 @@ pub(super) struct Member<'a> {
     /// How long it retries a history, and whether it has made no progress for that long.
     pub(super) wait: Duration,
     pub(super) has_waited: bool,
+}
+
+impl TrueRecord {
+    fn is_signed_by(&self, pins: &[PeerId]) -> bool {
+        pins.iter().all(|pin| self.servers.contains(pin))
+    }
 }
 
 impl NodeState {
@@ -170,6 +178,7 @@ impl Completeness {
             Seen::DiskLost => {
                 node.owed.clear();
                 node.delivered.clear();
+                node.recovered.clear();
                 node.gaps = Gaps::default();
             }
             Seen::Read(Read::KeepsRounds(rounds)) => node.kept_rounds = Some(*rounds),
@@ -246,7 +255,7 @@ impl Completeness {
                 (record.log, next.min(record.round)..record.round)
             }
             Read::Recovered { record, .. } => {
-                state.delivered.insert((record.log, record.round));
+                state.recovered.insert((record.log, record.round));
                 return;
             }
             Read::Enters(_) => match state.cursor.take() {
@@ -302,8 +311,10 @@ impl Completeness {
             return false;
         }
 
-        let is_confirmed = self.pins(member).iter().all(|pin| self.records[place].servers.contains(pin));
-        is_confirmed && self.later(place).any(|(later, _)| state.delivered.contains(later))
+        let has_later = self
+            .later(place)
+            .any(|(later, _)| state.delivered.contains(later) || state.recovered.contains(later));
+        has_later && self.records[place].is_signed_by(self.pins(member))
     }
 
     /// The nodes from which, or through which, a member downloads.
@@ -351,9 +362,9 @@ impl Completeness {
         pins: &[PeerId],
         is_available: impl Fn(&Place) -> bool,
     ) -> bool {
-        let is_anchor = |record: &TrueRecord| pins.iter().all(|pin| record.servers.contains(pin));
         let mut chain = self.later(place).take_while(|(later, _)| is_available(later));
-        self.records.get(place).is_none_or(is_anchor) || chain.any(|(_, record)| is_anchor(record))
+        self.records.get(place).is_none_or(|record| record.is_signed_by(pins))
+            || chain.any(|(_, record)| record.is_signed_by(pins))
     }
 
     /// Checks the files of a history. The error follows the aggregator's name.
@@ -403,6 +414,7 @@ impl Completeness {
         for node in self.nodes.values_mut() {
             node.owed.clear();
             node.delivered.clear();
+            node.recovered.clear();
             node.gaps = Gaps::default();
         }
     }

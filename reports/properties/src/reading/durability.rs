@@ -49,8 +49,9 @@ impl Durability {
             Read::Edited(_) => self.queued.clear(),
             Read::Gap { log, rounds: (from, oldest), .. } if from < oldest => {
                 // Under other pins, it may be unable to verify them. A statement can also overtake an accepted record.
-                let is_verifiable =
-                    |place| truth.is_verifiable(place, pins, |later| self.queued.contains_key(later));
+                let is_available =
+                    |later: &(LogId, Round)| later.1 == oldest || self.queued.contains_key(later);
+                let is_verifiable = |place| truth.is_verifiable(place, pins, is_available);
                 let queued = self.queued.range((log, from)..(log, oldest));
                 let mut lost = queued.filter(|(_, then)| !pins.is_empty() && *then == pins);
                 if let Some(((_, round), _)) = lost.find(|(place, _)| is_verifiable(place)) {

@@ -65,6 +65,22 @@ fn a_member_must_fetch_a_gap_that_the_history_has_closed() {
     }
 }
 
+#[test]
+fn a_later_fetch_does_not_excuse_a_gap() {
+    let mut run = Run::new();
+    run.start("client-1");
+    run.rounds(20);
+    for round in (1..=20).filter(|round| *round != 10) {
+        let record = &record(round, Digest::default()).0;
+        run.read(&Read::Record { record, confirmed: true, signers: &[] }).unwrap();
+    }
+
+    run.read(&Read::Recovered { record: &record(10, Digest::default()).0, signers: &[] }).unwrap();
+
+    let violation = run.completeness.check_member(run.now, &member()).unwrap_err();
+    assert!(violation.starts_with("has gone past r10"), "{violation}");
+}
+
 struct Run {
     completeness: Completeness,
     now: Time,
