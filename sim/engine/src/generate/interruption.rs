@@ -15,11 +15,6 @@ impl Committee {
         }
         self.step(id, say, act);
         self.interrupt();
-
-        // A state may have been reached before the suspension, and is evidence only if it lasts. New rounds always are.
-        if self.last_step.starts_with("suspend") && !until.contains("rounds-finalized") {
-            self.step("awake", "The machines are awake for a while.", r#"do.wait = { for = "1s" }"#);
-        }
         self.step("result", "The interrupted action has its result.", until);
     }
 

@@ -32,13 +32,17 @@ impl Committee {
 
         if self.random.permille(250) {
             let millis = self.random.range(1, 12_000);
-            self.step(
-                "awake",
-                "The machines are awake for a while.",
-                &format!("do.wait = {{ for = \"{millis}ms\" }}"),
-            );
+            self.stay_awake(millis);
             self.suspend_once(nodes, is_virtual);
         }
+
+        // A state may have been reached before the suspension. It is evidence for the next step only if it lasts.
+        self.stay_awake(1_000);
+    }
+
+    fn stay_awake(&mut self, millis: u64) {
+        let act = format!("do.wait = {{ for = \"{millis}ms\" }}");
+        self.step("awake", "The machines are awake for a while.", &act);
     }
 
     fn suspend_once(&mut self, nodes: &[(Role, u32)], is_virtual: bool) {
