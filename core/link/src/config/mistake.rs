@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use zipnet_core::types::id::Role;
 use zipnet_facts::duration::Ambiguity;
-use zipnet_facts::variable::{ALLOWED_CLIENTS, DESCRIPTOR, INSTANCE, MESSAGE, SERVERS};
+use zipnet_facts::variable::{ALLOWED_CLIENTS, DESCRIPTOR, Holds, INSTANCE, MESSAGE, SERVERS};
 use zipnet_facts::{VARIABLES, Variable, pasted};
 
 use super::plain::{is_harmless, is_path, is_plain_name, is_plain_value};
@@ -238,8 +238,10 @@ impl fmt::Display for ConfigError {
             ),
             Self::Invalid { variable, value, expected } if is_harmless(value) => {
                 write!(f, "{variable}={value} is invalid: expected {expected}")?;
-                let ambiguity = Ambiguity::of(value).filter(|_| expected.contains("duration"));
-                ambiguity.map_or(Ok(()), |ambiguity| write!(f, "; {}", ambiguity.advice()))
+                match Ambiguity::of(value) {
+                    Some(ambiguity) if holds_duration(variable) => write!(f, "; {}", ambiguity.advice()),
+                    _ => Ok(()),
+                }
             }
             Self::Invalid { variable, expected, .. } => {
                 write!(f, "{variable} is invalid: expected {expected}")
@@ -295,6 +297,10 @@ impl ConfigError {
             Self::Unknown { .. } | Self::NoText { .. } => None,
         }
     }
+}
+
+fn holds_duration(variable: &str) -> bool {
+    Variable::named(variable).is_some_and(|variable| variable.holds == Holds::Time)
 }
 
 /// Whether a variable names a file without secrets, and its value is too short to be a misplaced one or has an extension.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use zipnet_core::aggregator::{Aggregator, TrustedServers};
+use zipnet_core::aggregator::Aggregator;
 use zipnet_core::checks::Checks;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::time::Time;
@@ -182,7 +182,7 @@ impl<W: Observer, C: Checks> History<W, C> {
                 self.spawn(node, move |archive| archive.plan_fill(&listing, live), TaskResult::Planned);
             }
             Some(FillStep::Store(file, bytes)) => {
-                let servers = last_roster(aggregator.believed());
+                let servers = aggregator.believed().last_roster();
                 self.spawn(node, move |archive| archive.fill(&file, bytes, &servers), TaskResult::Filled);
             }
         }
@@ -266,11 +266,6 @@ impl<W: Observer, C: Checks> History<W, C> {
     }
 }
 
-/// The servers whose signatures make a peer's record authentic. A former one stays trusted for a while, but signs no more.
-fn last_roster(trusted: TrustedServers) -> Vec<PeerId> {
-    trusted.servers.into_iter().filter(|server| !trusted.left_out.contains(server)).collect()
-}
-
 fn on_archive<
     W: Observer,
     C: Checks,
@@ -283,18 +278,4 @@ fn on_archive<
 ) -> impl Future<Output = io::Result<T>> + use<W, C, T, F> {
     let archive = Arc::clone(archive);
     with_files::<W::Runtime, _, _>(host.files(), move |_| work(&*archive))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::sample::peer;
-
-    #[test]
-    fn records_need_no_signature_of_a_former_server() {
-        let servers = vec![peer(1), peer(2), peer(3)];
-        let trusted = TrustedServers { servers, named: Vec::new(), left_out: vec![peer(2)] };
-
-        assert_eq!(last_roster(trusted), [peer(1), peer(3)]);
-    }
 }

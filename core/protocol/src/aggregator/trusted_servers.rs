@@ -23,6 +23,14 @@ pub struct TrustedServers {
     pub left_out: Vec<PeerId>,
 }
 
+impl TrustedServers {
+    /// The servers of the last accepted header. A former server stays trusted for a while, but signs no more records.
+    #[must_use]
+    pub fn last_roster(&self) -> Vec<PeerId> {
+        self.servers.iter().filter(|server| !self.left_out.contains(server)).copied().collect()
+    }
+}
+
 /// A server is forgotten after this many accepted headers without it. That outlasts a temporary omission from rosters,
 /// and keeps dead servers from outnumbering live ones.
 const HEADERS_REMEMBERED: u64 = 64;
@@ -281,6 +289,13 @@ mod tests {
 
     fn believed(belief: &Belief) -> Vec<u8> {
         (0..=u8::MAX).filter(|number| belief.believes(&peer(*number))).collect()
+    }
+
+    #[test]
+    fn the_last_roster_has_no_former_server() {
+        let trusted = TrustedServers { left_out: peers(&[2]), ..kept(&[1, 2, 3], &[]) };
+
+        assert_eq!(trusted.last_roster(), peers(&[1, 3]));
     }
 
     #[test]

@@ -61,9 +61,10 @@ impl Conversation {
         }
 
         let is_mark = |entry: &Entry| entry.open_gap() == Some(gap);
-        let was_marked = recovered.mark.is_some() || self.list.entries().any(is_mark);
+        let is_marked = self.list.entries().any(is_mark);
+        let was_marked = is_marked || recovered.mark.is_some();
         // A new mark for the same gap would never expire.
-        if !was_marked || remaining == [gap] && self.list.entries().any(is_mark) {
+        if !was_marked || is_marked && remaining == [gap] {
             return;
         }
 

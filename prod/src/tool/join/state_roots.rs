@@ -34,7 +34,8 @@ impl StateRoots {
 
     /// Lists the current root, unless every command finds it. A home folder may be read-only, so a failure is only a warning.
     pub(super) fn remember(&self) {
-        let (Some(current), Some(list)) = (&self.current, self.list()) else { return };
+        let Some(current) = &self.current else { return };
+        let Some(list) = self.list() else { return };
         if self.current == self.in_home || self.listed().contains(current) {
             return;
         }

@@ -687,7 +687,8 @@ mod tests {
 
     #[test]
     fn a_pull_vouches_for_a_peer_that_has_introduced_itself_first() {
-        let (mut own, mut trusted) = (book(1), book(2));
+        let mut own = book(1);
+        let mut trusted = book(2);
         own.receive_from(Time(0), entry(3, 1), untrusted(3)).expect("there is room");
         trusted.receive(Time(0), entry(3, 1)).expect("there is room");
 
