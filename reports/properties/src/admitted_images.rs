@@ -17,7 +17,8 @@ use zipnet_core::wire::message::Command;
 use zipnet_core::{server, wire};
 use zipnet_facts::Fact;
 
-use super::{Property, Seen, Subject};
+use crate::observation::{Seen, Subject};
+use crate::property::Property;
 
 /// How long a link may outlive its admission, while the node loads a manifest and verifies every link again.
 const PATIENCE: Duration = Duration::from_secs(5);

@@ -7,9 +7,10 @@ use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
-use super::faults::Majority;
-use super::recent::Recent;
-use super::{Property, Seen, Subject};
+use crate::faults::Majority;
+use crate::observation::{Seen, Subject};
+use crate::property::Property;
+use crate::recent::Recent;
 
 /// Checks that all honest nodes report the same record for each log and round.
 #[derive(Debug, Default)]

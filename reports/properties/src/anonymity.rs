@@ -30,7 +30,8 @@ pub(crate) use self::authors::allowed_absences;
 use self::guessers::Guessers;
 use self::senders::{Sender, Senders};
 use self::series::Writer;
-use super::{Property, Seen, Subject};
+use crate::observation::{Seen, Subject};
+use crate::property::Property;
 
 /// How many headers are kept. An older one is checked a last time and dropped.
 const HEADERS_MAX: usize = 64;

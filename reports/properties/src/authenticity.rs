@@ -28,8 +28,10 @@ use zipnet_facts::Fact;
 use self::samples::Samples;
 use self::senders::Senders;
 pub use self::snapshots::Unsigned;
-use super::model::common_input;
-use super::{Property, Seen, Subject};
+use crate::model::common_input;
+pub use crate::observation::Traffic;
+use crate::observation::{Seen, Subject};
+use crate::property::Property;
 
 /// The start of every forged signature and handshake.
 pub const MARK: [u8; 16] = *b"forged by zipnet";
@@ -68,22 +70,6 @@ type Verdict = Result<(), String>;
 
 fn need(holds: bool, otherwise: &str) -> Verdict {
     if holds { Ok(()) } else { Err(otherwise.to_owned()) }
-}
-
-/// What passes the control channel of a node. It is shown once a node of the run forges.
-#[derive(Clone, Copy, Debug)]
-pub enum Traffic<'a> {
-    /// The node sends this frame.
-    Sends(&'a [u8]),
-    /// The node tells a peer of a peer entry with this sequence number.
-    Announces(u64),
-    /// A hello arrives.
-    Greeted {
-        /// Its sender.
-        peer: PeerId,
-        /// Whether its proof of the committee secret is forged.
-        is_forged: bool,
-    },
 }
 
 /// Looks for forgeries in what honest nodes send, propose, store and report.

@@ -20,8 +20,9 @@ use self::divergence::Divergence;
 use self::freezes::Freezes;
 use self::health::{Health, SETTLED};
 use self::votes::Votes;
-use super::faults::Faults;
-use super::{Property, Seen, Subject};
+use crate::faults::Faults;
+use crate::observation::{Seen, Subject};
+use crate::property::Property;
 
 /// The stall causes that accuse the named peers of being away, late or lacking something. Other causes name a peer only
 /// as a source of more information.

@@ -15,8 +15,9 @@ use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
-use super::faults::Faults;
-use super::{Property, Seen, Subject};
+use crate::faults::Faults;
+use crate::observation::{Seen, Subject};
+use crate::property::Property;
 
 /// How long the effects of a fault or a change may last.
 pub(super) const SETTLED: Duration = Duration::from_secs(45);

@@ -10,9 +10,10 @@ use zipnet_core::types::id::{Digest, LogId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::{Fact, RoundEnd};
 
-use super::faults::Majority;
-use super::recent::Recent;
-use super::{Property, Seen, Subject};
+use crate::faults::Majority;
+use crate::observation::{Seen, Subject};
+use crate::property::Property;
+use crate::recent::Recent;
 
 /// Checks each record against the newest one known in its log.
 ///

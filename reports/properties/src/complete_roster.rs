@@ -10,8 +10,9 @@ use zipnet_core::types::id::{Digest, PeerId, Role, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::{Fact, RoundEnd};
 
-use super::faults::Faults;
-use super::{Property, Seen, Subject};
+use crate::faults::Faults;
+use crate::observation::{Seen, Subject};
+use crate::property::Property;
 
 /// Checks each finalized round against its roster. A partial made for another header or aggregate does not count.
 #[derive(Debug, Default)]

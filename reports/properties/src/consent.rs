@@ -13,7 +13,9 @@ use zipnet_core::types::id::{LogId, PeerId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
-use super::{Fingerprint, Property, Seen, Subject, fingerprint};
+use crate::digests::{Fingerprint, fingerprint};
+use crate::observation::{Seen, Subject};
+use crate::property::Property;
 
 /// Checks the premise of `anonymity`: that the client could count on an honest server in the roster.
 ///

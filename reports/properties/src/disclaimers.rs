@@ -10,8 +10,10 @@ use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
-use super::recent::Recent;
-use super::{Fingerprint, Property, Seen, Subject, fingerprint};
+use crate::digests::{Fingerprint, fingerprint};
+use crate::observation::{Seen, Subject};
+use crate::property::Property;
+use crate::recent::Recent;
 
 /// Compares each server's disclaimers with its partials. A disclaimer binds the server across restarts.
 #[derive(Debug, Default)]

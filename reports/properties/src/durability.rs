@@ -10,8 +10,9 @@ use zipnet_core::types::id::{PeerId, StoreId};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
-use super::faults::Faults;
-use super::{Property, Seen, Subject};
+use crate::faults::Faults;
+use crate::observation::{Seen, Subject};
+use crate::property::Property;
 
 /// Checks that a server with an intact disk restarts with every log entry that it has acknowledged, and its last vote.
 #[derive(Debug, Default)]

@@ -8,7 +8,7 @@ use zipnet_core::types::id::{Digest, PeerId, Role};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
-use super::{Seen, Subject};
+use crate::observation::{Seen, Subject};
 
 /// The faults that have been injected into nodes.
 #[derive(Debug, Default)]

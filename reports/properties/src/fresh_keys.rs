@@ -11,8 +11,9 @@ use zipnet_core::checks::Mixed;
 use zipnet_core::crypto::key::PublicKey;
 use zipnet_core::types::time::Time;
 
-use super::faults::Faults;
-use super::{Property, Seen, Subject};
+use crate::faults::Faults;
+use crate::observation::{Seen, Subject};
+use crate::property::Property;
 
 /// The grace period for work that began before its key expired.
 const WORK: Duration = Duration::from_secs(5);

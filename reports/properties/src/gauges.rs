@@ -10,7 +10,8 @@ use litemap::LiteMap;
 use zipnet_core::types::time::Time;
 
 use self::counters::Counters;
-use super::{Property, Seen, Subject};
+use crate::observation::{Seen, Subject};
+use crate::property::Property;
 
 /// A gauge may lag for a moment, but not for this many seconds.
 const LAG_S: u64 = 8;

@@ -12,7 +12,8 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::{Fact, Level};
 use zipnet_reports_format::{Related, Seconds};
 
-use super::{Property, Seen, Start, Subject};
+use crate::observation::{Seen, Start, Subject};
+use crate::property::Property;
 
 /// How many observations are kept: about half an hour of a small instance.
 const KEPT: usize = 50_000;

@@ -10,8 +10,10 @@ use zipnet_core::types::id::{Digest, PeerId};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
-use super::recent::Recent;
-use super::{Fingerprint, Property, Seen, Subject, fingerprint};
+use crate::digests::{Fingerprint, fingerprint};
+use crate::observation::{Seen, Subject};
+use crate::property::Property;
+use crate::recent::Recent;
 
 /// Checks that a client seals one vector per header, a server unblinds one aggregate per header, and every header has a
 /// fresh nonce. That suffices because a pad is a function of client, server and header.

@@ -19,7 +19,8 @@ use zipnet_core::types::time::Time;
 use self::delivery::Delivery;
 use self::dialing::Dialing;
 use self::nodes::Nodes;
-use super::{Property, Seen, Subject};
+use crate::observation::{Seen, Subject};
+use crate::property::Property;
 
 /// The longest time for a link or a delivery. It covers the idle timeout of a dead link, a failed dial and its backoff,
 /// or the messages that are still queued when a fault ends.

@@ -18,8 +18,9 @@ use zipnet_facts::{Fact, Refusal};
 
 use self::conflicts::Conflicts;
 use self::handshakes::Handshakes;
-use super::faults::Faults;
-use super::{Property, Seen, Subject};
+use crate::faults::Faults;
+use crate::observation::{Seen, Subject};
+use crate::property::Property;
 
 /// The rejections that can occur between honest nodes: the kind of message, the reason, and how it happens.
 const EXPLAINED: [(&str, &str, &str); 11] = [

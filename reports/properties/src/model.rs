@@ -42,14 +42,15 @@ use zipnet_facts::Fact;
 use self::aggregator::Aggregator;
 use self::client::Client;
 use self::disk::Disk;
-pub use self::disk::Stored;
 use self::pins::Statements;
 use self::reader::Reader;
 use self::relay::Relay;
 use self::server::{Server, Snapshots};
 pub(crate) use self::turn::common_input;
 use self::turn::{Turn, Verdict, need};
-use super::{Property, Seen, Subject};
+pub use crate::observation::Stored;
+use crate::observation::{Seen, Subject};
+use crate::property::Property;
 
 /// Runs a reference model alongside each node.
 #[derive(Debug, Default)]

@@ -8,7 +8,8 @@ use zipnet_core::types::id::{Digest, PeerId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
-use super::{Property, Seen, Subject};
+use crate::observation::{Seen, Subject};
+use crate::property::Property;
 
 /// Checks partials as well as records. An aggregate is unblinded as soon as every server of the roster has made its
 /// partial for it, because an adversary that collects them needs no record.

@@ -7,7 +7,8 @@ use zipnet_core::types::id::{GroupId, LogId, PeerId};
 use zipnet_core::types::time::Time;
 use zipnet_facts::{Fact, RoundEnd};
 
-use super::{Property, Seen, Start, Subject};
+use crate::observation::{Seen, Start, Subject};
+use crate::property::Property;
 
 /// Checks that every server with a signature or partial in a round was started in the group of the server that
 /// finalizes it, and has reported no other log.

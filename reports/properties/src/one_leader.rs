@@ -9,8 +9,10 @@ use zipnet_core::types::id::{Digest, LogId, PeerId, RaftId, StoreId};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
-use super::recent::Recent;
-use super::{Fingerprint, Property, Seen, Subject, fingerprint};
+use crate::digests::{Fingerprint, fingerprint};
+use crate::observation::{Seen, Subject};
+use crate::property::Property;
+use crate::recent::Recent;
 
 /// Checks leaders, votes and applied entries. Terms and indexes belong to a log, whose id a server learns from the log
 /// itself, so its earlier reports are checked as soon as that id is known.

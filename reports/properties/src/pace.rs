@@ -11,8 +11,9 @@ use zipnet_core::types::id::{Digest, PeerId, Role, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
-use super::faults::Faults;
-use super::{Property, Seen, Subject};
+use crate::faults::Faults;
+use crate::observation::{Seen, Subject};
+use crate::property::Property;
 
 /// The time within which a lost proposal is resent and committed, unless another fault occurs.
 const RESENT: Duration = Duration::from_secs(9);

@@ -8,8 +8,9 @@ use zipnet_core::types::id::Digest;
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
-use super::recent::Recent;
-use super::{Property, Seen, Subject};
+use crate::observation::{Seen, Subject};
+use crate::property::Property;
+use crate::recent::Recent;
 
 /// Checks partials and records against the participant floor, and envelopes against the client's server floor.
 #[derive(Debug, Default)]

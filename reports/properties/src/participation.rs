@@ -16,8 +16,9 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use self::attendance::Attendance;
-use super::faults::Faults;
-use super::{Property, Seen, Subject};
+use crate::faults::Faults;
+use crate::observation::{Seen, Subject};
+use crate::property::Property;
 
 /// How long a node may take to rejoin after a fault.
 const SETTLED: Duration = Duration::from_secs(60);

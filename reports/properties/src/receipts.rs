@@ -15,7 +15,9 @@ use zipnet_core::wire::message::{Header, Record};
 use zipnet_facts::Fact;
 use zipnet_link::control::Fate;
 
-use super::{Property, Seen, Subject, hash, messages};
+use crate::digests::{hash, messages};
+use crate::observation::{Seen, Subject};
+use crate::property::Property;
 
 mod attempts;
 mod expiry;

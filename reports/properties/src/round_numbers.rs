@@ -7,8 +7,9 @@ use zipnet_core::types::id::{Digest, LogId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
-use super::recent::Recent;
-use super::{Property, Seen, Subject};
+use crate::observation::{Seen, Subject};
+use crate::property::Property;
+use crate::recent::Recent;
 
 /// Checks that each round of a log has one header at one index, and that every server sees the numbers ascend.
 #[derive(Debug, Default)]

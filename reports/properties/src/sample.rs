@@ -22,7 +22,8 @@ use zipnet_facts::variable::{COMMITTEE_SECRET, INSTANCE, SECRET};
 use zipnet_facts::{Fact, RoundEnd};
 use zipnet_link::config::{Build, Config};
 
-use super::{Property, Seen, Start, Subject};
+use crate::observation::{Seen, Start, Subject};
+use crate::property::Property;
 
 const LOG: LogId = LogId([1; 32]);
 

@@ -13,7 +13,9 @@ use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::Record;
 use zipnet_facts::Fact;
 
-use super::{Property, Seen, Subject, hash, messages};
+use crate::digests::{hash, messages};
+use crate::observation::{Seen, Subject};
+use crate::property::Property;
 
 /// A pattern is a violation if chance would produce it in fewer than one of this many runs.
 const CHANCE: f64 = 1e12;

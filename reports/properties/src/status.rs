@@ -35,8 +35,9 @@ use zipnet_link::status::{Diagnostic, Status, View};
 use self::process::{Opening, Process};
 use self::readiness::FinishedRounds;
 use self::standing::Truth;
-use super::faults::Faults;
-use super::{Property, Seen, Subject};
+use crate::faults::Faults;
+use crate::observation::{Seen, Subject};
+use crate::property::Property;
 
 /// A status is made a moment before it is observed, so it is not checked this soon after a fact of its node.
 const IN_FLIGHT: Duration = Duration::from_millis(1);

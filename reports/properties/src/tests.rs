@@ -1,13 +1,20 @@
 //! Tests that apply to every property, such as that missing facts never cause a violation.
 
-use zipnet_core::machine::Abandonment;
-use zipnet_core::types::id::{LogId, Round, StoreId};
+use std::collections::BTreeSet;
 
-use super::sample::{
+use zipnet_core::machine::Abandonment;
+use zipnet_core::types::id::{Digest, LogId, Role, Round, StoreId};
+use zipnet_core::types::time::Time;
+use zipnet_facts::Fact;
+
+use crate::catalog::{Named, all, sentence};
+use crate::observation::{Seen, Subject};
+use crate::property::Property;
+use crate::sample::{
     Judge, again, header_digest, lines_lost, log_started, made, opened, partial, peer, record, sealed,
     started, subject,
 };
-use super::*;
+use crate::watch::Watch;
 
 impl Property for Box<dyn Property> {
     fn name(&self) -> &'static str {

@@ -19,7 +19,8 @@ use zipnet_core::wire::message::Record;
 use zipnet_facts::Fact;
 
 use self::pads::Pads;
-use super::{Property, Seen, Subject};
+use crate::observation::{Seen, Subject};
+use crate::property::Property;
 
 /// A system of at most so many pieces has several solutions in far fewer than one of 10^12 rounds.
 const PIECES_SOLVED: usize = 400;

@@ -15,9 +15,11 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::{Change, Fact};
 
 use self::leading::Leading;
-use super::faults::Faults;
-use super::recent::Recent;
-use super::{Fingerprint, Property, Seen, Subject, fingerprint, hash};
+use crate::digests::{Fingerprint, fingerprint, hash};
+use crate::faults::Faults;
+use crate::observation::{Seen, Subject};
+use crate::property::Property;
+use crate::recent::Recent;
 
 /// Checks the membership changes that each server applies, in its own order. Checking stops once a server is Byzantine,
 /// because Raft trusts its leader.

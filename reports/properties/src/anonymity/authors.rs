@@ -16,7 +16,7 @@ use zipnet_core::types::id::{Digest, PeerId};
 use zipnet_link::config::Part;
 
 use super::{Anonymity, Envelope, HEADERS_MAX, Trace};
-use crate::Seen;
+use crate::observation::Seen;
 
 type List = Arc<BTreeSet<PeerId>>;
 

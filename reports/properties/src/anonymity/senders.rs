@@ -7,7 +7,7 @@ use zipnet_core::types::id::{PeerId, Round};
 use zipnet_core::{client, wire::message::Header};
 use zipnet_link::config::Part;
 
-use crate::Seen;
+use crate::observation::Seen;
 
 /// The settings that decide when a client may write. The adversary knows them.
 #[derive(Clone, Copy, Debug, Default)]

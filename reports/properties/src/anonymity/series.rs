@@ -15,7 +15,8 @@ use zipnet_core::types::id::{Digest, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
-use crate::{Seen, hash};
+use crate::digests::hash;
+use crate::observation::Seen;
 
 /// One process of a client.
 #[derive(Debug, Default)]
@@ -106,7 +107,7 @@ impl Writer {
             }
             ClientInput::UncountedTime(time) => {
                 for (overdue_at, _) in self.limits.values_mut() {
-                    *overdue_at = crate::earlier_by(*overdue_at, *time);
+                    *overdue_at = crate::time::earlier_by(*overdue_at, *time);
                 }
             }
             ClientInput::Resumed => {

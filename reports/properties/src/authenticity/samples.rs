@@ -11,7 +11,7 @@ use zipnet_core::wire::message::{Command, Message};
 use zipnet_core::wire::relay::RelayMessage;
 
 use super::{Verdict, digests};
-use crate::Seen;
+use crate::observation::Seen;
 
 /// How many values of one kind are examined in a run. Each has another size.
 const SIZES_MAX: usize = 12;

@@ -12,7 +12,7 @@ use zipnet_facts::Fact;
 use zipnet_facts::fact::Name;
 
 use super::BLAMES;
-use crate::{Seen, Subject};
+use crate::observation::{Seen, Subject};
 
 /// How many openings a server must miss to notice its divergence. The first may still have the expected round number.
 const MISSED_MIN: usize = 3;

@@ -9,7 +9,7 @@ use zipnet_facts::Fact;
 use super::BLAMES;
 use super::health::SETTLED;
 use crate::faults::Faults;
-use crate::{Seen, Subject};
+use crate::observation::{Seen, Subject};
 
 /// A freeze of this length breaks all links of a node.
 const LONG: Duration = Duration::from_secs(15);

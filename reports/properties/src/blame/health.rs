@@ -9,7 +9,7 @@ use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
-use crate::{Seen, Subject};
+use crate::observation::{Seen, Subject};
 
 /// How long after its start or a fault a node may be blamed in any case.
 pub(super) const SETTLED: Duration = Duration::from_secs(60);

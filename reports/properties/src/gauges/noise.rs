@@ -10,7 +10,7 @@ use zipnet_core::wire::broadcast::{Contents, Verdict};
 use zipnet_core::wire::message::Record;
 use zipnet_facts::Fact;
 
-use crate::Seen;
+use crate::observation::Seen;
 
 /// A note appears if more than half of this many rounds count.
 const RECENT: usize = 8;

@@ -14,8 +14,9 @@ use zipnet_core::wire::is_envelope;
 
 use super::WITHIN;
 use super::nodes::{Nodes, Process};
+use crate::digests::hash;
 use crate::model::common_input;
-use crate::{Seen, Subject, hash};
+use crate::observation::{Seen, Subject};
 
 /// The backlog from which a send queue may be full: half of the smallest queue, because other channels share it. It is
 /// not derived from the nodes' limit, so that it does not shrink with a wrong one.

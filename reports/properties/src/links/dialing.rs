@@ -15,7 +15,7 @@ use zipnet_facts::Fact;
 
 use super::WITHIN;
 use super::nodes::{Nodes, Process};
-use crate::{Seen, Subject};
+use crate::observation::{Seen, Subject};
 
 /// The first and the longest wait between two dials.
 const BACKOFF_MIN: Duration = Duration::from_millis(500);

@@ -10,7 +10,7 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use crate::faults::Faults;
-use crate::{Seen, Subject};
+use crate::observation::{Seen, Subject};
 
 /// How long a dial or a connection that a fault or a crash has broken can keep a node from dialing again.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);

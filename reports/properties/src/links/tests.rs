@@ -8,7 +8,7 @@ use zipnet_core::types::id::Role;
 use zipnet_facts::{Fact, Farewell, Refusal};
 
 use super::*;
-use crate::Start;
+use crate::observation::Start;
 use crate::sample::{Judge, descriptor, peer, started, statement, subject};
 
 const PACES: Seen<'_> = Seen::Paces { period: WITHIN, deadline: WITHIN };

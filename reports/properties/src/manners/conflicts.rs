@@ -9,8 +9,8 @@ use zipnet_core::types::refused::Refused;
 use zipnet_core::wire::{self, message::Message};
 use zipnet_facts::Fact;
 
-use crate::Seen;
 use crate::model::common_input;
+use crate::observation::Seen;
 
 /// The word for a record or a header, and its round.
 type Place = (&'static str, Round);

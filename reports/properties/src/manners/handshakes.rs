@@ -6,7 +6,7 @@ use litemap::LiteMap;
 use zipnet_core::types::id::{GroupId, PeerId};
 use zipnet_facts::{Fact, Refusal};
 
-use crate::{Seen, Subject};
+use crate::observation::{Seen, Subject};
 
 /// What each identity has ever been, because a handshake may be reported after a restart.
 #[derive(Debug, Default)]

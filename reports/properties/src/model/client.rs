@@ -284,7 +284,7 @@ impl Client {
             }
             Input::UncountedTime(time) => {
                 for deadline in self.letters.iter_mut().filter_map(|letter| letter.deadline.as_mut()) {
-                    *deadline = crate::earlier_by(*deadline, *time);
+                    *deadline = crate::time::earlier_by(*deadline, *time);
                 }
             }
             Input::Resumed => self.letters.iter_mut().for_each(|letter| letter.was_suspended = true),

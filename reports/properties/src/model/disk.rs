@@ -12,27 +12,12 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use super::turn::{Verdict, need};
-use crate::Seen;
+use crate::observation::{Seen, Stored};
 
 /// How long an aggregator may take to store its trusted servers.
 const WRITTEN: Duration = Duration::from_secs(2);
 /// How long a server may take to purge what a snapshot covers. A leader first finishes sending those entries.
 const PURGED: Duration = Duration::from_secs(15);
-
-/// What a power failure would leave of a server's log. All fields but `term` are entry indexes.
-#[derive(Clone, Debug, Default)]
-pub struct Stored {
-    /// The term of the stored vote.
-    pub term: u64,
-    /// The stored entries, in ascending order.
-    pub entries: Vec<u64>,
-    /// The last entry that is marked as purged.
-    pub purged: Option<u64>,
-    /// The last entry that is marked as committed.
-    pub committed: Option<u64>,
-    /// The last entry that the snapshot covers.
-    pub snapshot: Option<u64>,
-}
 
 /// What a node has reported about its disk.
 #[derive(Debug, Default)]

@@ -12,7 +12,7 @@ use zipnet_core::types::id::{Digest, PeerId};
 use zipnet_facts::Fact;
 
 use super::turn::{Verdict, common_input, need};
-use crate::Seen;
+use crate::observation::Seen;
 
 type Servers = BTreeSet<PeerId>;
 
@@ -182,7 +182,7 @@ mod tests {
     use zipnet_core::types::time::Time;
 
     use super::*;
-    use crate::Start;
+    use crate::observation::Start;
     use crate::sample::{descriptor, statement};
 
     fn start(model: &mut Statements) {

@@ -22,7 +22,7 @@ use zipnet_core::wire::registry::ClientRegistry;
 use super::log::{Change, Log};
 use super::turn::{Broken, Turn, Verdict, exactly, need, obstacle};
 use super::words::roster;
-use crate::hash;
+use crate::digests::hash;
 
 mod duties;
 mod failover;

@@ -11,7 +11,7 @@ use zipnet_core::wire::message::{
 };
 
 use super::signatures::{is_record_signed, is_signed, is_signed_by};
-use crate::{Fingerprint, fingerprint};
+use crate::digests::{Fingerprint, fingerprint};
 
 pub(super) const fn are_most(some: usize, all: usize) -> bool {
     2 * some > all

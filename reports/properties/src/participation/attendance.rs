@@ -22,7 +22,7 @@ use super::ROUNDS_LEFT_OUT;
 use super::delays::{Delays, HOPS};
 use crate::calm::SETTLED;
 use crate::faults::Faults;
-use crate::{Seen, Subject};
+use crate::observation::{Seen, Subject};
 
 /// Compares the participants of each first round with the clients that must be in it.
 #[derive(Debug, Default)]

@@ -16,7 +16,7 @@ use zipnet_link::config::Part;
 use self::gaps::Gaps;
 use super::nodes::{FETCH, SERVER_KEEPS};
 use super::{Held, Read};
-use crate::{Seen, Subject};
+use crate::observation::{Seen, Subject};
 
 mod gaps;
 

@@ -11,23 +11,11 @@ use zipnet_core::types::id::{Digest, LogId, Round};
 use zipnet_core::wire::message::Record;
 
 use super::{Verdict, need};
+use crate::observation::MemberList;
 
 /// The manual lets a list drop its oldest entries beyond 10,000 or 4 MiB. Notes and hexadecimal take some of that room.
 const MESSAGES_KEPT: usize = 5_000;
 const BYTES_KEPT: usize = 1 << 20;
-
-/// What a member's page shows.
-#[derive(Debug, Default)]
-pub struct MemberList {
-    /// The listed messages of each round, in their order.
-    pub messages: BTreeMap<(LogId, Round), Vec<Vec<u8>>>,
-    /// The rounds that it calls missing or unconfirmed.
-    pub marks: Vec<(LogId, Range<Round>)>,
-    /// The round of each log up to which it will not read again, with the current log last.
-    pub positions: Vec<(LogId, Round)>,
-    /// Whether a new process has just read it from its file.
-    pub is_restored: bool,
-}
 
 /// The confirmed records that any process of one member has received.
 #[derive(Debug, Default)]
@@ -76,7 +64,7 @@ impl Listing {
         let is_passed =
             |place: &(LogId, Round)| list.positions.iter().any(|at| at.0 == place.0 && place.1 <= at.1);
         self.records.retain(|place, record| {
-            let is_in_gap = record.is_recovered && list.is_marked(place.0, &(place.1..place.1.next()));
+            let is_in_gap = record.is_recovered && is_marked(list, place.0, &(place.1..place.1.next()));
             is_passed(place) && !is_in_gap || list.messages.contains_key(place)
         });
         if self.records.is_empty() {
@@ -108,7 +96,7 @@ impl Listing {
                     && is_kept
                     && record.previous != digest
                 {
-                    list.check_marked(log, last.next()..round)?;
+                    check_marked(list, log, last.next()..round)?;
                 }
                 before = Some((round, record.digest));
             }
@@ -118,7 +106,7 @@ impl Listing {
                 && has_left
                 && is_kept
             {
-                list.check_marked(log, position.next()..last.next())?;
+                check_marked(list, log, position.next()..last.next())?;
             }
         }
         Ok(())
@@ -134,17 +122,15 @@ impl Listing {
     }
 }
 
-impl MemberList {
-    /// Some rounds of a hole may have been abandoned, so a mark need not cover all.
-    fn check_marked(&self, log: LogId, hole: Range<Round>) -> Verdict {
-        need(hole.is_empty() || self.is_marked(log, &hole), "list", || {
-            format!("lacks records from {} of log {}, and its list marks no gap", hole.start, log.short())
-        })
-    }
+/// Some rounds of a hole may have been abandoned, so a mark need not cover all.
+fn check_marked(list: &MemberList, log: LogId, hole: Range<Round>) -> Verdict {
+    need(hole.is_empty() || is_marked(list, log, &hole), "list", || {
+        format!("lacks records from {} of log {}, and its list marks no gap", hole.start, log.short())
+    })
+}
 
-    fn is_marked(&self, log: LogId, rounds: &Range<Round>) -> bool {
-        self.marks.iter().any(|(of, mark)| *of == log && mark.start < rounds.end && rounds.start < mark.end)
-    }
+fn is_marked(list: &MemberList, log: LogId, rounds: &Range<Round>) -> bool {
+    list.marks.iter().any(|(of, mark)| *of == log && mark.start < rounds.end && rounds.start < mark.end)
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use zipnet_core::types::id::{Digest, LogId, PeerId, Role, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
-use crate::{Seen, Subject};
+use crate::observation::{Seen, Subject};
 
 /// How many of the newest records a server keeps.
 pub(super) const SERVER_KEEPS: usize = 8;

@@ -11,7 +11,7 @@ use zipnet_facts::Fact;
 use zipnet_link::control::Expiry;
 
 use crate::faults::Faults;
-use crate::{Seen, Subject};
+use crate::observation::{Seen, Subject};
 
 /// A client must notice a suspension of this length.
 const NOTICEABLE: Duration = Duration::from_secs(1);

@@ -13,7 +13,7 @@ use zipnet_link::config::{Config, Part};
 
 use super::progress::Progress;
 use crate::gauges::noise::Noise;
-use crate::{Seen, Subject};
+use crate::observation::{Seen, Subject};
 
 #[derive(Debug)]
 pub(super) struct Process {

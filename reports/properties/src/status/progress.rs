@@ -9,7 +9,7 @@ use zipnet_facts::Fact;
 use zipnet_link::config::{Config, Part};
 use zipnet_link::status::own_rounds::series_status;
 
-use crate::Seen;
+use crate::observation::Seen;
 
 /// How long a node waits at least if it does not know the round period: the default period and deadline.
 pub(super) const PATIENCE_MIN: Duration = Duration::from_secs(18);
@@ -139,7 +139,7 @@ impl Progress {
 
     /// Checks that the log does not lack a line.
     pub(super) fn check(&self, now: Time) -> Result<(), String> {
-        let earlier = crate::earlier_by(now, LOGGED_WITHIN);
+        let earlier = crate::time::earlier_by(now, LOGGED_WITHIN);
         if self.timely_since > earlier {
             return Ok(());
         }

@@ -13,7 +13,7 @@ use super::progress::{PATIENCE_MAX, PATIENCE_MIN, SLACK};
 use super::standing::Envelope;
 use super::{Reading, matters};
 use crate::faults::Faults;
-use crate::{Seen, Subject};
+use crate::observation::{Seen, Subject};
 
 /// The time that the manual gives a round, on a node that does not know the servers' deadline.
 const DEFAULT_DEADLINE: Duration = Duration::from_secs(15);

@@ -13,7 +13,7 @@ use zipnet_link::config::Part;
 use zipnet_link::status::Standing;
 
 use super::{Reading, matters};
-use crate::{Seen, Subject};
+use crate::observation::{Seen, Subject};
 
 /// How long after a change the aggregator may still count a client that has left: its link and its registration expire.
 const SETTLED: Duration = Duration::from_secs(75);

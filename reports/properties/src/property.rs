@@ -1,0 +1,53 @@
+//! The interface of a property.
+
+use std::collections::BTreeMap;
+
+use zipnet_core::types::time::Time;
+
+use crate::observation::{Seen, Subject};
+
+/// A property that must hold in every run.
+pub trait Property: std::fmt::Debug + Send {
+    /// The name by which expectations and canaries refer to it.
+    fn name(&self) -> &'static str;
+
+    /// The sentence that a report shows.
+    fn sentence(&self) -> &'static str;
+
+    /// Checks the next observation.
+    ///
+    /// # Errors
+    /// A description of the violation, if the observation violates the property.
+    #[doc(alias = "observe")]
+    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String>;
+
+    /// Whether it needs [`Seen::Step`], [`Seen::Acknowledges`] and [`Seen::Delayed`].
+    fn follows_steps(&self) -> bool {
+        false
+    }
+
+    /// Whether it can say nothing about an [opaque](crate::Start::is_opaque) process.
+    fn needs_internals(&self) -> bool {
+        false
+    }
+
+    /// Why it has not been able to check anything so far, if that is the case.
+    fn cannot_tell(&self) -> Option<&'static str>;
+
+    /// How many cases it has checked so far, such as rounds, votes or partials.
+    fn cases(&self) -> u64;
+
+    /// The rule that was violated last, if the property has several.
+    fn rule(&self) -> Option<String> {
+        None
+    }
+
+    /// Drops what it knows of the rounds before the previous call. Only an audit calls this, to bound its memory.
+    fn forget(&mut self) {}
+
+    /// How many finalized rounds had an anonymity set of each size, if the property measures that.
+    #[doc(alias = "anonymity_sets")]
+    fn crowds(&self) -> Option<&BTreeMap<u64, u64>> {
+        None
+    }
+}
