@@ -7,7 +7,7 @@ use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
-use crate::faults::Majority;
+use crate::majority::Majority;
 use crate::observation::{Seen, Subject};
 use crate::property::Property;
 use crate::recent::Recent;

@@ -4,11 +4,9 @@
 
 mod divergence;
 mod freezes;
-mod health;
 mod votes;
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use litemap::LiteMap;
 use zipnet_core::step::Step;
@@ -18,11 +16,10 @@ use zipnet_facts::{Fact, Refusal};
 
 use self::divergence::Divergence;
 use self::freezes::Freezes;
-use self::health::{Health, SETTLED};
 use self::votes::Votes;
-use crate::faults::Faults;
+use crate::checker::{Checker, standalone};
+use crate::cluster::{Cluster, grace};
 use crate::observation::{Seen, Subject};
-use crate::property::Property;
 
 /// The stall causes that accuse the named peers of being away, late or lacking something. Other causes name a peer only
 /// as a source of more information.
@@ -39,17 +36,17 @@ const BLAMES: [&str; 10] = [
     "unsigned",
 ];
 
-/// How long a node needs after a freeze to process its queued input.
-const DAZED: Duration = Duration::from_secs(1);
+standalone! {
+    /// Checks stall reports against the faults that were injected into each node and its links.
+    ///
+    /// A server whose state has diverged from the others' may blame no node at all.
+    ///
+    /// Only a simulation can check this, because a real machine may be slow for unknown reasons.
+    pub struct Blame(BlameChecker);
+}
 
-/// Checks stall reports against the faults that were injected into each node and its links.
-///
-/// A server whose state has diverged from the others' may blame no node at all.
-///
-/// Only a simulation can check this, because a real machine may be slow for unknown reasons.
 #[derive(Debug, Default)]
-pub struct Blame {
-    health: Health,
+pub(crate) struct BlameChecker {
     /// The clients, and the ids that each one's settings pin.
     clients: LiteMap<PeerId, BTreeSet<PeerId>>,
     /// The ids that operators' statements pin.
@@ -63,25 +60,31 @@ pub struct Blame {
     divergence: Divergence,
     freezes: Freezes,
     votes: Votes,
-    faults: Faults,
     cases: u64,
 }
 
-impl Blame {
+impl BlameChecker {
     /// Checks that a node has a reason to name a peer for a cause.
-    fn check(&self, now: Time, subject: &Subject, cause: &str, peer: &PeerId) -> Result<(), String> {
+    fn check(
+        &self,
+        now: Time,
+        subject: &Subject,
+        cause: &str,
+        peer: &PeerId,
+        cluster: &Cluster,
+    ) -> Result<(), String> {
         // No roster can have a client whose id was mistaken for a server's.
         let pins = self.clients.get(&subject.peer);
         let is_wrong_pin = cause == "declines"
             && self.clients.contains_key(peer)
             && pins.is_some_and(|pins| pins.contains(peer) || self.stated.contains(peer));
         let may_withhold = cause == "missing-partial"
-            && self.pending_until.get(peer).is_some_and(|until| now.since(*until) < SETTLED);
+            && self.pending_until.get(peer).is_some_and(|until| now.since(*until) < grace::BLAME);
         let is_explained = is_wrong_pin
             || may_withhold
-            || self.faults.affect(peer)
+            || cluster.is_peer_faulty(peer)
             || self.mismatched.contains(&(subject.peer, *peer));
-        match self.health.well_for(peer, now).filter(|_| !is_explained) {
+        match cluster.recovered_for(peer, now).filter(|_| !is_explained) {
             Some(time) => Err(format!(
                 "{} blames {} for {cause}, but that node has had no fault for {} s",
                 subject.name,
@@ -93,13 +96,13 @@ impl Blame {
     }
 
     /// Whether a fault has left a server behind the others, so that it describes a round that is over.
-    fn has_missed_rounds(&self, server: &PeerId) -> bool {
-        self.health.has_had_fault(server)
+    fn has_missed_rounds(&self, server: &PeerId, cluster: &Cluster) -> bool {
+        cluster.has_had_outage(server)
             && self.finalized.get(server).is_some_and(|own| self.finalized.values().any(|other| other > own))
     }
 }
 
-impl Property for Blame {
+impl Checker for BlameChecker {
     fn name(&self) -> &'static str {
         "blame"
     }
@@ -108,17 +111,12 @@ impl Property for Blame {
         "A node blames a stall on another node only if that node had a fault."
     }
 
-    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        self.faults.see(now, subject, seen);
-        // An audit would fill its memory with the rounds.
-        if self.faults.simulated || seen.fact().is_none() {
-            self.health.see(now, subject, seen);
+    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
+        if cluster.is_simulated() && !subject.liar {
+            self.freezes.see(now, subject, seen, cluster)?;
         }
-        if self.faults.simulated && !subject.liar {
-            self.freezes.see(now, subject, seen, &self.faults)?;
-        }
-        let is_hindered = self.faults.affected_within(subject.node, DAZED, now);
-        let is_checked = self.faults.simulated && !subject.liar && !is_hindered;
+        let is_hindered = cluster.was_faulty_within(subject.node, grace::INPUT_BACKLOG, now);
+        let is_checked = cluster.is_simulated() && !subject.liar && !is_hindered;
         self.cases += u64::from(is_checked && matches!(seen, Seen::Fact(Fact::Stalled { .. })));
         if let Some(cause) = self.divergence.see(now, subject, seen)
             && is_checked
@@ -132,7 +130,7 @@ impl Property for Blame {
         seen.fact().inspect(|fact| self.votes.see(subject.peer, fact));
         if let Seen::Fact(Fact::Stalled { causes }) = seen
             && causes.iter().any(|stall| &*stall.cause == "majority-lost")
-            && self.faults.are_benign()
+            && cluster.is_benign()
             && !self.votes.is_majority_lost()
         {
             return Err(format!(
@@ -166,11 +164,14 @@ impl Property for Blame {
             Seen::Fact(Fact::RoundFinalized { end } | Fact::RoundApplied { end }) => {
                 self.finalized.insert(subject.peer, end.round);
             }
-            Seen::Fact(Fact::Stalled { .. }) if self.has_missed_rounds(&subject.peer) => {}
+            Seen::Fact(Fact::Stalled { .. }) if self.has_missed_rounds(&subject.peer, cluster) => {}
             // A node that has a fault itself may misjudge others.
-            Seen::Fact(Fact::Stalled { causes }) if self.faults.are_benign() && !is_hindered => {
+            Seen::Fact(Fact::Stalled { causes }) if cluster.is_benign() && !is_hindered => {
                 for stall in causes.iter().filter(|stall| BLAMES.contains(&&*stall.cause)) {
-                    stall.peers.iter().try_for_each(|peer| self.check(now, subject, &stall.cause, peer))?;
+                    stall
+                        .peers
+                        .iter()
+                        .try_for_each(|peer| self.check(now, subject, &stall.cause, peer, cluster))?;
                 }
             }
             _ => {}
@@ -182,13 +183,15 @@ impl Property for Blame {
         self.cases
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
-        self.faults.cannot_tell()
+    fn cannot_tell(&self, cluster: &Cluster) -> Option<&'static str> {
+        cluster.cannot_tell()
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use core::time::Duration;
+
     use zipnet_core::crypto::key::PublicKey;
     use zipnet_core::types::id::{Digest, LogId};
     use zipnet_facts::Stall;
@@ -215,28 +218,30 @@ mod tests {
 
     #[test]
     fn whoever_is_well_is_not_to_blame() {
-        judge(SETTLED).fact("server-1", stalled("unsigned", "server-2")).expect_err("it is well");
-        judge(SETTLED / 2)
+        judge(grace::BLAME).fact("server-1", stalled("unsigned", "server-2")).expect_err("it is well");
+        judge(grace::BLAME / 2)
             .fact("server-1", stalled("unsigned", "server-2"))
             .expect("it has just been started");
-        judge(SETTLED)
+        judge(grace::BLAME)
             .fact("server-1", stalled("no-broadcast", "server-2"))
             .expect("that points, and blames nobody");
-        judge(SETTLED).fact("server-1", stalled("unsigned", "server-3")).expect("nobody knows that one");
-        judge(SETTLED).lie("server-1", stalled("unsigned", "server-2")).expect("a liar says what it likes");
+        judge(grace::BLAME).fact("server-1", stalled("unsigned", "server-3")).expect("nobody knows that one");
+        judge(grace::BLAME)
+            .lie("server-1", stalled("unsigned", "server-2"))
+            .expect("a liar says what it likes");
         let mut real = Judge::new(Blame::default());
         assert!(real.cannot_tell().is_some());
         real.see("server-2", started()).expect("it starts");
-        real.pass(SETTLED);
+        real.pass(grace::BLAME);
         real.fact("server-1", stalled("unsigned", "server-2")).expect("a real machine may be slow");
     }
 
     #[test]
     fn only_a_node_that_was_frozen_blames_itself() {
-        let mut judge = judge(SETTLED);
+        let mut judge = judge(grace::BLAME);
         judge.fact("server-1", stalled("resuming", "server-1")).expect_err("it has run all the time");
         for over in [false, true] {
-            judge.pass(SETTLED);
+            judge.pass(grace::BLAME);
             judge.see("server-1", Seen::Hindered { over }).expect("a fault");
             judge.see("server-1", Seen::Paused { over }).expect("a freeze");
         }
@@ -250,7 +255,7 @@ mod tests {
         judge.see("client-1", started()).expect("it starts");
         let pins = &[peer("client-1"), peer("server-2")].into();
         judge.see("client-2", Seen::Insists { pins, cadence: 1 }).expect("a mistake");
-        judge.pass(SETTLED);
+        judge.pass(grace::BLAME);
         judge.fact("client-2", stalled("declines", "client-1")).expect("no roster has it");
         judge.fact("client-2", stalled("unsigned", "client-1")).expect_err("a client signs nothing");
         judge.fact("client-3", stalled("declines", "client-1")).expect_err("this one does not pin it");
@@ -271,7 +276,7 @@ mod tests {
         };
         let rejected =
             || Fact::Refused { kind: "open-round".into(), reason: Refused::WrongRound, from: None };
-        let mut judge = judge(SETTLED);
+        let mut judge = judge(grace::BLAME);
         judge.fact("server-1", opened(1))?;
         judge.fact("server-2", opened(1))?;
         judge.fact("server-1", stalled(cause, "aggregator-1"))?;
@@ -296,14 +301,14 @@ mod tests {
         for happened in
             [Seen::Killed, Seen::Exited { code: 0 }, Seen::DiskLost, Seen::Hindered { over: true }]
         {
-            let mut judge = judge(SETTLED);
+            let mut judge = judge(grace::BLAME);
             judge.see("server-2", happened).expect("it happens");
             judge.see("server-2", started()).expect("it is back");
-            judge.pass(SETTLED);
+            judge.pass(grace::BLAME);
             judge
                 .fact("server-1", stalled("missing-partial", "server-2"))
                 .expect("it may not be back in rounds");
-            judge.pass(DAZED);
+            judge.pass(grace::INPUT_BACKLOG);
             judge.fact("server-1", opened(1, 1)).expect("a round");
             judge.fact("server-1", record(1, Digest::default()).finalized()).expect("it takes part");
             judge.fact("server-1", stalled("missing-partial", "server-2")).expect_err("it has recovered");

@@ -15,21 +15,22 @@ use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
-use crate::faults::Faults;
+use crate::checker::{Checker, standalone};
+use crate::cluster::{Cluster, grace};
 use crate::observation::{Seen, Subject};
-use crate::property::Property;
-
-/// How long the effects of a fault or a change may last.
-pub(super) const SETTLED: Duration = Duration::from_secs(45);
 
 /// A round that is abandoned sooner than this is tolerated if a server has declined a header, unless for its own key.
 const AT_ONCE: Duration = Duration::from_secs(3);
 
-/// Checks liveness in the periods without faults or membership changes.
-///
-/// Only a simulation can check this, because it sees every fault.
+standalone! {
+    /// Checks liveness in the periods without faults or membership changes.
+    ///
+    /// Only a simulation can check this, because it sees every fault.
+    pub struct Calm(CalmChecker);
+}
+
 #[derive(Debug, Default)]
-pub struct Calm {
+pub(crate) struct CalmChecker {
     /// The time of the last fault, recovery or change.
     since: Time,
     /// The same without those at clients, which explain no change of the leader, no lost link between other nodes and
@@ -45,7 +46,6 @@ pub struct Calm {
     began: Time,
     /// The server that last saw a round abandoned well before its deadline, the time, and that round.
     cut_short: Option<(usize, Time, Round)>,
-    faults: Faults,
     /// The nodes that report a stall, and their roles.
     stalled: LiteMap<usize, Role>,
     /// The newest round that any server has reported as opened, and when.
@@ -59,7 +59,7 @@ pub struct Calm {
     cases: u64,
 }
 
-impl Calm {
+impl CalmChecker {
     fn disturb(&mut self, now: Time, subject: &Subject) {
         self.since = now;
         if subject.role != Role::Client {
@@ -68,14 +68,14 @@ impl Calm {
     }
 
     /// Whether nothing has recently happened to a server or an aggregator.
-    fn is_committee_calm(&self, now: Time) -> bool {
-        !self.faults.affect_more_than_clients()
+    fn is_committee_calm(&self, now: Time, cluster: &Cluster) -> bool {
+        !cluster.has_faulty_server_or_aggregator()
             && self.stalled.values().all(|role| *role == Role::Client)
-            && now >= self.committee_since.after(SETTLED)
+            && now >= self.committee_since.after(grace::ROUNDS_SETTLE)
     }
 }
 
-impl Property for Calm {
+impl Checker for CalmChecker {
     fn name(&self) -> &'static str {
         "calm"
     }
@@ -84,7 +84,7 @@ impl Property for Calm {
         "Without faults, rounds are finalized, the leader does not change, and servers stay connected."
     }
 
-    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         if let Seen::Step(step) = seen {
             // The property `receipts` checks that the expiry was due.
             if let Step::Took { input: Input::Client(client::Input::Expire { request }), .. } = step {
@@ -96,9 +96,10 @@ impl Property for Calm {
             self.opaque.remove(&subject.node);
             self.opaque.extend(start.is_opaque.then_some(subject.node));
         }
-        let is_calm = !self.faults.any() && self.stalled.is_empty() && now >= self.since.after(SETTLED);
-        let is_committee_calm = self.is_committee_calm(now);
-        self.faults.see(now, subject, seen);
+        // The observation that ends the last fault still belongs to it.
+        let has_fault = cluster.has_faulty_node() || cluster.has_health_changed();
+        let is_calm = !has_fault && self.stalled.is_empty() && now >= self.since.after(grace::ROUNDS_SETTLE);
+        let is_committee_calm = self.is_committee_calm(now, cluster);
         if let Some((round, _)) = self.opened.filter(|_| !is_calm) {
             self.troubled = round;
         }
@@ -107,8 +108,8 @@ impl Property for Calm {
                 self.stalled.remove(&subject.node);
                 self.disturb(now, subject);
             }
-            Seen::Hindered { .. }
-            | Seen::DiskLost
+            _ if seen.is_fault_change() => self.disturb(now, subject),
+            Seen::DiskLost
             | Seen::Deviates
             | Seen::Admits { .. }
             | Seen::AllowsClients(_)
@@ -149,7 +150,7 @@ impl Property for Calm {
                         self.began = now;
                     }
                 }
-                _ if !is_committee_calm || !self.faults.are_benign() => {}
+                _ if !is_committee_calm || !cluster.is_benign() => {}
                 Fact::Unlinked { peer, role: Role::Server | Role::Aggregator, .. } if subject.role == Role::Server => {
                     return Err(format!("{} lost its link to {} without any fault", subject.name, peer.short()));
                 }
@@ -167,7 +168,7 @@ impl Property for Calm {
                 }
                 Fact::RoundAbandoned { round, .. } if !is_calm => {
                     let is_early = self.deadline.is_some_and(|it| now.after(AT_ONCE) < self.began.after(it));
-                    let is_needless = is_early && now >= self.interrupted.after(SETTLED);
+                    let is_needless = is_early && now >= self.interrupted.after(grace::ROUNDS_SETTLE);
                     self.cut_short = is_needless.then_some((subject.node, now, *round));
                 }
                 _ if !is_calm => {}
@@ -175,7 +176,7 @@ impl Property for Calm {
                 Fact::RoundAbandoned { round, reason, .. }
                     if *reason != Abandonment::TooFewEnvelopes
                         && self.opened.is_some_and(|(last, at)| {
-                            last == *round && (now >= at.after(AT_ONCE) || now >= self.interrupted.after(SETTLED))
+                            last == *round && (now >= at.after(AT_ONCE) || now >= self.interrupted.after(grace::ROUNDS_SETTLE))
                         }) =>
                 {
                     return Err(format!(
@@ -207,10 +208,10 @@ impl Property for Calm {
         self.cases
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
+    fn cannot_tell(&self, cluster: &Cluster) -> Option<&'static str> {
         let no_cases =
             (self.cases == 0).then_some("no round was finalized 45 s or more after the last fault or change");
-        self.faults.cannot_tell().or(no_cases)
+        cluster.cannot_tell().or(no_cases)
     }
 }
 
@@ -259,16 +260,16 @@ mod tests {
             ("server-1", leads()),
             ("client-1", told(Outcome::Unknown)),
         ] {
-            judge(SETTLED / 2).fact(node, fact.clone()).expect("somebody has just come");
-            judge(SETTLED).fact(node, fact).expect_err("nothing happened to anybody");
+            judge(grace::ROUNDS_SETTLE / 2).fact(node, fact.clone()).expect("somebody has just come");
+            judge(grace::ROUNDS_SETTLE).fact(node, fact).expect_err("nothing happened to anybody");
         }
-        let mut at_once = judge(SETTLED);
+        let mut at_once = judge(grace::ROUNDS_SETTLE);
         at_once.fact("server-1", opened(3, 1)).expect("the next round");
         at_once.fact("server-1", abandoned(Abandonment::Unsigned)).expect("the one before is over");
-        judge(SETTLED)
+        judge(grace::ROUNDS_SETTLE)
             .fact("server-1", abandoned(Abandonment::TooFewEnvelopes))
             .expect("clients may stay away");
-        judge(SETTLED).fact("client-1", told(Outcome::Collided)).expect("that is chance");
+        judge(grace::ROUNDS_SETTLE).fact("client-1", told(Outcome::Collided)).expect("that is chance");
     }
 
     #[test]
@@ -276,7 +277,7 @@ mod tests {
         for is_opaque in [false, true] {
             let mut judge = judge(Duration::ZERO);
             judge.see("client-1", Seen::Started(crate::Start { is_opaque, ..Default::default() })).unwrap();
-            judge.pass(SETTLED);
+            judge.pass(grace::ROUNDS_SETTLE);
             judge.see("client-1", Seen::Expires(RequestId(1))).unwrap();
             let lost = Fact::Published { request: RequestId(1), outcome: Outcome::Dropped, round: Round(3) };
             assert_eq!(judge.fact("client-1", lost).is_ok(), is_opaque);
@@ -286,9 +287,9 @@ mod tests {
     #[test]
     fn whoever_is_hindered_or_knows_of_a_stall_has_a_reason() {
         let is_judged = |seen: &[Seen<'_>]| {
-            let mut judge = judge(SETTLED);
+            let mut judge = judge(grace::ROUNDS_SETTLE);
             seen.iter().for_each(|seen| judge.see("server-1", *seen).expect("it happens"));
-            judge.pass(SETTLED);
+            judge.pass(grace::ROUNDS_SETTLE);
             judge.fact("server-1", leads()).is_err()
         };
         let stalled = Fact::Stalled { causes: Vec::new() };
@@ -301,7 +302,7 @@ mod tests {
 
     #[test]
     fn it_says_if_nobody_was_ever_at_peace() {
-        let mut judge = judge(SETTLED);
+        let mut judge = judge(grace::ROUNDS_SETTLE);
         assert!(judge.cannot_tell().is_some());
         judge.fact("server-1", record(1, Digest::default()).finalized()).expect("a round");
         assert_eq!(judge.cannot_tell(), None);
@@ -311,18 +312,24 @@ mod tests {
     fn a_server_keeps_its_links_to_servers_and_aggregators() {
         let unlinked = |role| Fact::Unlinked { peer: peer("other"), role, reason: None };
         for role in [Role::Server, Role::Aggregator] {
-            judge(SETTLED).fact("server-1", unlinked(role)).expect_err("there was no fault");
-            judge(SETTLED / 2).fact("server-1", unlinked(role)).expect("a node has just started");
-            judge(SETTLED).fact("client-1", unlinked(role)).expect("the links of clients are not judged");
+            judge(grace::ROUNDS_SETTLE).fact("server-1", unlinked(role)).expect_err("there was no fault");
+            judge(grace::ROUNDS_SETTLE / 2)
+                .fact("server-1", unlinked(role))
+                .expect("a node has just started");
+            judge(grace::ROUNDS_SETTLE)
+                .fact("client-1", unlinked(role))
+                .expect("the links of clients are not judged");
         }
-        judge(SETTLED).fact("server-1", unlinked(Role::Client)).expect("nor are links to clients");
+        judge(grace::ROUNDS_SETTLE)
+            .fact("server-1", unlinked(Role::Client))
+            .expect("nor are links to clients");
     }
 
     #[test]
     fn trouble_at_a_client_explains_no_election() {
         let stalled = Fact::Stalled { causes: Vec::new() };
         for trouble in [Seen::Killed, Seen::Hindered { over: false }, Seen::Fact(&stalled)] {
-            let mut judge = judge(SETTLED);
+            let mut judge = judge(grace::ROUNDS_SETTLE);
             judge.see("client-1", trouble).expect("it happens");
             judge.fact("server-1", abandoned(Abandonment::NoAggregate)).expect("it may lack that client");
             judge.fact("server-1", leads()).expect_err("the servers had no fault");
@@ -340,7 +347,7 @@ mod tests {
             missing: Vec::new(),
         };
         for (reason, is_fine) in [(Refused::ForeignKey, false), (Refused::RosterTooSmall, true)] {
-            let mut judge = judge(SETTLED);
+            let mut judge = judge(grace::ROUNDS_SETTLE);
             judge.fact("server-1", opened(3, 1)).expect("a round");
             judge.see("server-1", Seen::Drawn(&PublicKey([2; 32]))).expect("a key");
             judge.fact("server-1", Fact::HeaderDeclined { round, header, reason }).expect("it declines");
@@ -348,7 +355,7 @@ mod tests {
         }
         let deadline = Duration::from_secs(15);
         for (open, is_fine) in [(Duration::ZERO, false), (deadline, true)] {
-            let mut judge = judge(SETTLED);
+            let mut judge = judge(grace::ROUNDS_SETTLE);
             judge.see("server-1", Seen::Paces { period: AT_ONCE, deadline }).expect("its settings");
             judge.see("client-1", Seen::Killed).expect("a client crashes");
             judge.fact("server-1", opened(3, 1)).expect("a round");

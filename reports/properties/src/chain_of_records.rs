@@ -10,7 +10,7 @@ use zipnet_core::types::id::{Digest, LogId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::{Fact, RoundEnd};
 
-use crate::faults::Majority;
+use crate::majority::Majority;
 use crate::observation::{Seen, Subject};
 use crate::property::Property;
 use crate::recent::Recent;

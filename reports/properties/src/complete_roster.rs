@@ -6,17 +6,21 @@
 use std::collections::BTreeSet;
 
 use litemap::LiteMap;
-use zipnet_core::types::id::{Digest, PeerId, Role, Round};
+use zipnet_core::types::id::{Digest, PeerId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::{Fact, RoundEnd};
 
-use crate::faults::Faults;
+use crate::checker::{Checker, standalone};
+use crate::cluster::Cluster;
 use crate::observation::{Seen, Subject};
-use crate::property::Property;
 
-/// Checks each finalized round against its roster. A partial made for another header or aggregate does not count.
+standalone! {
+    /// Checks each finalized round against its roster. A partial made for another header or aggregate does not count.
+    pub struct CompleteRoster(CompleteRosterChecker);
+}
+
 #[derive(Debug, Default)]
-pub struct CompleteRoster {
+pub(crate) struct CompleteRosterChecker {
     /// By server: its open round.
     open: LiteMap<usize, Open>,
     /// By server: records that lack signatures.
@@ -24,8 +28,6 @@ pub struct CompleteRoster {
     /// When each server was last interrupted. A server is listed only if its start was observed, because a journal may
     /// begin late.
     interrupted: LiteMap<PeerId, Time>,
-    faults: Faults,
-    liars: bool,
     cases: u64,
 }
 
@@ -51,7 +53,7 @@ struct Open {
     partials: BTreeSet<PeerId>,
 }
 
-impl CompleteRoster {
+impl CompleteRosterChecker {
     fn see_partial(
         &mut self,
         subject: &Subject,
@@ -99,7 +101,12 @@ impl CompleteRoster {
     /// Expects the roster to sign a record that `subject` has finalized, and checks that no earlier one is overdue. A
     /// server that was interrupted during the round is excused, because it may have taken entries from a peer's
     /// snapshot.
-    fn await_signatures(&mut self, subject: &Subject, end: &RoundEnd) -> Result<(), String> {
+    fn await_signatures(
+        &mut self,
+        subject: &Subject,
+        end: &RoundEnd,
+        cluster: &Cluster,
+    ) -> Result<(), String> {
         let unsigned = self.unsigned.entry(subject.node).or_default();
         for record in unsigned.iter_mut() {
             record.since += u32::from(record.servers.iter().all(|server| end.servers.contains(server)));
@@ -114,9 +121,10 @@ impl CompleteRoster {
             return Ok(());
         };
         let is_whole = |server: &PeerId| {
-            !self.faults.affect(server) && self.interrupted.get(server).is_some_and(|last| *last < open.at)
+            !cluster.is_peer_faulty(server)
+                && self.interrupted.get(server).is_some_and(|last| *last < open.at)
         };
-        if !self.liars && end.servers.iter().all(is_whole) {
+        if !cluster.has_had_byzantine_server() && end.servers.iter().all(is_whole) {
             let servers = end.servers.iter().copied().collect();
             unsigned.push(Unsigned { record: end.record, round: end.round, servers, since: 0 });
         }
@@ -135,7 +143,7 @@ impl CompleteRoster {
     }
 }
 
-impl Property for CompleteRoster {
+impl Checker for CompleteRosterChecker {
     fn name(&self) -> &'static str {
         "complete-roster"
     }
@@ -145,9 +153,8 @@ impl Property for CompleteRoster {
          sign its record."
     }
 
-    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        if subject.role == Role::Server && subject.liar && !self.liars {
-            self.liars = true;
+    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
+        if cluster.has_had_byzantine_server() {
             self.unsigned.clear();
         }
         let is_behind = matches!(seen.fact(), Some(Fact::SnapshotInstalled { .. }));
@@ -159,7 +166,7 @@ impl Property for CompleteRoster {
             self.interrupt(now, subject, matches!(seen, Seen::Started(_)));
         }
         // Its signatures may not get through while the fault lasts.
-        if self.faults.see(now, subject, seen) || matches!(seen, Seen::Hindered { over: false }) {
+        if cluster.has_health_changed() || seen.is_fault_change() && cluster.is_faulty(subject.node) {
             self.interrupt(now, subject, false);
         }
         match seen.fact() {
@@ -177,7 +184,7 @@ impl Property for CompleteRoster {
             }
             Some(Fact::RoundFinalized { end }) if !subject.liar => {
                 self.see_end(subject, end)?;
-                return self.await_signatures(subject, end);
+                return self.await_signatures(subject, end, cluster);
             }
             Some(Fact::RoundApplied { end }) if !subject.liar => return self.see_end(subject, end),
             Some(Fact::RecordConfirmed { record, .. }) => {
@@ -194,7 +201,7 @@ impl Property for CompleteRoster {
         self.cases
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
+    fn cannot_tell(&self, _: &Cluster) -> Option<&'static str> {
         (self.cases == 0).then_some("no record was reported")
     }
 }

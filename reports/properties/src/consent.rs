@@ -13,22 +13,25 @@ use zipnet_core::types::id::{LogId, PeerId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
+use crate::checker::{Checker, standalone};
+use crate::cluster::Cluster;
 use crate::digests::{Fingerprint, fingerprint};
 use crate::observation::{Seen, Subject};
-use crate::property::Property;
 
-/// Checks the premise of `anonymity`: that the client could count on an honest server in the roster.
-///
-/// Every server must have signed the header, and the roster must contain the client's pins. Unless the client has a
-/// server floor, the roster may shrink only by servers that have announced their retirement. The client must also seal
-/// in ascending rounds, and write only in those that its cadence allows.
+standalone! {
+    /// Checks the premise of `anonymity`: that the client could count on an honest server in the roster.
+    ///
+    /// Every server must have signed the header, and the roster must contain the client's pins. Unless the client has a
+    /// server floor, the roster may shrink only by servers that have announced their retirement. The client must also seal
+    /// in ascending rounds, and write only in those that its cadence allows.
+    pub struct Consent(ConsentChecker);
+}
+
 #[derive(Debug, Default)]
-pub struct Consent {
+pub(crate) struct ConsentChecker {
     clients: LiteMap<usize, Client>,
     /// Each header with each server that has signed it.
     signed: BTreeSet<Fingerprint>,
-    /// The Byzantine nodes, which may sign without reporting it.
-    liars: BTreeSet<PeerId>,
     farewells: BTreeSet<PeerId>,
     cases: u64,
 }
@@ -46,12 +49,18 @@ struct Client {
     sealed: LiteMap<LogId, Round>,
 }
 
-impl Consent {
-    fn sealed(&mut self, node: usize, mixed: &Mixed<'_>, writes: bool) -> Result<(), String> {
+impl ConsentChecker {
+    fn sealed(
+        &mut self,
+        node: usize,
+        mixed: &Mixed<'_>,
+        writes: bool,
+        cluster: &Cluster,
+    ) -> Result<(), String> {
         let (client, header) = (self.clients.entry(node).or_default(), mixed.header);
         let roster: BTreeSet<_> = header.servers.iter().map(|server| server.peer).collect();
         let has_signed = |server: &PeerId| self.signed.contains(&fingerprint(&[&mixed.digest.0, &server.0]));
-        if let Some(server) = roster.difference(&self.liars).find(|server| !has_signed(server)) {
+        if let Some(server) = roster.difference(cluster.once_byzantine()).find(|server| !has_signed(server)) {
             return Err(format!("under a header that {} has not signed", server.short()));
         }
         let requested = client.requested.remove(&(header.log, header.round));
@@ -78,7 +87,7 @@ impl Consent {
     }
 }
 
-impl Property for Consent {
+impl Checker for ConsentChecker {
     fn name(&self) -> &'static str {
         "consent"
     }
@@ -87,8 +96,7 @@ impl Property for Consent {
         "A client seals only for a roster that has signed the header and that it has reason to trust."
     }
 
-    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        self.liars.extend(subject.liar.then_some(subject.peer));
+    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         match (seen, seen.fact()) {
             (Seen::Started(start), _) => {
                 let has_floor = start.server_floor.is_some();
@@ -112,7 +120,7 @@ impl Property for Consent {
             }
             (Seen::Mixed(mixed @ Mixed { what: Mixture::Envelope { payload }, .. }), _) if !subject.liar => {
                 self.cases += 1;
-                let judged = self.sealed(subject.node, mixed, payload.is_some());
+                let judged = self.sealed(subject.node, mixed, payload.is_some(), cluster);
                 return judged
                     .map_err(|how| format!("in {}, {} seals {how}", mixed.header.round, subject.name));
             }
@@ -135,7 +143,7 @@ impl Property for Consent {
         self.cases
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
+    fn cannot_tell(&self, _: &Cluster) -> Option<&'static str> {
         (self.cases == 0).then_some("the headers under which clients seal are not visible")
     }
 }
@@ -152,8 +160,8 @@ mod tests {
     use super::*;
 
     /// The property after these servers have signed the headers of rounds 1 and 2.
-    fn signed_by(servers: &[&str]) -> Judge<Consent> {
-        let mut judge = Judge::new(Consent::default());
+    fn signed_by(servers: &[&str]) -> Judge<ConsentChecker> {
+        let mut judge = Judge::new(ConsentChecker::default());
         for (server, round) in servers.iter().flat_map(|server| [(server, 1), (server, 2)]) {
             judge
                 .fact(server, Fact::HeaderSigned { round: Round(round), header: header_digest(round, 1) })

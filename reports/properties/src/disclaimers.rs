@@ -4,27 +4,28 @@
 //! A client seals a message again once the whole roster has disclaimed its round. A false disclaimer could make both
 //! rounds readable, which allows an intersection attack.
 
-use std::collections::BTreeSet;
-
-use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
+use crate::checker::{Checker, standalone};
+use crate::cluster::Cluster;
 use crate::digests::{Fingerprint, fingerprint};
 use crate::observation::{Seen, Subject};
-use crate::property::Property;
 use crate::recent::Recent;
 
-/// Compares each server's disclaimers with its partials. A disclaimer binds the server across restarts.
+standalone! {
+    /// Compares each server's disclaimers with its partials. A disclaimer binds the server across restarts.
+    pub struct Disclaimers(DisclaimersChecker);
+}
+
 #[derive(Debug, Default)]
-pub struct Disclaimers {
+pub(crate) struct DisclaimersChecker {
     /// By server and header: whether it has made a partial, and whether it has disclaimed the round.
     said: Recent<Fingerprint, (bool, bool)>,
-    byzantine: BTreeSet<PeerId>,
     cases: u64,
 }
 
-impl Property for Disclaimers {
+impl Checker for DisclaimersChecker {
     fn name(&self) -> &'static str {
         "disclaimers"
     }
@@ -33,14 +34,13 @@ impl Property for Disclaimers {
         "A server that disclaims a round (signs an abort) gives no partial in it, before or after."
     }
 
-    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        if subject.liar {
-            self.byzantine.insert(subject.peer);
-        }
+    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         let (server, round, header, is_partial) = match seen.fact() {
             Some(Fact::PartialMade { round, header, .. }) => (subject.peer, round, header, true),
             // Other servers' reports count too, because the server's own journal may omit the partial.
-            Some(Fact::PartialApplied { round, header, server, .. }) if !self.byzantine.contains(server) => {
+            Some(Fact::PartialApplied { round, header, server, .. })
+                if !cluster.once_byzantine().contains(server) =>
+            {
                 (*server, round, header, true)
             }
             Some(Fact::Disclaimed { round, header }) => (subject.peer, round, header, false),
@@ -71,7 +71,7 @@ impl Property for Disclaimers {
         self.said.forget();
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
+    fn cannot_tell(&self, _: &Cluster) -> Option<&'static str> {
         (self.cases == 0).then_some("no partial and no disclaimer was reported")
     }
 }

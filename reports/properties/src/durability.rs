@@ -10,14 +10,17 @@ use zipnet_core::types::id::{PeerId, StoreId};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
-use crate::faults::Faults;
+use crate::checker::{Checker, standalone};
+use crate::cluster::Cluster;
 use crate::observation::{Seen, Subject};
-use crate::property::Property;
 
-/// Checks that a server with an intact disk restarts with every log entry that it has acknowledged, and its last vote.
+standalone! {
+    /// Checks that a server with an intact disk restarts with every log entry that it has acknowledged, and its last vote.
+    pub struct Durability(DurabilityChecker);
+}
+
 #[derive(Debug, Default)]
-pub struct Durability {
-    faults: Faults,
+pub(crate) struct DurabilityChecker {
     store: LiteMap<PeerId, StoreId>,
     /// The last entry that each store has acknowledged. Indexes start at zero, so `None` differs from `Some(0)`.
     acknowledged: LiteMap<(PeerId, StoreId), Option<u64>>,
@@ -30,7 +33,7 @@ pub struct Durability {
     cases: u64,
 }
 
-impl Durability {
+impl DurabilityChecker {
     fn acknowledge(&mut self, peer: PeerId, change: impl FnOnce(Option<u64>) -> Option<u64>) {
         let Some(store) = self.store.get(&peer) else { return };
         let acknowledged = self.acknowledged.entry((peer, *store)).or_default();
@@ -38,7 +41,7 @@ impl Durability {
     }
 }
 
-impl Property for Durability {
+impl Checker for DurabilityChecker {
     fn name(&self) -> &'static str {
         "durability"
     }
@@ -47,9 +50,8 @@ impl Property for Durability {
         "What a server has acknowledged survives its crash."
     }
 
-    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         let peer = subject.peer;
-        self.faults.see(now, subject, seen);
         if let Seen::DiskLost = seen {
             self.acknowledged.retain(|(owner, _), _| *owner != peer);
             self.lost.extend(self.store.remove(&peer).map(|store| (peer, store)));
@@ -100,8 +102,7 @@ impl Property for Durability {
             Some(Fact::SnapshotInstalled { index }) => self.acknowledge(peer, |last| last.max(Some(*index))),
             // A real loss is found earlier, when the server opens its store.
             Some(Fact::Stalled { causes })
-                if self.faults.are_benign()
-                    && causes.iter().any(|stall| stall.cause == "restored-server") =>
+                if cluster.is_benign() && causes.iter().any(|stall| stall.cause == "restored-server") =>
             {
                 return Err(format!("{} reports that a server has lost acknowledged entries", subject.name));
             }
@@ -121,7 +122,7 @@ impl Property for Durability {
         self.cases
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
+    fn cannot_tell(&self, _: &Cluster) -> Option<&'static str> {
         (!self.told).then_some("no server reported an acknowledgment")
     }
 }

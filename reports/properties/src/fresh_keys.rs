@@ -11,27 +11,30 @@ use zipnet_core::checks::Mixed;
 use zipnet_core::crypto::key::PublicKey;
 use zipnet_core::types::time::Time;
 
-use crate::faults::Faults;
+use crate::checker::{Checker, standalone};
+use crate::cluster::Cluster;
 use crate::observation::{Seen, Subject};
-use crate::property::Property;
 
 /// The grace period for work that began before its key expired.
 const WORK: Duration = Duration::from_secs(5);
 
-/// Checks the uniqueness and age of round keys. A key that reappears was stored, or derived from a longer-lived secret.
-/// A key that is never replaced exposes every round since it was generated.
+standalone! {
+    /// Checks the uniqueness and age of round keys. A key that reappears was stored, or derived from a longer-lived secret.
+    /// A key that is never replaced exposes every round since it was generated.
+    pub struct FreshKeys(FreshKeysChecker);
+}
+
 #[derive(Debug, Default)]
-pub struct FreshKeys {
+pub(crate) struct FreshKeysChecker {
     /// The node that generated each key, and when.
     drawn: BTreeMap<PublicKey, (String, Time)>,
     /// When each node's newest key was generated, and how long any of its keys may be used.
     ages: LiteMap<usize, (Time, Option<Duration>)>,
-    faults: Faults,
     /// The first bytes of each pad in the last vector.
     pads: Vec<[u8; Mixed::HEAD]>,
 }
 
-impl Property for FreshKeys {
+impl Checker for FreshKeysChecker {
     fn name(&self) -> &'static str {
         "fresh-keys"
     }
@@ -40,8 +43,7 @@ impl Property for FreshKeys {
         "Every round key is unique, and is replaced on time."
     }
 
-    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        self.faults.see(now, subject, seen);
+    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         match seen {
             Seen::Started(start) => {
                 self.ages.insert(subject.node, (now, start.key_age_max));
@@ -68,7 +70,7 @@ impl Property for FreshKeys {
                 if let Some((newest, Some(most))) = self.ages.get(&subject.node)
                     && let drawn = used.map_or(newest, |(_, drawn)| drawn)
                     // The node measures the age of its key with its own clock.
-                    && self.faults.drifted_until(subject.node) <= Some(*drawn)
+                    && cluster.clock_wrong_until(subject.node) <= Some(*drawn)
                     && now.since(*drawn) > *most + WORK
                 {
                     let (name, age) = (&subject.name, now.since(*drawn).as_secs());
@@ -87,7 +89,7 @@ impl Property for FreshKeys {
         self.drawn.len() as u64
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
+    fn cannot_tell(&self, _: &Cluster) -> Option<&'static str> {
         self.drawn.is_empty().then_some("the generated round keys are not visible")
     }
 }

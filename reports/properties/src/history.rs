@@ -69,7 +69,7 @@ impl History {
             Seen::DiskLost => What::Other(Seen::DiskLost, "loses its disk"),
             Seen::Deviates => What::Other(Seen::Deviates, "turns Byzantine"),
             Seen::Exited { code } => What::Other(Seen::Exited { code }, "exits"),
-            Seen::Hindered { over } => {
+            Seen::Hindered { over } | Seen::SignaturesDelayed { over } => {
                 What::Other(Seen::Hindered { over }, if over { "a fault ends" } else { "a fault begins" })
             }
             Seen::Paces { period, deadline } => {

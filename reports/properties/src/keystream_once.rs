@@ -10,17 +10,22 @@ use zipnet_core::types::id::{Digest, PeerId};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
+use crate::checker::{Checker, standalone};
+use crate::cluster::Cluster;
 use crate::digests::{Fingerprint, fingerprint};
 use crate::observation::{Seen, Subject};
-use crate::property::Property;
 use crate::recent::Recent;
 
-/// Checks that a client seals one vector per header, a server unblinds one aggregate per header, and every header has a
-/// fresh nonce. That suffices because a pad is a function of client, server and header.
-///
-/// Facts show how often a process has sealed. Vectors and nonces are checked only where keyrings can be observed.
+standalone! {
+    /// Checks that a client seals one vector per header, a server unblinds one aggregate per header, and every header has a
+    /// fresh nonce. That suffices because a pad is a function of client, server and header.
+    ///
+    /// Facts show how often a process has sealed. Vectors and nonces are checked only where keyrings can be observed.
+    pub struct KeystreamOnce(KeystreamOnceChecker);
+}
+
 #[derive(Debug, Default)]
-pub struct KeystreamOnce {
+pub(crate) struct KeystreamOnceChecker {
     /// By client: the headers under which its process has sealed.
     sealed: LiteMap<usize, BTreeSet<Digest>>,
     /// By client and header: the hash of the first vector.
@@ -28,11 +33,10 @@ pub struct KeystreamOnce {
     /// By server and header: the first aggregate.
     unblinded: Recent<Fingerprint, Digest>,
     nonces: BTreeMap<[u8; 32], Digest>,
-    byzantine: BTreeSet<PeerId>,
     cases: u64,
 }
 
-impl KeystreamOnce {
+impl KeystreamOnceChecker {
     /// Whether the server has unblinded another aggregate under this header.
     fn is_second(&mut self, server: PeerId, header: &Digest, aggregate: &Digest) -> bool {
         self.cases += 1;
@@ -76,7 +80,7 @@ fn repeats_itself(vector: &[u8]) -> bool {
     blocks.any(|block| block == 0 || Some(block) == first) || vector.ends_with(&[0; 8])
 }
 
-impl Property for KeystreamOnce {
+impl Checker for KeystreamOnceChecker {
     fn name(&self) -> &'static str {
         "keystream-once"
     }
@@ -85,13 +89,12 @@ impl Property for KeystreamOnce {
         "No pad masks two different vectors, and none enters two partials."
     }
 
-    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         // Each process has its own round keys.
         if seen.begins() || seen.is_gap() {
             self.sealed.remove(&subject.node);
         }
         if subject.liar {
-            self.byzantine.insert(subject.peer);
             return Ok(());
         }
         if let Seen::Mixed(mixed) = seen {
@@ -111,7 +114,7 @@ impl Property for KeystreamOnce {
             }
             // Other servers' reports count too, because the server's own journal may omit the partial.
             Some(Fact::PartialApplied { header, aggregate, round, server, .. })
-                if !self.byzantine.contains(server) =>
+                if !cluster.once_byzantine().contains(server) =>
             {
                 if !self.is_second(*server, header, aggregate) {
                     return Ok(());
@@ -135,7 +138,7 @@ impl Property for KeystreamOnce {
         self.unblinded.forget();
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
+    fn cannot_tell(&self, _: &Cluster) -> Option<&'static str> {
         (self.cases == 0).then_some("no envelope and no partial was reported")
     }
 }

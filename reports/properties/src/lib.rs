@@ -15,6 +15,8 @@
 //! | --- | --- |
 //! | `observation` | [`Seen`], the input of every property |
 //! | `property` | the trait [`Property`] |
+//! | `cluster` | who runs, who is faulty or Byzantine, and every grace period with its reason |
+//! | `checker` | lends that record to a property |
 //! | `catalog` | the list of [`all`] properties |
 //! | `watch` | [`Watch`], which runs them over one stream of observations |
 //! | [`history`] | finds the events behind a violation |
@@ -65,17 +67,19 @@ pub mod blame;
 pub mod calm;
 mod catalog;
 pub mod chain_of_records;
+mod checker;
+mod cluster;
 pub mod complete_roster;
 pub mod consent;
 mod digests;
 pub mod disclaimers;
 pub mod durability;
-mod faults;
 pub mod fresh_keys;
 pub mod gauges;
 pub mod history;
 pub mod keystream_once;
 pub mod links;
+mod majority;
 pub mod manners;
 pub mod model;
 pub mod never_unblinded;

@@ -6,7 +6,6 @@
 mod conflicts;
 mod handshakes;
 
-use core::time::Duration;
 use std::collections::BTreeSet;
 
 use litemap::LiteMap;
@@ -18,9 +17,9 @@ use zipnet_facts::{Fact, Refusal};
 
 use self::conflicts::Conflicts;
 use self::handshakes::Handshakes;
-use crate::faults::Faults;
+use crate::checker::{Checker, standalone};
+use crate::cluster::{Cluster, grace};
 use crate::observation::{Seen, Subject};
-use crate::property::Property;
 
 /// The rejections that can occur between honest nodes: the kind of message, the reason, and how it happens.
 const EXPLAINED: [(&str, &str, &str); 11] = [
@@ -40,21 +39,18 @@ const EXPLAINED: [(&str, &str, &str); 11] = [
 /// A server that is catching up on membership changes occasionally rejects a request, and accepts the next one.
 const CONTRADICTIONS_MAX: u32 = 5;
 
-/// How long a node that was paused takes to work through the connections that have queued up.
-const BACKLOG: Duration = Duration::from_secs(5);
+standalone! {
+    /// Checks each rejection and each link. A wrong rejection is otherwise rarely noticed, because the sender retries or
+    /// asks another peer.
+    pub struct Manners(MannersChecker);
+}
 
-/// How long after a fault a rate limit may still be exceeded, or a handshake may fail.
-const RECOVERY: Duration = Duration::from_secs(30);
-
-/// Checks each rejection and each link. A wrong rejection is otherwise rarely noticed, because the sender retries or
-/// asks another peer.
 #[derive(Debug, Default)]
-pub struct Manners {
+pub(crate) struct MannersChecker {
     /// Each peer's name, and whether it is Byzantine or replays messages.
     peers: LiteMap<PeerId, (String, bool)>,
     /// The logs that were started. In a simulation these are all.
     logs: BTreeSet<LogId>,
-    faults: Faults,
     /// The last fault, start or exit of any node.
     disturbed_at: Time,
     handshakes: Handshakes,
@@ -70,10 +66,12 @@ pub struct Manners {
     cases: u64,
 }
 
-impl Manners {
+impl MannersChecker {
     /// A node with a drifting clock and its peers disagree about rates.
-    fn drifts(&self, peer: &PeerId, now: Time) -> bool {
-        self.faults.peer_drifted_until(peer).is_some_and(|until| until > now || now.since(until) < RECOVERY)
+    fn drifts(peer: &PeerId, now: Time, cluster: &Cluster) -> bool {
+        cluster
+            .peer_clock_wrong_until(peer)
+            .is_some_and(|until| until > now || now.since(until) < grace::REJECTIONS)
     }
 
     /// Checks that a completed handshake has joined nodes of the same instance and committee.
@@ -91,18 +89,27 @@ impl Manners {
     }
 
     /// Whether a fault, a start or an exit may still have effects on connections.
-    fn is_disturbed(&self, now: Time) -> bool {
-        !self.faults.are_benign() || self.faults.any() || now < self.disturbed_at.after(RECOVERY)
+    fn is_disturbed(&self, now: Time, cluster: &Cluster) -> bool {
+        !cluster.is_benign() || cluster.has_faulty_node() || now < self.disturbed_at.after(grace::REJECTIONS)
     }
 
     /// Whether a rejection is one of those [explained](EXPLAINED), and what explains it has happened.
-    fn is_explained(&self, now: Time, subject: &Subject, kind: &str, reason: &str) -> bool {
+    fn is_explained(
+        &self,
+        now: Time,
+        subject: &Subject,
+        kind: &str,
+        reason: &str,
+        cluster: &Cluster,
+    ) -> bool {
         let has_happened = match (kind, reason) {
-            _ if !self.faults.are_benign() => true,
+            _ if !cluster.is_benign() => true,
             ("hello", "overdue") | ("peers-wanted", "too-often") => {
-                self.is_disturbed(now) || !self.cramped.is_empty()
+                self.is_disturbed(now, cluster) || !self.cramped.is_empty()
             }
-            ("consensus", "misdirected") => self.is_disturbed(now) && !self.voters.contains(&subject.peer),
+            ("consensus", "misdirected") => {
+                self.is_disturbed(now, cluster) && !self.voters.contains(&subject.peer)
+            }
             ("consensus", "retired") => self.handshakes.is_any_retired(),
             ("voter", "not-listed") => self.handshakes.has_list(&subject.peer),
             _ => true,
@@ -111,7 +118,7 @@ impl Manners {
     }
 }
 
-impl Property for Manners {
+impl Checker for MannersChecker {
     fn name(&self) -> &'static str {
         "manners"
     }
@@ -120,9 +127,9 @@ impl Property for Manners {
         "Honest nodes reject each other's messages only for reasons that delays and restarts explain."
     }
 
-    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         // An audit sees no steps, and would fill its memory with the rounds.
-        if self.faults.simulated {
+        if cluster.is_simulated() {
             self.conflicts.see(subject.node, seen);
         }
         if let Seen::Step(_) = seen {
@@ -131,9 +138,8 @@ impl Property for Manners {
         let known = self.peers.entry(subject.peer).or_insert_with(|| (subject.name.clone(), false));
         // The mark is permanent, because messages may still be in flight after the node turns honest again.
         known.1 |= subject.liar || matches!(seen, Seen::Repeats);
-        self.faults.see(now, subject, seen);
         self.handshakes.see(subject, seen);
-        if matches!(seen, Seen::Hindered { .. } | Seen::Started(_) | Seen::Exited { .. } | Seen::Killed) {
+        if seen.is_fault_change() || matches!(seen, Seen::Started(_) | Seen::Exited { .. } | Seen::Killed) {
             self.disturbed_at = now;
         }
         if let Some(Fact::LogStarted { log }) = seen.fact() {
@@ -155,7 +161,7 @@ impl Property for Manners {
             Seen::Exited { .. } | Seen::Killed => _ = self.cramped.remove(&subject.peer),
             _ => {}
         }
-        let has_one_past = self.faults.are_benign() && self.logs.len() == 1;
+        let has_one_past = cluster.is_benign() && self.logs.len() == 1;
         let (kind, reason, from, explained) = match seen {
             // A header that was in flight while a round was finalized names a stale predecessor. The next must not.
             Seen::Fact(Fact::HeaderDeclined { round, reason: Refused::WrongPrevious, .. })
@@ -171,7 +177,8 @@ impl Property for Manners {
             }
             // Either the server is wrong, or two honest servers have computed different states.
             Seen::Fact(Fact::Stalled { causes })
-                if !self.faults.byzantine_server && causes.iter().any(|stall| stall.cause == "diverged") =>
+                if !cluster.has_had_byzantine_server()
+                    && causes.iter().any(|stall| stall.cause == "diverged") =>
             {
                 return Err(format!(
                     "{} reports that its state has diverged from the leader's",
@@ -190,28 +197,30 @@ impl Property for Manners {
             {
                 // Every dial that timed out during a pause arrives when the node resumes.
                 let has_backlog = reason == "peer-full"
-                    && (!self.faults.simulated || self.faults.affected_within(subject.node, BACKLOG, now));
+                    && (!cluster.is_simulated()
+                        || cluster.was_faulty_within(subject.node, grace::CONNECTION_BACKLOG, now));
                 (kind, &**reason, from, has_backlog || self.cramped.contains(&subject.peer))
             }
             Seen::Fact(Fact::Rejected { kind, reason, from })
-                if reason == "too-often" && (self.drifts(from, now) || self.drifts(&subject.peer, now)) =>
+                if reason == "too-often"
+                    && (Self::drifts(from, now, cluster) || Self::drifts(&subject.peer, now, cluster)) =>
             {
                 (kind, &**reason, from, true)
             }
             Seen::Fact(Fact::Rejected { kind, reason, from }) => {
-                (kind, &**reason, from, self.is_explained(now, subject, kind, reason))
+                (kind, &**reason, from, self.is_explained(now, subject, kind, reason, cluster))
             }
             Seen::Throttled(by) => {
                 let is_honest = |peer| self.peers.get(peer).is_some_and(|(_, is_byzantine)| !is_byzantine);
-                return if is_honest(&subject.peer) && is_honest(&by) && !self.is_disturbed(now) {
+                return if is_honest(&subject.peer) && is_honest(&by) && !self.is_disturbed(now, cluster) {
                     Err(format!("{} sends more bytes per second than {} allows", subject.name, by.short()))
                 } else {
                     Ok(())
                 };
             }
-            Seen::Fact(Fact::PeerRefused { peer, reason }) if self.faults.are_benign() => {
+            Seen::Fact(Fact::PeerRefused { peer, reason }) if cluster.is_benign() => {
                 // The connection of a dead process may be read after that of its successor.
-                let is_stale = *reason == Refusal::DuplicateIdentity && self.is_disturbed(now);
+                let is_stale = *reason == Refusal::DuplicateIdentity && self.is_disturbed(now, cluster);
                 let is_explained = is_stale || self.handshakes.explain([&subject.peer, peer], *reason);
                 (&Name::Borrowed("hello"), reason.name(), peer, is_explained)
             }
@@ -219,7 +228,7 @@ impl Property for Manners {
                 kind,
                 reason: reason @ (Refused::Equivocation | Refused::Malformed),
                 from: Some(from),
-            }) => (kind, reason.name(), from, !self.faults.are_benign()),
+            }) => (kind, reason.name(), from, !cluster.is_benign()),
             _ => return Ok(()),
         };
         self.cases += 1;
@@ -242,7 +251,7 @@ impl Property for Manners {
         self.cases
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
+    fn cannot_tell(&self, _: &Cluster) -> Option<&'static str> {
         (self.peers.len() < 2).then_some("fewer than two nodes reported anything")
     }
 }
@@ -354,13 +363,18 @@ mod tests {
         let mut judge = Judge::new(Manners::default());
         judge.fact("server-2", log_started(1)).expect("an honest server");
         judge.fact("server-1", full()).expect("real logs do not show pauses");
-        judge.see("server-1", Seen::Paces { period: BACKLOG, deadline: BACKLOG }).expect("a simulation");
+        judge
+            .see(
+                "server-1",
+                Seen::Paces { period: grace::CONNECTION_BACKLOG, deadline: grace::CONNECTION_BACKLOG },
+            )
+            .expect("a simulation");
         judge.fact("server-1", full()).expect_err("there was no fault");
         for over in [false, true] {
             judge.see("server-1", Seen::Hindered { over }).expect("a pause");
             judge.fact("server-1", full()).expect("connections have queued up");
         }
-        judge.pass(BACKLOG);
+        judge.pass(grace::CONNECTION_BACKLOG);
         judge.fact("server-1", full()).expect_err("the queue is empty by now");
     }
 
@@ -377,7 +391,7 @@ mod tests {
             };
             assert_eq!(judge.fact("server-1", rejected.clone()).is_ok(), is_explained, "{drifting}");
             judge.see(drifting, Seen::Drifts { over: true }).expect("its end");
-            judge.pass(RECOVERY);
+            judge.pass(grace::REJECTIONS);
             judge.fact("server-1", rejected).expect_err("the clocks agree again");
         }
     }
@@ -387,9 +401,14 @@ mod tests {
         let mut judge = Judge::new(Manners::default());
         for server in ["server-1", "server-2"] {
             judge.see(server, started_in(1)).expect("it starts");
-            judge.see(server, Seen::Paces { period: BACKLOG, deadline: BACKLOG }).expect("a simulation");
+            judge
+                .see(
+                    server,
+                    Seen::Paces { period: grace::CONNECTION_BACKLOG, deadline: grace::CONNECTION_BACKLOG },
+                )
+                .expect("a simulation");
         }
-        judge.pass(RECOVERY);
+        judge.pass(grace::REJECTIONS);
         judge
     }
 
@@ -454,10 +473,15 @@ mod tests {
     #[test]
     fn only_a_recent_fault_explains_an_exceeded_byte_rate() {
         let mut judge = Judge::new(Manners::default());
-        judge.see("server-1", Seen::Paces { period: BACKLOG, deadline: BACKLOG }).expect("a simulation");
+        judge
+            .see(
+                "server-1",
+                Seen::Paces { period: grace::CONNECTION_BACKLOG, deadline: grace::CONNECTION_BACKLOG },
+            )
+            .expect("a simulation");
         judge.see("server-1", Seen::Killed).expect("a fault");
         judge.see("client-1", Seen::Throttled(peer("server-1"))).expect("it has a backlog");
-        judge.pass(RECOVERY * 2);
+        judge.pass(grace::REJECTIONS * 2);
         judge.see("client-1", Seen::Throttled(peer("server-1"))).expect_err("the limit is too low");
     }
 }

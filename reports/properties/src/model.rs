@@ -48,13 +48,18 @@ use self::relay::Relay;
 use self::server::{Server, Snapshots};
 pub(crate) use self::turn::common_input;
 use self::turn::{Turn, Verdict, need};
+use crate::checker::{Checker, standalone};
+use crate::cluster::Cluster;
 pub use crate::observation::Stored;
 use crate::observation::{Seen, Subject};
-use crate::property::Property;
 
-/// Runs a reference model alongside each node.
+standalone! {
+    /// Runs a reference model alongside each node.
+    pub struct Model(ModelChecker);
+}
+
 #[derive(Debug, Default)]
-pub struct Model {
+pub(crate) struct ModelChecker {
     machines: LiteMap<usize, Machine>,
     /// The readers that share the links of these clients.
     readers: LiteMap<usize, Machine>,
@@ -83,7 +88,7 @@ enum Machine {
     Unknown,
 }
 
-impl Model {
+impl ModelChecker {
     fn follow(&mut self, node: usize, step: Step<'_>) -> Verdict {
         let (machines, step, is_shared) = match step {
             Step::Shared(step) => (&mut self.readers, *step, true),
@@ -137,7 +142,7 @@ impl Model {
     }
 }
 
-impl Property for Model {
+impl Checker for ModelChecker {
     fn name(&self) -> &'static str {
         "model"
     }
@@ -146,8 +151,9 @@ impl Property for Model {
         "Each node does what the reference model of its role requires, and nothing that the model forbids."
     }
 
-    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        let mut verdict = self.disks.entry(subject.node).or_default().see(now, seen);
+    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
+        let mut verdict =
+            self.disks.entry(subject.node).or_default().see(now, seen, cluster.is_faulty(subject.node));
         verdict = verdict.and(self.statements.see(subject.node, seen));
         if let Seen::Step(step) = seen {
             self.cases += 1;
@@ -192,7 +198,7 @@ impl Property for Model {
         self.broken.clone()
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
+    fn cannot_tell(&self, _: &Cluster) -> Option<&'static str> {
         self.machines.is_empty().then_some("only a simulation shows each step of a node")
     }
 }

@@ -176,7 +176,13 @@ pub enum Seen<'a> {
         over: bool,
     },
     /// The [`Seen::Hindered`] that follows concerns a fault which only delays the server's signatures of records.
+    /// [`Seen::SignaturesDelayed`] says the same in one observation.
     SignsLate,
+    /// Like [`Seen::Hindered`], for a fault which only delays the server's signatures of records.
+    SignaturesDelayed {
+        /// Whether the node itself is free of all faults from here on.
+        over: bool,
+    },
     /// The process is frozen, or runs again.
     Paused {
         /// Whether it runs again.
@@ -325,6 +331,7 @@ impl<'a> Seen<'a> {
             | Self::Misreports(_)
             | Self::Drifts { .. }
             | Self::SignsLate
+            | Self::SignaturesDelayed { .. }
             | Self::Paused { .. }
             | Self::Tampers { .. }
             | Self::Network { .. }
@@ -382,6 +389,11 @@ impl<'a> Seen<'a> {
     #[must_use]
     pub const fn begins(self) -> bool {
         matches!(self, Self::Started(_) | Self::Fact(Fact::Spawning { .. }))
+    }
+
+    /// Whether a fault begins or ends at the node. The record of the cluster says what that leaves.
+    pub(crate) const fn is_fault_change(self) -> bool {
+        matches!(self, Self::Hindered { .. } | Self::SignaturesDelayed { .. })
     }
 
     /// Whether a property receives this observation. Most observations are steps, which few properties need.

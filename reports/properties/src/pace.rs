@@ -11,24 +11,24 @@ use zipnet_core::types::id::{Digest, PeerId, Role, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
-use crate::faults::Faults;
+use crate::checker::{Checker, standalone};
+use crate::cluster::{Cluster, grace};
 use crate::observation::{Seen, Subject};
-use crate::property::Property;
-
-/// The time within which a lost proposal is resent and committed, unless another fault occurs.
-const RESENT: Duration = Duration::from_secs(9);
 
 /// How long after reading its clock a server may report an event.
 const SLACK: Duration = Duration::from_millis(10);
 
-/// Checks timing during recovery too, unlike `calm`. A leader must keep the period and the deadline even right after
-/// its election, and a signature or partial that was lost on its way to the log must be sent again.
+standalone! {
+    /// Checks timing during recovery too, unlike `calm`. A leader must keep the period and the deadline even right after
+    /// its election, and a signature or partial that was lost on its way to the log must be sent again.
+    pub struct Pace(PaceChecker);
+}
+
 #[derive(Debug, Default)]
-pub struct Pace {
+pub(crate) struct PaceChecker {
     servers: LiteMap<PeerId, Server>,
     /// The time of the last fault or change at a server or between two servers.
     troubled_at: Time,
-    faults: Faults,
     cases: u64,
 }
 
@@ -102,9 +102,9 @@ impl Server {
     }
 }
 
-impl Pace {
+impl PaceChecker {
     /// Describes the violation if a round was abandoned for lack of a contribution that had been made long before.
-    fn waited_in_vain(&self, now: Time, fact: &Fact) -> Option<String> {
+    fn waited_in_vain(&self, now: Time, fact: &Fact, cluster: &Cluster) -> Option<String> {
         let Fact::RoundAbandoned { round, header, reason, missing, .. } = fact else { return None };
         let had_it = |server: &&PeerId| {
             let made = self.servers.get(server).and_then(|server| match reason {
@@ -112,14 +112,16 @@ impl Pace {
                 Abandonment::MissingPartial => server.made,
                 _ => None,
             });
-            made.is_some_and(|(under, at)| under == *header && now.since(at.max(self.troubled_at)) >= RESENT)
+            made.is_some_and(|(under, at)| {
+                under == *header && now.since(at.max(self.troubled_at)) >= grace::PROPOSAL_RESEND
+            })
         };
-        let server = missing.iter().find(had_it).filter(|_| !self.faults.affect_a_server())?;
+        let server = missing.iter().find(had_it).filter(|_| !cluster.has_faulty_server())?;
         Some(format!("abandons {round} for lack of a contribution that {} made long before", server.short()))
     }
 }
 
-impl Property for Pace {
+impl Checker for PaceChecker {
     fn name(&self) -> &'static str {
         "pace"
     }
@@ -128,9 +130,8 @@ impl Property for Pace {
         "Rounds follow the configured timing, and do not wait for input that is already available."
     }
 
-    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        self.faults.see(now, subject, seen);
-        if self.faults.byzantine_server || subject.role != Role::Server {
+    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
+        if cluster.has_had_byzantine_server() || subject.role != Role::Server {
             return Ok(());
         }
         match seen {
@@ -141,12 +142,12 @@ impl Property for Pace {
                 self.servers.remove(&subject.peer);
                 self.troubled_at = now;
             }
-            Seen::Hindered { .. } => self.troubled_at = now,
+            _ if seen.is_fault_change() => self.troubled_at = now,
             Seen::OpensRepeat(round) => {
                 self.servers.entry(subject.peer).and_modify(|server| server.repeat = Some(round));
             }
             Seen::Fact(fact) => {
-                self.cases += u64::from(self.faults.simulated && matches!(fact, Fact::RoundOpened { .. }));
+                self.cases += u64::from(cluster.is_simulated() && matches!(fact, Fact::RoundOpened { .. }));
                 if matches!(
                     fact,
                     Fact::Leader { .. }
@@ -158,10 +159,10 @@ impl Property for Pace {
                     self.troubled_at = now;
                 }
                 let early = self.servers.get_mut(&subject.peer).and_then(|server| {
-                    server.opened_at.take_if(|at| self.faults.drifted_until(subject.node) >= Some(*at));
+                    server.opened_at.take_if(|at| cluster.clock_wrong_until(subject.node) >= Some(*at));
                     server.tell(now, fact)
                 });
-                if let Some(what) = early.or_else(|| self.waited_in_vain(now, fact)) {
+                if let Some(what) = early.or_else(|| self.waited_in_vain(now, fact, cluster)) {
                     return Err(format!("{} {what}", subject.name));
                 }
             }
@@ -174,8 +175,8 @@ impl Property for Pace {
         self.cases
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
-        self.faults.cannot_tell()
+    fn cannot_tell(&self, cluster: &Cluster) -> Option<&'static str> {
+        cluster.cannot_tell()
     }
 }
 
@@ -213,7 +214,7 @@ mod tests {
             Fact::RoundAbandoned { round: Round(1), index: 2, header: header_digest(1, 1), reason, missing };
         judge.fact("server-1", made(1, 7, 2, 2)).unwrap();
         judge.fact("server-2", given_up.clone()).expect("it was made too late");
-        judge.pass(RESENT);
+        judge.pass(grace::PROPOSAL_RESEND);
         judge.fact("server-2", given_up.clone()).expect_err("there was time");
         judge.see("server-2", Seen::Hindered { over: true }).unwrap();
         judge.fact("server-2", given_up).expect("something was in the way");

@@ -7,7 +7,6 @@ mod attendance;
 mod delays;
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use litemap::LiteMap;
 use zipnet_core::types::id::{LogId, PeerId, Role, Round};
@@ -16,30 +15,24 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use self::attendance::Attendance;
-use crate::faults::Faults;
+use crate::checker::{Checker, standalone};
+use crate::cluster::{Cluster, grace};
 use crate::observation::{Seen, Subject};
-use crate::property::Property;
-
-/// How long a node may take to rejoin after a fault.
-const SETTLED: Duration = Duration::from_secs(60);
-
-/// How many consecutive rounds may be finalized without a healthy node. A server that was late is left out of up to eight
-/// rosters, and a client or reader must find its aggregator again after a fault there.
-const MISSED_MAX: u64 = 12;
-
-/// The aggregator leaves a client out of so many first rounds after it has missed a repeat.
-pub(crate) const ROUNDS_LEFT_OUT: u64 = 16;
 
 /// The most clients that an honest aggregator leaves out of a round, whatever the other nodes do.
 pub(crate) const fn left_out_max(eligible: usize) -> usize {
     (eligible + 4) / 8
 }
 
-/// Checks that a node that has taken part in a log keeps doing so, unless it was excluded or had a reason to decline.
-///
-/// Only a simulation can check this, because it sees every fault.
+standalone! {
+    /// Checks that a node that has taken part in a log keeps doing so, unless it was excluded or had a reason to decline.
+    ///
+    /// Only a simulation can check this, because it sees every fault.
+    pub struct Participation(ParticipationChecker);
+}
+
 #[derive(Debug, Default)]
-pub struct Participation {
+pub(crate) struct ParticipationChecker {
     nodes: LiteMap<PeerId, Node>,
     /// The newest finalized round of each log.
     finished: LiteMap<LogId, Round>,
@@ -48,7 +41,6 @@ pub struct Participation {
     /// The clients that an aggregator has reported for missing a repeat.
     absentees: BTreeSet<PeerId>,
     attendance: Attendance,
-    faults: Faults,
     cases: u64,
 }
 
@@ -64,20 +56,24 @@ struct Node {
     log: Option<(LogId, u64)>,
 }
 
-impl Participation {
+impl ParticipationChecker {
     /// Counts a finalized round against each healthy node. Participants have already reset their counts.
-    fn finished(&mut self, now: Time, log: LogId, round: Round) -> Result<(), String> {
+    fn finished(&mut self, now: Time, log: LogId, round: Round, cluster: &Cluster) -> Result<(), String> {
         let newest = self.finished.entry(log).or_default();
-        if round <= *newest || !self.faults.are_benign() {
+        if round <= *newest || !cluster.is_benign() {
             return Ok(());
         }
         *newest = round;
         for (peer, node) in &mut self.nodes {
-            let is_well = node.runs && !self.faults.affect(peer) && now >= node.since.after(SETTLED);
+            let is_well =
+                node.runs && !cluster.is_peer_faulty(peer) && now >= node.since.after(grace::REJOIN);
             let Some((_, missed)) = node.log.as_mut().filter(|(own, _)| *own == log) else { continue };
             self.cases += u64::from(is_well);
             *missed = if is_well { *missed + 1 } else { 0 };
-            if *missed > MISSED_MAX + if self.absentees.contains(peer) { ROUNDS_LEFT_OUT } else { 0 } {
+            if *missed
+                > grace::ROUNDS_MISSED_MAX
+                    + if self.absentees.contains(peer) { grace::ROUNDS_LEFT_OUT } else { 0 }
+            {
                 return Err(format!(
                     "{} is healthy, but the last {missed} rounds up to {round} were finalized without it",
                     node.name
@@ -95,7 +91,7 @@ impl Participation {
     }
 }
 
-impl Property for Participation {
+impl Checker for ParticipationChecker {
     fn name(&self) -> &'static str {
         "participation"
     }
@@ -104,9 +100,8 @@ impl Property for Participation {
         "A healthy node that has taken part in rounds takes part again, and without a fault a client misses none."
     }
 
-    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        let has_changed = self.faults.see(now, subject, seen);
-        self.attendance.see(now, subject, seen, &self.faults)?;
+    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
+        self.attendance.see(now, subject, seen, cluster)?;
         if matches!(seen, Seen::Step(_) | Seen::Traffic(_)) {
             return Ok(());
         }
@@ -122,7 +117,7 @@ impl Property for Participation {
             }
             Seen::Exited { .. } | Seen::Killed => node.runs = false,
             // A fault at another node does not restart this node's grace period.
-            Seen::Hindered { .. } if has_changed => node.since = now,
+            _ if cluster.has_health_changed() => node.since = now,
             Seen::OpensRepeat(round) => _ = self.repeating.insert(subject.peer, round),
             Seen::Fact(fact) => match fact {
                 Fact::RepeatMissed { client, .. } => _ = self.absentees.insert(*client),
@@ -138,7 +133,7 @@ impl Property for Participation {
                 Fact::PartialMade { log, .. } | Fact::Sealed { log, .. } => node.log = Some((*log, 0)),
                 Fact::RecordSeen { log, .. } if node.reads => node.log = Some((*log, 0)),
                 Fact::RoundFinalized { end } if subject.role == Role::Server && !is_repeat(&end.round) => {
-                    return self.finished(now, end.log, end.round);
+                    return self.finished(now, end.log, end.round, cluster);
                 }
                 // These reasons are transient.
                 Fact::HeaderUntrusted {
@@ -179,13 +174,15 @@ impl Property for Participation {
         self.cases + self.attendance.cases
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
-        self.faults.cannot_tell()
+    fn cannot_tell(&self, cluster: &Cluster) -> Option<&'static str> {
+        cluster.cannot_tell()
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use core::time::Duration;
+
     use zipnet_core::crypto::key::PublicKey;
     use zipnet_core::types::id::Digest;
 
@@ -209,53 +206,53 @@ mod tests {
 
     #[test]
     fn who_is_well_is_missed() {
-        assert_eq!(noticed(&mut judge(SETTLED)), Some(MISSED_MAX + 1));
-        assert_eq!(noticed(&mut judge(SETTLED / 2)), None, "it has just been started");
-        let mut back = judge(SETTLED);
+        assert_eq!(noticed(&mut judge(grace::REJOIN)), Some(grace::ROUNDS_MISSED_MAX + 1));
+        assert_eq!(noticed(&mut judge(grace::REJOIN / 2)), None, "it has just been started");
+        let mut back = judge(grace::REJOIN);
         back.see("client-1", Seen::Hindered { over: false }).expect("it is cut off");
         assert_eq!(noticed(&mut back), None);
     }
 
     #[test]
     fn who_is_down_or_still_hindered_is_not_missed() {
-        let mut down = judge(SETTLED);
+        let mut down = judge(grace::REJOIN);
         for seen in [Seen::Killed, Seen::Hindered { over: false }, Seen::Hindered { over: true }] {
             down.see("client-1", seen).expect("it is down, and its paths are mended");
         }
-        down.pass(SETTLED);
+        down.pass(grace::REJOIN);
         assert_eq!(noticed(&mut down), None);
-        let mut slow = judge(SETTLED);
+        let mut slow = judge(grace::REJOIN);
         for seen in [Seen::Hindered { over: false }, Seen::Killed, started()] {
             slow.see("client-1", seen).expect("it starts again, and its disk is still slow");
         }
-        slow.pass(SETTLED);
+        slow.pass(grace::REJOIN);
         assert_eq!(noticed(&mut slow), None);
     }
 
     #[test]
     fn who_was_away_is_missed_once_it_has_settled() {
-        let mut judge = judge(SETTLED);
+        let mut judge = judge(grace::REJOIN);
         judge.see("client-1", Seen::Hindered { over: false }).expect("it is cut off");
         judge.see("client-1", Seen::Hindered { over: true }).expect("it is back");
-        judge.pass(SETTLED);
-        assert_eq!(noticed(&mut judge), Some(MISSED_MAX + 1));
+        judge.pass(grace::REJOIN);
+        assert_eq!(noticed(&mut judge), Some(grace::ROUNDS_MISSED_MAX + 1));
     }
 
     #[test]
     fn who_has_a_reason_is_not_missed() {
-        let mut judge = judge(SETTLED);
+        let mut judge = judge(grace::REJOIN);
         judge.fact("client-1", Fact::ClientBarred { from: PeerId::default() }).expect("it is refused");
         assert_eq!(noticed(&mut judge), None);
         let mut never = Judge::new(Participation::default());
         never.see("server-1", Seen::Drawn(&PublicKey([1; 32]))).expect("a key");
         never.see("client-1", started()).expect("it starts");
-        never.pass(SETTLED);
+        never.pass(grace::REJOIN);
         assert_eq!(noticed(&mut never), None, "it has never taken part");
     }
 
     #[test]
     fn repeats_do_not_count_and_a_missed_one_excuses_a_client_for_a_while() {
-        let mut judge = judge(SETTLED);
+        let mut judge = judge(grace::REJOIN);
         for round in 1..=20 {
             judge.see("server-1", Seen::OpensRepeat(Round(round))).expect("a repeat");
             judge
@@ -267,7 +264,10 @@ mod tests {
         judge.fact("aggregator-1", missed).expect("the series ends");
         let noticed =
             (21..99).position(|round| judge.fact("server-1", record(round, header).finalized()).is_err());
-        assert_eq!(noticed.map(|rounds| rounds as u64), Some(MISSED_MAX + ROUNDS_LEFT_OUT));
+        assert_eq!(
+            noticed.map(|rounds| rounds as u64),
+            Some(grace::ROUNDS_MISSED_MAX + grace::ROUNDS_LEFT_OUT)
+        );
     }
 
     #[test]

@@ -38,9 +38,10 @@ use self::listing::Listing;
 use self::nodes::Nodes;
 use self::owed::Owed;
 use self::requests::Requests;
+use crate::checker::{Checker, standalone};
+use crate::cluster::Cluster;
 pub use crate::observation::{Held, MemberList, Read};
 use crate::observation::{Seen, Subject};
-use crate::property::Property;
 
 mod completeness;
 mod durability;
@@ -60,9 +61,13 @@ fn need(holds: bool, rule: &'static str, what: impl FnOnce() -> String) -> Verdi
     if holds { Ok(()) } else { Err((rule, what())) }
 }
 
-/// Follows every reader's stream.
+standalone! {
+    /// Follows every reader's stream.
+    pub struct Reading(ReadingChecker);
+}
+
 #[derive(Debug, Default)]
-pub struct Reading {
+pub(crate) struct ReadingChecker {
     readers: LiteMap<usize, Reader>,
     /// Every statement that an operator has signed.
     statements: Vec<Statement>,
@@ -128,7 +133,7 @@ impl Log {
     }
 }
 
-impl Reading {
+impl ReadingChecker {
     /// The statements in force at a reader, without resignations.
     fn in_force<'a>(&'a self, reader: &'a Reader) -> impl Iterator<Item = &'a Statement> {
         self.statements.iter().filter(|it| {
@@ -197,7 +202,7 @@ impl Reading {
     }
 
     /// Takes the reports of a reader that shares a client's links, as the facts that a reader's node would log.
-    fn follow_member(&mut self, now: Time, subject: &Subject, step: &Step<'_>) {
+    fn follow_member(&mut self, now: Time, subject: &Subject, step: &Step<'_>, cluster: &Cluster) {
         let Reader { owed, log, is_member, .. } = self.readers.entry(subject.node).or_default();
         *is_member = true;
         let (Step::Took { effects, .. }, Some(owed)) = (step, owed) else { return };
@@ -205,7 +210,7 @@ impl Reading {
             if let Effect::Report(report) = effect
                 && let Some(fact) = Event::Core(report.clone()).fact()
             {
-                owed.follow(now, &fact, *log, &self.nodes);
+                owed.follow(now, &fact, *log, &self.nodes, cluster);
             }
         }
     }
@@ -226,9 +231,10 @@ impl Reading {
         reader: &Reader,
         now: Time,
         read: &Read<'_>,
+        cluster: &Cluster,
     ) -> Result<(), String> {
         let has_waited = reader.progress.after(reader.wait) <= now;
-        let member = Member { node, pins: &self.pins(reader), wait: reader.wait, has_waited };
+        let member = Member { node, pins: &self.pins(reader), wait: reader.wait, has_waited, cluster };
         match read {
             Read::HistoryHolds(held) => self.completeness.check_history(node, held),
             Read::MemberEnds => self.completeness.check_member(now, &member),
@@ -240,7 +246,7 @@ impl Reading {
         }
     }
 
-    fn judge(&mut self, reader: &mut Reader, now: Time, read: &Read<'_>) -> Verdict {
+    fn judge(&mut self, reader: &mut Reader, now: Time, read: &Read<'_>, was_faulty: bool) -> Verdict {
         self.judge_stream(reader, now, read)?;
         let needs_pins = reader.durability.is_some() || matches!(read, Read::Served(_));
         let pins = if needs_pins { self.pins(reader) } else { Vec::new() };
@@ -254,7 +260,7 @@ impl Reading {
         }
         let is_archived =
             matches!(read, Read::Record { record, .. } if !owed.was_reported((record.log, record.round)));
-        reader.requests.follow(now, read, is_archived)?;
+        reader.requests.follow(now, read, is_archived, was_faulty)?;
         match *read {
             Read::Served(records) => owed.serve(records, &pins),
             Read::Overflows => owed.overflow(),
@@ -476,7 +482,7 @@ impl Reader {
     }
 }
 
-impl Property for Reading {
+impl Checker for ReadingChecker {
     fn name(&self) -> &'static str {
         "reading"
     }
@@ -485,20 +491,20 @@ impl Property for Reading {
         "From its position on, a reader delivers each confirmed record once and in order, or reports a gap."
     }
 
-    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         self.nodes.see(now, subject, seen);
         if let Seen::Step(step) = seen {
             if let Step::Shared(step) = step {
-                self.follow_member(now, subject, step);
+                self.follow_member(now, subject, step, cluster);
             }
             return Ok(());
         }
-        self.completeness.see(now, subject, seen);
+        self.completeness.see(now, subject, seen, cluster);
         if let Seen::Fact(fact) = seen
             && let Some(Reader { owed: Some(owed), log, is_member, .. }) = self.readers.get_mut(&subject.node)
             && !(*is_member && matches!(fact, Fact::RecordSeen { .. }))
         {
-            owed.follow(now, fact, *log, &self.nodes);
+            owed.follow(now, fact, *log, &self.nodes, cluster);
         }
         if let Seen::Described { operators, .. } = seen {
             self.note_former_operators(subject.node, operators);
@@ -544,12 +550,12 @@ impl Property for Reading {
                 reader.listing = Listing::default();
             }
             (Seen::Read(read), _) => self.check(subject, |all, reader| {
-                all.check_completeness(subject.node, reader, now, read).map_err(|text| ("history", text))?;
-                all.judge(reader, now, read)
+                all.check_completeness(subject.node, reader, now, read, cluster)
+                    .map_err(|text| ("history", text))?;
+                all.judge(reader, now, read, cluster.was_ever_faulty(subject.node))
             })?,
-            (Seen::Hindered { .. }, _) => {
+            _ if seen.is_fault_change() => {
                 let reader = self.readers.entry(subject.node).or_default();
-                reader.requests.was_hindered = true;
                 reader.durability.iter_mut().for_each(Durability::excuse);
             }
             (_, Some(&Fact::RecordSeen { log, round, confirmed: true, .. })) => {
@@ -586,7 +592,7 @@ impl Property for Reading {
         self.completeness.forget();
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
+    fn cannot_tell(&self, _: &Cluster) -> Option<&'static str> {
         (self.cases == 0).then_some("no simulated reader delivered a record")
     }
 }

@@ -15,9 +15,10 @@ use zipnet_core::wire::message::{Header, Record};
 use zipnet_facts::Fact;
 use zipnet_link::control::Fate;
 
+use crate::checker::{Checker, standalone};
+use crate::cluster::Cluster;
 use crate::digests::{hash, messages};
 use crate::observation::{Seen, Subject};
-use crate::property::Property;
 
 mod attempts;
 mod expiry;
@@ -29,11 +30,15 @@ const NEWEST: usize = 128;
 /// The number of rounds within which a client must report the outcome of a message whose round has a record.
 const TOLD_AFTER: u64 = 40;
 
-/// Checks each reported outcome. Facts show whether the client has seen the record that the outcome depends on. Where
-/// envelopes and records can be observed, the outcome is also compared with their contents, as long as no server is
-/// Byzantine, so that each round has only one record.
+standalone! {
+    /// Checks each reported outcome. Facts show whether the client has seen the record that the outcome depends on. Where
+    /// envelopes and records can be observed, the outcome is also compared with their contents, as long as no server is
+    /// Byzantine, so that each round has only one record.
+    pub struct Receipts(ReceiptsChecker);
+}
+
 #[derive(Debug, Default)]
-pub struct Receipts {
+pub(crate) struct ReceiptsChecker {
     clients: LiteMap<usize, Client>,
     /// Headers under which a message was sealed.
     headers: Newest<Sealed>,
@@ -41,8 +46,6 @@ pub struct Receipts {
     disclaimed: Newest<BTreeSet<PeerId>>,
     /// The servers that have signed each record. Empty where keyrings cannot be observed.
     signed: Newest<BTreeSet<PeerId>>,
-    /// The servers that have been Byzantine.
-    liars: BTreeSet<PeerId>,
     expiries: expiry::Expiries,
     cases: u64,
 }
@@ -108,7 +111,7 @@ struct Sealed {
     participants: Option<u32>,
 }
 
-impl Receipts {
+impl ReceiptsChecker {
     fn mixed(&mut self, client: PeerId, mixed: &Mixed<'_>) {
         let Mixture::Envelope { payload: Some(payload) } = mixed.what else { return };
         let sealed = self.headers.get_or_make(mixed.digest, || Sealed {
@@ -136,6 +139,7 @@ impl Receipts {
         subject: &Subject,
         request: RequestId,
         header: Digest,
+        cluster: &Cluster,
     ) -> Result<(), String> {
         let sealed = |header: &Digest| self.headers.get(header);
         let client = self.clients.entry(subject.node).or_default();
@@ -147,7 +151,10 @@ impl Receipts {
             }
             return Ok(());
         }
-        let end = self.expiries.ended_by(at, subject.node, request).or(is_reported.then_some("its outcome"));
+        let end = self
+            .expiries
+            .ended_by(at, subject.node, request, cluster)
+            .or(is_reported.then_some("its outcome"));
         if let Some(end) = end.filter(|_| !subject.liar) {
             return Err(format!("{} sealed message {} after {end}", subject.name, request.0));
         }
@@ -161,7 +168,7 @@ impl Receipts {
             })
         });
         client.sealed.insert(request, header);
-        let attempts = client.attempts.used(request, &self.liars) + 1;
+        let attempts = client.attempts.used(request, cluster.once_byzantine_servers()) + 1;
         let roster =
             sealed(&header).into_iter().flat_map(|sealed| &sealed.header.servers).map(|server| server.peer);
         let disclaimed = self.disclaimed.get(&header);
@@ -230,6 +237,7 @@ impl Receipts {
         &mut self,
         subject: &Subject,
         (request, outcome, round): (RequestId, Outcome, Round),
+        cluster: &Cluster,
     ) -> Result<(), String> {
         self.cases += 1;
         let client = self.clients.entry(subject.node).or_default();
@@ -248,11 +256,11 @@ impl Receipts {
         }
         // An expiry and a stop name no round.
         let has_given_up = outcome == Outcome::Dropped && round != Round::default();
-        let attempts = client.attempts.used(request, &self.liars);
+        let attempts = client.attempts.used(request, cluster.once_byzantine_servers());
         if has_given_up
             && client.attempts.is_exempt(request)
             && attempts < ATTEMPTS_MAX
-            && self.liars.is_empty()
+            && !cluster.has_had_byzantine_server()
         {
             return Err(format!(
                 "{name} dropped message {} before its deadline, after {attempts} attempts",
@@ -264,14 +272,14 @@ impl Receipts {
         let first = client.sealed.remove(&request);
         let mut rounds = repeats.iter().chain(&first).filter_map(|header| self.headers.get(header));
         let size = rounds
-            .find(|it| it.header.round == round && self.liars.is_empty())
+            .find(|it| it.header.round == round && !cluster.has_had_byzantine_server())
             .and_then(|it| it.participants);
         client
             .receipts
             .logs(request, Fate { outcome, round }, size)
             .map_err(|how| format!("{name} {how}"))?;
         match first {
-            Some(first) if self.liars.is_empty() => {
+            Some(first) if !cluster.has_had_byzantine_server() => {
                 self.judge_series(subject, first, &repeats, outcome, round)
             }
             Some(_) | None => Ok(()),
@@ -318,7 +326,7 @@ impl Receipts {
     }
 }
 
-impl Property for Receipts {
+impl Checker for ReceiptsChecker {
     fn name(&self) -> &'static str {
         "receipts"
     }
@@ -327,11 +335,8 @@ impl Property for Receipts {
         "A client reports each outcome correctly, once and promptly, and seals no expired message."
     }
 
-    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        if subject.liar && subject.role == Role::Server {
-            self.liars.insert(subject.peer);
-        }
-        self.expiries.see(now, subject, seen).map_err(|how| format!("{} {how}", subject.name))?;
+    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
+        self.expiries.see(now, subject, seen, cluster).map_err(|how| format!("{} {how}", subject.name))?;
         if let Seen::Step(step) = seen {
             if subject.role == Role::Client {
                 self.clients.entry(subject.node).or_default().attempts.step(step);
@@ -359,7 +364,7 @@ impl Property for Receipts {
                 return owed.gets(request, got).map_err(|how| format!("{} {how}", subject.name));
             }
             Seen::Sealed { request, header } => {
-                return self.sealed(now, subject, request, header);
+                return self.sealed(now, subject, request, header, cluster);
             }
             _ => match seen.fact() {
                 Some(Fact::RecordSeen { log, round, record, confirmed: true, .. }) => {
@@ -372,7 +377,7 @@ impl Property for Receipts {
                     }
                 }
                 Some(Fact::Published { request, outcome, round }) if !subject.liar => {
-                    return self.published(subject, (*request, *outcome, *round));
+                    return self.published(subject, (*request, *outcome, *round), cluster);
                 }
                 _ => {}
             },
@@ -388,7 +393,7 @@ impl Property for Receipts {
         self.cases
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
+    fn cannot_tell(&self, _: &Cluster) -> Option<&'static str> {
         (self.cases == 0).then_some("no client reported the outcome of a message")
     }
 }

@@ -22,8 +22,9 @@ use zipnet_facts::variable::{COMMITTEE_SECRET, INSTANCE, SECRET};
 use zipnet_facts::{Fact, RoundEnd};
 use zipnet_link::config::{Build, Config};
 
+use crate::checker::Checker;
+use crate::cluster::Cluster;
 use crate::observation::{Seen, Start, Subject};
-use crate::property::Property;
 
 const LOG: LogId = LogId([1; 32]);
 
@@ -31,12 +32,13 @@ const LOG: LogId = LogId([1; 32]);
 #[derive(Debug)]
 pub(super) struct Judge<P> {
     pub(super) property: P,
+    pub(super) cluster: Cluster,
     now: Time,
 }
 
-impl<P: Property> Judge<P> {
+impl<P: Checker> Judge<P> {
     pub(super) fn new(property: P) -> Self {
-        Self { property, now: Time::default() }
+        Self { property, cluster: Cluster::default(), now: Time::default() }
     }
 
     /// Advances the clock.
@@ -45,11 +47,12 @@ impl<P: Property> Judge<P> {
     }
 
     pub(super) fn see(&mut self, name: &str, seen: Seen<'_>) -> Result<(), String> {
-        if seen.is_for(self.property.follows_steps()) {
-            self.property.see(self.now, &subject(name), seen)
-        } else {
-            Ok(())
-        }
+        if seen.is_for(self.property.follows_steps()) { self.see_at(&subject(name), seen) } else { Ok(()) }
+    }
+
+    pub(super) fn see_at(&mut self, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+        self.cluster.see(self.now, subject, seen);
+        self.property.see(self.now, subject, seen, &self.cluster)
     }
 
     #[expect(clippy::needless_pass_by_value, reason = "tests make facts where they tell them")]
@@ -61,7 +64,7 @@ impl<P: Property> Judge<P> {
     #[expect(clippy::needless_pass_by_value, reason = "tests make facts where they tell them")]
     pub(super) fn lie(&mut self, name: &str, fact: Fact) -> Result<(), String> {
         let liar = Subject { liar: true, ..subject(name) };
-        self.property.see(self.now, &liar, Seen::Fact(&fact))
+        self.see_at(&liar, Seen::Fact(&fact))
     }
 
     /// A client's keyring makes an envelope under the header of nonce 1.
@@ -156,7 +159,7 @@ impl<P: Property> Judge<P> {
     }
 
     pub(super) fn cannot_tell(&self) -> Option<&'static str> {
-        self.property.cannot_tell()
+        self.property.cannot_tell(&self.cluster)
     }
 }
 

@@ -35,19 +35,21 @@ use zipnet_link::status::{Diagnostic, Status, View};
 use self::process::{Opening, Process};
 use self::readiness::FinishedRounds;
 use self::standing::Truth;
-use crate::faults::Faults;
+use crate::checker::{Checker, standalone};
+use crate::cluster::{Cluster, grace};
 use crate::observation::{Seen, Subject};
-use crate::property::Property;
 
 /// A status is made a moment before it is observed, so it is not checked this soon after a fact of its node.
 const IN_FLIGHT: Duration = Duration::from_millis(1);
-/// How long a server may show another leader or membership than it has logged. It logs a membership once it is applied.
-const CONSENSUS_LAG: Duration = Duration::from_secs(4);
 const CHECKED_EVERY: Duration = Duration::from_secs(1);
 
-/// Compares each status and each logged stall with what has happened. Only a simulation knows that.
+standalone! {
+    /// Compares each status and each logged stall with what has happened. Only a simulation knows that.
+    pub struct Statuses(StatusChecker);
+}
+
 #[derive(Debug, Default)]
-pub struct Statuses {
+pub(crate) struct StatusChecker {
     /// The running processes that have never been Byzantine, by node.
     processes: BTreeMap<usize, Process>,
     /// The logs that were started or have had a round.
@@ -58,7 +60,6 @@ pub struct Statuses {
     forwarded: BTreeSet<Round>,
     /// Whether any server has ever set `ZIPNET_MIN_SERVERS`.
     has_roster_floor: bool,
-    faults: Faults,
     truth: Truth,
     finished: FinishedRounds,
     checked_at: Time,
@@ -73,47 +74,62 @@ struct Reading<'a> {
     view: &'a View,
     status: &'a Status,
     own: &'a Process,
-    all: &'a Statuses,
+    all: &'a StatusChecker,
+    cluster: &'a Cluster,
 }
 
-impl Statuses {
+impl StatusChecker {
     /// The running process with this identity, unless there are several.
     fn process_of(&self, peer: &PeerId) -> Option<&Process> {
         let mut found = self.processes.values().filter(|process| process.peer == *peer);
         found.next().filter(|_| found.next().is_none())
     }
 
-    fn read(&mut self, now: Time, node: usize, view: &View) -> Result<(), (&'static str, String)> {
+    fn read(
+        &mut self,
+        now: Time,
+        node: usize,
+        view: &View,
+        cluster: &Cluster,
+    ) -> Result<(), (&'static str, String)> {
         let Some(own) = self.processes.get(&node).filter(|it| now.since(it.reported_at) >= IN_FLIGHT) else {
             return Ok(());
         };
         self.cases += 1;
-        let reading = Reading { now, node, view, status: &Status::of(view), own, all: self };
+        let reading = Reading { now, node, view, status: &Status::of(view), own, all: self, cluster };
         fields::check(&reading).map_err(|text| ("fields", text))?;
         causes::check(&reading).map_err(|text| ("causes", text))?;
         readiness::check(&reading).map_err(|text| ("readiness", text))?;
         diagnosis::check(&reading).map_err(|text| ("diagnosis", text))?;
         notes::check(&reading).map_err(|text| ("notes", text))?;
         standing::check(&reading).map_err(|text| ("standing", text))?;
-        let is_hindered = self.faults.affected_within(node, CONSENSUS_LAG, now);
+        let is_hindered = cluster.was_faulty_within(node, grace::CONSENSUS_LAG, now);
         let lagging = fields::check_consensus(&reading).and_then(|()| fields::check_lasting(&reading));
         let wrong = lagging.err().filter(|_| !is_hindered);
         let own = self.processes.get_mut(&node).expect("it was found above");
         own.wrong.take_if(|(earlier, _)| Some(&*earlier) != wrong.as_ref());
         match wrong.map(|text| own.wrong.get_or_insert((text, now))) {
-            Some((text, since)) if now.since(*since) >= CONSENSUS_LAG => Err(("consensus", text.clone())),
+            Some((text, since)) if now.since(*since) >= grace::CONSENSUS_LAG => {
+                Err(("consensus", text.clone()))
+            }
             _ => Ok(()),
         }
     }
 
-    fn follow(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), (&'static str, String)> {
+    fn follow(
+        &mut self,
+        now: Time,
+        subject: &Subject,
+        seen: Seen<'_>,
+        cluster: &Cluster,
+    ) -> Result<(), (&'static str, String)> {
         match seen {
             Seen::Configured(config) if !subject.liar => {
                 self.has_roster_floor |=
                     matches!(&config.part, Part::Server(it) if it.floors.servers.is_some());
                 self.processes.insert(subject.node, Process::new(subject, config));
             }
-            Seen::Fact(Fact::AggregateForwarded { round, .. }) if self.faults.simulated => {
+            Seen::Fact(Fact::AggregateForwarded { round, .. }) if cluster.is_simulated() => {
                 self.forwarded.insert(*round);
                 let is_own = |it: &&Opening| (it.round, it.aggregator) == (*round, subject.peer);
                 let mut logs = self.openings.values().filter(is_own).map(|it| (it.log, now));
@@ -129,10 +145,10 @@ impl Statuses {
             | Seen::Fact(Fact::Departing | Fact::LogYielded { .. } | Fact::Founding { .. }) => {
                 self.processes.remove(&subject.node);
             }
-            Seen::Status(view) => return self.read(now, subject.node, view),
-            Seen::Fact(Fact::LogStarted { log }) if self.faults.simulated => _ = self.logs.insert(*log),
+            Seen::Status(view) => return self.read(now, subject.node, view, cluster),
+            Seen::Fact(Fact::LogStarted { log }) if cluster.is_simulated() => _ = self.logs.insert(*log),
             Seen::Fact(fact @ Fact::RoundOpened { log, round, .. })
-                if self.faults.simulated && self.openings.get(log).is_none_or(|it| it.round < *round) =>
+                if cluster.is_simulated() && self.openings.get(log).is_none_or(|it| it.round < *round) =>
             {
                 self.logs.insert(*log);
                 self.openings.extend(Opening::of(fact).map(|opening| (*log, opening)));
@@ -141,9 +157,9 @@ impl Statuses {
         }
         let Some(own) = self.processes.get_mut(&subject.node) else { return Ok(()) };
         own.see(now, seen);
-        own.noise.see(seen, self.faults.byzantine);
+        own.noise.see(seen, cluster.has_had_byzantine_node());
         if matches!(seen, Seen::Configured(_) | Seen::Drifts { .. } | Seen::ClocksStood { .. }) {
-            own.progress.drifted_until = self.faults.drifted_until(subject.node);
+            own.progress.drifted_until = cluster.clock_wrong_until(subject.node);
         }
         own.progress.see(now, seen).map_err(|text| ("progress", text))?;
         match seen {
@@ -156,7 +172,7 @@ impl Statuses {
     }
 }
 
-impl Property for Statuses {
+impl Checker for StatusChecker {
     fn name(&self) -> &'static str {
         "status"
     }
@@ -165,11 +181,10 @@ impl Property for Statuses {
         "A node's status is true, and it reports a stall when there is one."
     }
 
-    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        self.faults.see(now, subject, seen);
+    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         self.truth.see(now, subject, seen);
-        self.finished.see(now, subject, seen, &self.faults);
-        if let Err((rule, text)) = self.follow(now, subject, seen) {
+        self.finished.see(now, subject, seen, cluster);
+        if let Err((rule, text)) = self.follow(now, subject, seen, cluster) {
             self.rule = rule;
             return Err(format!("{} {text}", subject.name));
         }
@@ -193,7 +208,7 @@ impl Property for Statuses {
         Some(self.rule.to_owned())
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
+    fn cannot_tell(&self, _: &Cluster) -> Option<&'static str> {
         (self.cases == 0).then_some("no status was compared")
     }
 }

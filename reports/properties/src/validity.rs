@@ -19,16 +19,21 @@ use zipnet_core::wire::message::Record;
 use zipnet_facts::Fact;
 
 use self::pads::Pads;
+use crate::checker::{Checker, standalone};
+use crate::cluster::Cluster;
 use crate::observation::{Seen, Subject};
-use crate::property::Property;
 
 /// A system of at most so many pieces has several solutions in far fewer than one of 10^12 rounds.
 const PIECES_SOLVED: usize = 400;
 
-/// Compares each record with what clients sealed. It applies only while every node is honest: a Byzantine node can
-/// garble rounds, which costs only availability.
+standalone! {
+    /// Compares each record with what clients sealed. It applies only while every node is honest: a Byzantine node can
+    /// garble rounds, which costs only availability.
+    pub struct Validity(ValidityChecker);
+}
+
 #[derive(Debug, Default)]
-pub struct Validity {
+pub(crate) struct ValidityChecker {
     /// The parameters of each header that has an envelope or a partial.
     params: BTreeMap<Digest, RoundParams>,
     /// What each client sealed under each header; `None` is cover traffic.
@@ -37,10 +42,9 @@ pub struct Validity {
     pads: BTreeMap<Digest, Pads>,
     /// The headers whose record was checked. `agreement` checks that a round has only one record.
     judged: BTreeSet<Digest>,
-    liars: bool,
 }
 
-impl Validity {
+impl ValidityChecker {
     fn judge(&self, record: &Record, params: &RoundParams, pads: &Pads) -> Result<(), String> {
         let nobody = BTreeMap::new();
         let sealed = self.sealed.get(&record.header).unwrap_or(&nobody).iter();
@@ -107,7 +111,7 @@ fn explains(code: &Code, verdict: Verdict, missing: &[&[u8]], late: usize) -> bo
     }
 }
 
-impl Property for Validity {
+impl Checker for ValidityChecker {
     fn name(&self) -> &'static str {
         "validity"
     }
@@ -116,8 +120,7 @@ impl Property for Validity {
         "Every message of a broadcast was submitted by a participant, and none is lost without a collision."
     }
 
-    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        self.liars |= subject.liar;
+    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         match seen {
             Seen::Step(Step::Took {
                 input: Input::Common(machine::Input::Done(Done::AggregateSigned(aggregate))),
@@ -128,7 +131,7 @@ impl Property for Validity {
                 }
             }
             Seen::Mixed(mixed @ Mixed { header, digest, what, .. }) => {
-                if !self.liars && !self.judged.contains(digest) {
+                if !cluster.has_had_byzantine_node() && !self.judged.contains(digest) {
                     self.pads.entry(*digest).or_default().mixed(mixed);
                 }
                 self.params.entry(*digest).or_insert(header.params);
@@ -137,7 +140,7 @@ impl Property for Validity {
                     sealed.entry(subject.peer).or_insert_with(|| payload.map(<[u8]>::to_vec));
                 }
             }
-            Seen::Record(record) if !self.liars => {
+            Seen::Record(record) if !cluster.has_had_byzantine_node() => {
                 if let Some(params) = self.params.get(&record.header)
                     && self.judged.insert(record.header)
                 {
@@ -166,11 +169,11 @@ impl Property for Validity {
         self.judged.len() as u64
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
+    fn cannot_tell(&self, cluster: &Cluster) -> Option<&'static str> {
         if !self.judged.is_empty() {
             return None;
         }
-        Some(match (self.params.is_empty(), self.liars) {
+        Some(match (self.params.is_empty(), cluster.has_had_byzantine_node()) {
             (true, _) => "the contents of envelopes and partials are not visible",
             (false, false) => "the inputs of no complete record are visible",
             (false, true) => "a Byzantine node can garble rounds at will",

@@ -15,16 +15,20 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::{Change, Fact};
 
 use self::leading::Leading;
+use crate::checker::{Checker, standalone};
+use crate::cluster::{Cluster, grace};
 use crate::digests::{Fingerprint, fingerprint, hash};
-use crate::faults::Faults;
 use crate::observation::{Seen, Subject};
-use crate::property::Property;
 use crate::recent::Recent;
 
-/// Checks the membership changes that each server applies, in its own order. Checking stops once a server is Byzantine,
-/// because Raft trusts its leader.
+standalone! {
+    /// Checks the membership changes that each server applies, in its own order. Checking stops once a server is Byzantine,
+    /// because Raft trusts its leader.
+    pub struct Votes(VotesChecker);
+}
+
 #[derive(Debug, Default)]
-pub struct Votes {
+pub(crate) struct VotesChecker {
     servers: LiteMap<usize, Applied>,
     leading: LiteMap<usize, Leading>,
     /// The disk of each server, and how far the log on each disk has ever reached.
@@ -38,12 +42,10 @@ pub struct Votes {
     ever: BTreeSet<PeerId>,
     /// For each process with a server allow-list: until when each server was on it.
     allowed: LiteMap<usize, LiteMap<PeerId, Time>>,
-    faults: Faults,
     cases: u64,
 }
 
-/// How long a server may take to notice a new allow-list, and the same in a simulation if it had no fault meanwhile.
-const RELOAD_MAX: Duration = Duration::from_secs(60);
+/// How long a simulated server without a recent fault may take to notice a new allow-list.
 const RELOAD: Duration = Duration::from_secs(1);
 
 /// How many entries may lie between the last one that a leader has applied and the change that it then decides on.
@@ -116,7 +118,7 @@ impl Applied {
     }
 }
 
-impl Property for Votes {
+impl Checker for VotesChecker {
     fn name(&self) -> &'static str {
         "votes"
     }
@@ -126,9 +128,8 @@ impl Property for Votes {
          permanently or a majority declares it dead."
     }
 
-    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        self.faults.see(now, subject, seen);
-        if self.faults.byzantine_server || subject.role != Role::Server {
+    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
+        if cluster.has_had_byzantine_server() || subject.role != Role::Server {
             return Ok(());
         }
         if seen.begins() || seen.is_gap() {
@@ -144,10 +145,10 @@ impl Property for Votes {
             allowed.extend(servers.iter().map(|server| (*server, Time::NEVER)));
         }
         let Some(fact) = seen.fact() else { return Ok(()) };
-        let is_timely = !self.faults.affected_within(subject.node, RELOAD_MAX, now);
+        let is_timely = !cluster.was_faulty_within(subject.node, grace::SERVER_REACTION, now);
         let verdict = self.leading.entry(subject.node).or_default().see(now, subject.peer, fact, is_timely);
         // A real log may lack the facts about links.
-        if let (Err(flaw), true) = (verdict, self.faults.simulated) {
+        if let (Err(flaw), true) = (verdict, cluster.is_simulated()) {
             return Err(format!("{} {flaw}", subject.name));
         }
         let reached = match fact {
@@ -172,7 +173,7 @@ impl Property for Votes {
                 self.members_of.insert(subject.node, *index);
                 self.ever.extend(voters);
                 for new in applied.newcomers(voters, stores) {
-                    let kept = self.kept.get(&new).copied().filter(|_| self.faults.simulated);
+                    let kept = self.kept.get(&new).copied().filter(|_| cluster.is_simulated());
                     let behind = kept.map_or(0, |kept| index.saturating_sub(kept));
                     if behind > BEHIND_MAX {
                         return Err(format!("{} got a vote while it lacked {behind} entries", new.0.short()));
@@ -183,9 +184,10 @@ impl Property for Votes {
             // A voter with a new disk needs no entry.
             Fact::MembershipChange { change: Change::AddLearner(new) } if !self.ever.contains(&new.peer) => {
                 let list = self.allowed.get(&subject.node);
-                let may_lag =
-                    !self.faults.simulated || self.faults.affected_within(subject.node, RELOAD_MAX, now);
-                let is_noticed = |until: &Time| now.since(*until) > if may_lag { RELOAD_MAX } else { RELOAD };
+                let may_lag = !cluster.is_simulated()
+                    || cluster.was_faulty_within(subject.node, grace::SERVER_REACTION, now);
+                let is_noticed =
+                    |until: &Time| now.since(*until) > if may_lag { grace::SERVER_REACTION } else { RELOAD };
                 if list.is_some_and(|list| list.get(&new.peer).is_none_or(is_noticed)) {
                     return Err(format!(
                         "{} admits {}, which is not on its list",
@@ -194,7 +196,7 @@ impl Property for Votes {
                     ));
                 }
             }
-            Fact::Founding { voters } if self.faults.simulated && !self.ever.is_empty() => {
+            Fact::Founding { voters } if cluster.is_simulated() && !self.ever.is_empty() => {
                 if let Some(stranger) =
                     voters.iter().find(|voter| **voter != subject.peer && !self.ever.contains(voter))
                 {
@@ -259,7 +261,7 @@ impl Property for Votes {
         self.members.forget();
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
+    fn cannot_tell(&self, _: &Cluster) -> Option<&'static str> {
         (self.cases == 0).then_some("no membership was reported")
     }
 }

@@ -4,14 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::types::time::Time;
 
-use crate::catalog::{Named, all};
+use crate::catalog::{Named, alone, checkers};
+use crate::checker::Checker;
+use crate::cluster::Cluster;
 use crate::observation::{Seen, Subject};
 use crate::property::Property;
 
 /// Runs a set of properties over one stream of observations.
 #[derive(Debug)]
 pub struct Watch {
-    properties: Vec<Box<dyn Property>>,
+    cluster: Cluster,
+    properties: Vec<Box<dyn Checker>>,
     /// For each of them, whether it [follows steps](Property::follows_steps).
     follow_steps: Vec<bool>,
     /// The properties that have been switched off.
@@ -29,15 +32,23 @@ impl Watch {
     /// Watches the properties that are always enabled, and the `named` ones.
     #[must_use]
     pub fn new(named: Named) -> Self {
-        let properties: Vec<_> = all().into_iter().chain(named.properties()).collect();
+        let properties: Vec<_> = checkers().into_iter().chain(named.checkers()).collect();
         let follow_steps = properties.iter().map(|property| property.follows_steps()).collect();
-        Self { properties, follow_steps, waived: BTreeSet::new(), named }
+        Self { cluster: Cluster::default(), properties, follow_steps, waived: BTreeSet::new(), named }
+    }
+
+    /// Like [`Self::new`], for a caller that reports every fault and has one clock for all nodes.
+    ///
+    /// Other watches assume this only from the first [`Seen::Paces`] or [`Seen::Drawn`] on.
+    #[must_use]
+    pub fn simulated(named: Named) -> Self {
+        Self { cluster: Cluster::simulated(), ..Self::new(named) }
     }
 
     /// A fresh instance of the watched property with this name.
     #[must_use]
     pub fn fresh(&self, name: &str) -> Option<Box<dyn Property>> {
-        Self::new(self.named).properties.into_iter().find(|property| property.name() == name)
+        Self::new(self.named).properties.into_iter().find(|property| property.name() == name).map(alone)
     }
 
     /// How many cases each property has checked, unless it was waived.
@@ -65,9 +76,11 @@ impl Watch {
         seen: Seen<'_>,
         is_excused: &mut dyn FnMut(&Violation) -> bool,
     ) -> Result<(), Violation> {
+        self.cluster.see(now, subject, seen);
+
         for (property, follows_steps) in self.properties.iter_mut().zip(&self.follow_steps) {
             if seen.is_for(*follows_steps)
-                && let Err(detail) = property.see(now, subject, seen)
+                && let Err(detail) = property.see(now, subject, seen, &self.cluster)
             {
                 let rule = property.rule().unwrap_or_else(|| seen.kind().to_owned());
                 let violation = Violation { property: property.name(), detail, rule };
@@ -102,7 +115,7 @@ impl Watch {
         if self.waived.contains(name) {
             return Some("it is not checked in this run");
         }
-        self.properties.iter().find(|property| property.name() == name)?.cannot_tell()
+        self.properties.iter().find(|property| property.name() == name)?.cannot_tell(&self.cluster)
     }
 
     /// How many finalized rounds had an anonymity set of each size.

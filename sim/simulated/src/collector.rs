@@ -98,7 +98,7 @@ impl Collector {
     pub(super) fn new(recorder: Recorder, named: Named) -> Self {
         Self(Arc::new(Mutex::new(State {
             recorder,
-            watch: Watch::new(named),
+            watch: Watch::simulated(named),
             installed: None,
             waivers: Waivers::default(),
             history: History::default(),
@@ -186,14 +186,17 @@ impl Collector {
     /// Records that a fault starts or stops affecting a node.
     pub(super) fn hindered(&self, node: NodeId, now: Time, what: &str, over: bool) {
         let mut state = self.state();
-        let Some(known) = state.nodes.get_mut(node) else { return };
-        if over {
-            known.link_faults.remove(what);
-        } else {
-            known.link_faults.insert(what.to_owned());
+        if let Some(over) = state.change_fault(node, what, over) {
+            state.judge(node, now, Seen::Hindered { over });
         }
-        let over = known.link_faults.is_empty();
-        state.judge(node, now, Seen::Hindered { over });
+    }
+
+    /// Records that a server starts or stops withholding its signatures of records.
+    pub(super) fn signatures_delayed(&self, node: NodeId, now: Time, over: bool) {
+        let mut state = self.state();
+        if let Some(over) = state.change_fault(node, "late signatures", over) {
+            state.judge(node, now, Seen::SignaturesDelayed { over });
+        }
     }
 
     /// Records that a process is frozen, or runs again.
@@ -435,6 +438,17 @@ impl State {
         }
         self.ledger.see(node, fact.as_ref(), supplement);
         self.told.extend(fact.map(|fact| (node, now, fact)));
+    }
+
+    /// Adds or removes a fault, and returns whether the node has none left. `None` if the node is unknown.
+    fn change_fault(&mut self, node: NodeId, what: &str, over: bool) -> Option<bool> {
+        let faults = &mut self.nodes.get_mut(node)?.link_faults;
+        if over {
+            faults.remove(what);
+        } else {
+            faults.insert(what.to_owned());
+        }
+        Some(faults.is_empty())
     }
 
     fn judge(&mut self, node: NodeId, now: Time, seen: Seen<'_>) {

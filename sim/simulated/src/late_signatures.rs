@@ -11,7 +11,6 @@ use zipnet_core::types::time::Time;
 use zipnet_core::wire;
 use zipnet_core::wire::message::{Command, Message};
 use zipnet_node::world::Channel;
-use zipnet_properties::Seen;
 use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_world::network::Tap;
 use zipnet_sim_world::runtime::{SimRuntime, now};
@@ -42,10 +41,7 @@ impl Machines {
         let (late, collector, until) =
             (self.get(node).late.clone(), self.collector.clone(), now().after(lasts));
         *lock(&late.0) = Delay { until, records_max, records: BTreeSet::new() };
-        let hinder = move |over| {
-            collector.look(node, now(), Seen::SignsLate);
-            collector.hindered(node, now(), "late signatures", over);
-        };
+        let hinder = move |over| collector.signatures_delayed(node, now(), over);
         hinder(false);
         madsim::task::spawn(async move {
             SimRuntime::sleep(lasts).await;

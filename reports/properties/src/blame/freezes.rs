@@ -7,8 +7,7 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use super::BLAMES;
-use super::health::SETTLED;
-use crate::faults::Faults;
+use crate::cluster::{Cluster, grace};
 use crate::observation::{Seen, Subject};
 
 /// A freeze of this length breaks all links of a node.
@@ -32,7 +31,7 @@ impl Freezes {
         now: Time,
         subject: &Subject,
         seen: Seen<'_>,
-        faults: &Faults,
+        cluster: &Cluster,
     ) -> Result<(), String> {
         let (node, name) = (subject.node, &subject.name);
         match seen {
@@ -50,9 +49,9 @@ impl Freezes {
             }
             Seen::Fact(Fact::Stalled { causes }) => {
                 let has_just_resumed = self.resumed.get(&node).is_some_and(|at| now.since(*at) < REDIAL);
-                let had_fault = faults.affected_within(node, SETTLED, now)
-                    || faults.drifted_until(node).is_some()
-                    || self.jumped.get(&node).is_some_and(|at| now.since(*at) < SETTLED);
+                let had_fault = cluster.was_faulty_within(node, grace::BLAME, now)
+                    || cluster.clock_wrong_until(node).is_some()
+                    || self.jumped.get(&node).is_some_and(|at| now.since(*at) < grace::BLAME);
                 for cause in causes.iter().map(|stall| &*stall.cause) {
                     if cause == "resuming" && !had_fault {
                         return Err(format!(

@@ -12,8 +12,8 @@ use zipnet_core::types::id::{Digest, PeerId, Role, Round};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::is_envelope;
 
-use super::WITHIN;
 use super::nodes::{Nodes, Process};
+use crate::cluster::grace;
 use crate::digests::hash;
 use crate::model::common_input;
 use crate::observation::{Seen, Subject};
@@ -63,7 +63,7 @@ impl Delivery {
         now: Time,
         subject: &Subject,
         seen: Seen<'_>,
-        nodes: &Nodes,
+        nodes: &Nodes<'_>,
     ) -> Result<(), String> {
         if seen.begins() {
             self.ends.retain(|_, end| end.node != subject.node);
@@ -133,7 +133,7 @@ impl Delivery {
         ends.flat_map(|(_, end)| &mut end.pending).for_each(|sent| sent.may_be_dropped |= sent.is_held);
     }
 
-    fn receive(&mut self, pair: (PeerId, PeerId), bytes: &[u8], nodes: &Nodes) -> Result<(), String> {
+    fn receive(&mut self, pair: (PeerId, PeerId), bytes: &[u8], nodes: &Nodes<'_>) -> Result<(), String> {
         let Some(End { linked_at, pending, .. }) = self.ends.get_mut(&pair) else { return Ok(()) };
         let digest = hash(bytes);
         let Some(place) = pending.iter().position(|sent| sent.digest == digest) else { return Ok(()) };
@@ -157,20 +157,20 @@ impl Delivery {
         ))
     }
 
-    pub(super) fn check(&self, now: Time, nodes: &Nodes) -> Result<(), String> {
+    pub(super) fn check(&self, now: Time, nodes: &Nodes<'_>) -> Result<(), String> {
         for (pair, End { linked_at, pending, .. }) in &self.ends {
             // The newest overdue message is the least likely to be excused.
-            let overdue = pending.iter().take_while(|sent| now.since(sent.at) >= WITHIN);
+            let overdue = pending.iter().take_while(|sent| now.since(sent.at) >= grace::LINK_OR_DELIVERY);
             if let Some(sent) = overdue.filter(|sent| !sent.may_be_dropped).last()
                 && let Some([sender, receiver]) = responsible(nodes, *pair, *linked_at, *sent)
-                && sender.healthy_since.max(receiver.healthy_since) <= sent.at
+                && nodes.healthy_since(sender).max(nodes.healthy_since(receiver)) <= sent.at
             {
                 return Err(format!(
                     "{} has not received the {} bytes that {} sent {} s ago, although their link has had no fault",
                     receiver.name,
                     sent.len,
                     sender.name,
-                    WITHIN.as_secs()
+                    grace::LINK_OR_DELIVERY.as_secs()
                 ));
             }
         }
@@ -185,23 +185,23 @@ impl End {
     }
 
     /// Whether there is a backlog that began during a fault of this process, and has not drained since.
-    fn is_filled_by(&self, process: &Process, nodes: &Nodes, now: Time) -> bool {
-        nodes.faults.affected_within(process.node, WITHIN, now)
+    fn is_filled_by(&self, process: &Process, nodes: &Nodes<'_>, now: Time) -> bool {
+        nodes.cluster.was_faulty_within(process.node, grace::LINK_OR_DELIVERY, now)
             && self
                 .pending
                 .front()
-                .is_some_and(|oldest| oldest.at.since(process.healthy_since) < LATE_ANSWERS)
+                .is_some_and(|oldest| oldest.at.since(nodes.healthy_since(process)) < LATE_ANSWERS)
             && self.backlog() >= BACKLOG_BYTES
     }
 }
 
 /// The sender and the receiver of a message, unless one of them had a reason to lose it.
-fn responsible(
-    nodes: &Nodes,
+fn responsible<'a>(
+    nodes: &'a Nodes<'_>,
     (from, to): (PeerId, PeerId),
     linked_at: Time,
     sent: Sent,
-) -> Option<[&Process; 2]> {
+) -> Option<[&'a Process; 2]> {
     let ends @ [_, receiver] = [nodes.of(&from)?, nodes.of(&to)?];
     let is_intact = ends.iter().all(|end| nodes.is_untampered_since(end, linked_at));
     (is_intact && !sent.may_be_dropped && !nodes.may_have_discarded(receiver, sent.at)).then_some(ends)

@@ -13,8 +13,8 @@ use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
-use super::WITHIN;
 use super::nodes::{Nodes, Process};
+use crate::cluster::grace;
 use crate::observation::{Seen, Subject};
 
 /// The first and the longest wait between two dials.
@@ -73,7 +73,7 @@ fn pair(one: PeerId, other: PeerId) -> [PeerId; 2] {
 }
 
 impl Dialing {
-    pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, nodes: &Nodes) {
+    pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, nodes: &Nodes<'_>) {
         if seen.begins() {
             self.dialers.remove(&subject.node);
         }
@@ -109,7 +109,7 @@ impl Dialing {
             Fact::RoundOpened { aggregator, .. } if is_new => self.aggregator = Some(*aggregator),
             Fact::Linked { peer, role } => {
                 dialer.linked.insert(*peer, (*role, now));
-                dialer.uses_relays |= subject.role == Role::Client && nodes.relays.contains(peer);
+                dialer.uses_relays |= subject.role == Role::Client && nodes.tracked.relays.contains(peer);
                 let is_enough = (subject.role, *role) == (Role::Client, Role::Aggregator);
                 dialer.lacking.retain(|other, _| other != peer && !is_enough);
                 self.refused.remove(&pair(subject.peer, *peer));
@@ -117,7 +117,7 @@ impl Dialing {
             Fact::Unlinked { peer, role, reason } => {
                 let linked_at = dialer.linked.remove(peer).map_or(now, |(_, since)| since);
                 self.parted.insert(pair(subject.peer, *peer), now);
-                let is_relay = nodes.relays.contains(&subject.peer);
+                let is_relay = nodes.tracked.relays.contains(&subject.peer);
                 // A node that says goodbye may have withdrawn its address. A relay has it in its settings.
                 let address_until = match reason {
                     _ if is_relay => Time::NEVER,
@@ -138,20 +138,20 @@ impl Dialing {
         }
     }
 
-    pub(super) fn check(&self, now: Time, nodes: &Nodes) -> Result<(), String> {
+    pub(super) fn check(&self, now: Time, nodes: &Nodes<'_>) -> Result<(), String> {
         for (node, dialer) in &self.dialers {
-            let Some(own) = nodes.processes.get(node) else { continue };
+            let Some(own) = nodes.tracked.processes.get(node) else { continue };
             for (peer, outage) in dialer.lacking.iter().filter(|(peer, _)| !dialer.retired.contains(peer)) {
                 let Some(other) = nodes.of(peer) else { continue };
                 let parted = self.parted.get(&pair(own.peer, *peer)).copied().unwrap_or_default();
                 let known = dialer.voters.get(peer).copied();
-                let since = parted.max(own.healthy_since).max(other.healthy_since);
-                if known.is_some_and(|known| now.since(since.max(known)) >= WITHIN) {
+                let since = parted.max(nodes.healthy_since(own)).max(nodes.healthy_since(other));
+                if known.is_some_and(|known| now.since(since.max(known)) >= grace::LINK_OR_DELIVERY) {
                     return Err(format!(
                         "{} has had no link with the voter {} for {} s, without a fault or a refusal",
                         own.name,
                         other.name,
-                        WITHIN.as_secs()
+                        grace::LINK_OR_DELIVERY.as_secs()
                     ));
                 }
                 let Some(possible) = self.possible_since(now, nodes, [own, other], *outage) else { continue };
@@ -175,7 +175,13 @@ impl Dialing {
 
     /// Since when the first process can link with the second: both are ready, the second has no earlier link left, and
     /// the first has the address or is linked with a server that has it.
-    fn possible_since(&self, now: Time, nodes: &Nodes, ends: [&Process; 2], outage: Outage) -> Option<Time> {
+    fn possible_since(
+        &self,
+        now: Time,
+        nodes: &Nodes<'_>,
+        ends: [&Process; 2],
+        outage: Outage,
+    ) -> Option<Time> {
         let [own, other] = ends;
         let linked_at =
             |one: &Process, with: &Process| Some(self.dialers.get(&one.node)?.linked.get(&with.peer)?.1);
@@ -191,7 +197,7 @@ impl Dialing {
             return Some(ready);
         }
         let is_passed_on = other.role == Role::Server || self.aggregator == Some(other.peer);
-        let servers = nodes.processes.values().filter(|it| is_passed_on && it.role == Role::Server);
+        let servers = nodes.tracked.processes.values().filter(|it| is_passed_on && it.role == Role::Server);
         let introduced = servers.filter_map(|server| {
             let links = [(own, server), (server, own), (other, server), (server, other)];
             links.iter().try_fold(nodes.ready_since(server), |since, (one, with)| {

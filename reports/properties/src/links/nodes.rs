@@ -9,18 +9,21 @@ use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
-use crate::faults::Faults;
+use crate::cluster::Cluster;
 use crate::observation::{Seen, Subject};
-
-/// How long a dial or a connection that a fault or a crash has broken can keep a node from dialing again.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a starting process waits for its first quote before it takes connections.
 const FIRST_QUOTE: Duration = Duration::from_secs(3);
 
+/// The processes together with their faults.
+#[derive(Debug)]
+pub(super) struct Nodes<'a> {
+    pub(super) tracked: &'a Processes,
+    pub(super) cluster: &'a Cluster,
+}
+
 #[derive(Debug, Default)]
-pub(super) struct Nodes {
-    pub(super) faults: Faults,
+pub(super) struct Processes {
     /// The running processes that are not opaque and have never been Byzantine, by node.
     pub(super) processes: BTreeMap<usize, Process>,
     /// By identity: its node, or `None` once it has run on two.
@@ -37,8 +40,6 @@ pub(super) struct Process {
     pub(super) name: String,
     pub(super) peer: PeerId,
     pub(super) role: Role,
-    /// Since when it has run without a fault.
-    pub(super) healthy_since: Time,
     /// Since when it dials and takes connections.
     up_since: Time,
     attests: bool,
@@ -51,21 +52,13 @@ pub(super) struct Process {
 /// What outlasts a process.
 #[derive(Debug, Default)]
 struct Machine {
-    /// When the last connection that a fault or a crash has broken is gone.
-    recovered_at: Time,
-    /// How many faults tamper with its messages, and when one last began or ended.
-    tampering: u32,
-    tampered_at: Option<Time>,
     /// The newest statement of each operator that it has stored.
     stored: BTreeMap<PeerId, u64>,
 }
 
-impl Nodes {
+impl Processes {
     pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) {
         let Subject { node, peer, role, .. } = *subject;
-        if self.faults.see(now, subject, seen) || matches!(seen, Seen::Killed) {
-            self.machine(node).recovered_at = now.after(IDLE_TIMEOUT);
-        }
         match seen {
             Seen::Started(start) => {
                 self.homes.entry(peer).or_insert(Some(node)).take_if(|home| *home != node);
@@ -75,7 +68,6 @@ impl Nodes {
                     name: subject.name.clone(),
                     peer,
                     role,
-                    healthy_since: self.healthy_since(node, now),
                     up_since: Time::NEVER,
                     attests: false,
                     reads: start.reads,
@@ -85,15 +77,6 @@ impl Nodes {
                 self.processes.extend((!subject.liar && !start.is_opaque).then_some((node, process)));
             }
             Seen::Exited { .. } | Seen::Killed | Seen::Deviates => _ = self.processes.remove(&node),
-            Seen::Hindered { .. } => {
-                let since = self.healthy_since(node, now);
-                self.change(node, |process| process.healthy_since = since);
-            }
-            Seen::Tampers { over } => {
-                let machine = self.machine(node);
-                machine.tampering = machine.tampering.saturating_add_signed(if over { -1 } else { 1 });
-                machine.tampered_at = Some(now);
-            }
             Seen::Runs { image: Some(_) } => self.change(node, |process| process.attests = true),
             Seen::Fact(Fact::Up { .. }) => self.change(node, |process| {
                 process.up_since = if process.attests { now.after(FIRST_QUOTE) } else { now };
@@ -124,44 +107,51 @@ impl Nodes {
         }
     }
 
-    /// The process with this identity, unless the identity has run on several nodes.
-    pub(super) fn of(&self, peer: &PeerId) -> Option<&Process> {
-        self.processes.get(self.homes.get(peer)?.as_ref()?).filter(|process| process.peer == *peer)
-    }
-
-    /// Since when nothing keeps a process from making a link, not even the remains of an earlier fault.
-    pub(super) fn ready_since(&self, process: &Process) -> Time {
-        let recovered_at = self.machines.get(&process.node).map(|machine| machine.recovered_at);
-        let ready = process.healthy_since.max(process.up_since).max(recovered_at.unwrap_or_default());
-        if self.is_untampered_since(process, Time::NEVER) { ready } else { Time::NEVER }
-    }
-
-    /// Whether no fault has dropped, changed or added messages of a process since this time.
-    pub(super) fn is_untampered_since(&self, process: &Process, since: Time) -> bool {
-        self.machines.get(&process.node).is_none_or(|it| it.tampering == 0 && it.tampered_at < Some(since))
-    }
-
-    /// Whether a process may have discarded messages since this time. A reader does so while a peer claims to have
-    /// newer statements, which only a dishonest peer does if there are none.
-    pub(super) fn may_have_discarded(&self, process: &Process, since: Time) -> bool {
-        let stored = |operator| self.machines.get(&process.node)?.stored.get(operator);
-        let is_behind = process.operators.iter().any(|operator| stored(operator) < self.newest.get(operator));
-        let is_misled = self.faults.byzantine || self.machines.values().any(|it| it.tampered_at.is_some());
-        process.reads
-            && !process.operators.is_empty()
-            && (is_behind || is_misled || process.accepted_at >= Some(since))
-    }
-
-    fn healthy_since(&self, node: usize, now: Time) -> Time {
-        if self.faults.affected_within(node, Duration::ZERO, now) { Time::NEVER } else { now }
-    }
-
     fn machine(&mut self, node: usize) -> &mut Machine {
         self.machines.entry(node).or_default()
     }
 
     fn change(&mut self, node: usize, change: impl FnOnce(&mut Process)) {
         self.processes.entry(node).and_modify(change);
+    }
+}
+
+impl Nodes<'_> {
+    /// The process with this identity, unless the identity has run on several nodes.
+    pub(super) fn of(&self, peer: &PeerId) -> Option<&Process> {
+        self.tracked
+            .processes
+            .get(self.tracked.homes.get(peer)?.as_ref()?)
+            .filter(|process| process.peer == *peer)
+    }
+
+    /// Since when nothing keeps a process from making a link, not even the remains of an earlier fault.
+    pub(super) fn ready_since(&self, process: &Process) -> Time {
+        let recovered_at = self.cluster.connections_recovered_at(process.node);
+        let ready = self.healthy_since(process).max(process.up_since).max(recovered_at);
+        if self.is_untampered_since(process, Time::NEVER) { ready } else { Time::NEVER }
+    }
+
+    /// Whether no fault has dropped, changed or added messages of a process since this time.
+    pub(super) fn is_untampered_since(&self, process: &Process, since: Time) -> bool {
+        self.cluster.is_untampered_since(process.node, since)
+    }
+
+    /// Whether a process may have discarded messages since this time. A reader does so while a peer claims to have
+    /// newer statements, which only a dishonest peer does if there are none.
+    pub(super) fn may_have_discarded(&self, process: &Process, since: Time) -> bool {
+        let stored = |operator| self.tracked.machines.get(&process.node)?.stored.get(operator);
+        let is_behind =
+            process.operators.iter().any(|operator| stored(operator) < self.tracked.newest.get(operator));
+        let is_misled = self.cluster.has_had_byzantine_node() || self.cluster.has_had_tampering();
+        process.reads
+            && !process.operators.is_empty()
+            && (is_behind || is_misled || process.accepted_at >= Some(since))
+    }
+
+    /// Since when a process has run without a fault.
+    pub(super) fn healthy_since(&self, process: &Process) -> Time {
+        self.cluster.healthy_since(process.node)
     }
 }
 

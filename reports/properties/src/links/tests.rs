@@ -8,10 +8,11 @@ use zipnet_core::types::id::Role;
 use zipnet_facts::{Fact, Farewell, Refusal};
 
 use super::*;
+use crate::cluster::grace;
 use crate::observation::Start;
 use crate::sample::{Judge, descriptor, peer, started, statement, subject};
 
-const PACES: Seen<'_> = Seen::Paces { period: WITHIN, deadline: WITHIN };
+const PACES: Seen<'_> = Seen::Paces { period: grace::LINK_OR_DELIVERY, deadline: grace::LINK_OR_DELIVERY };
 
 fn start(judge: &mut Judge<Links>, name: &str) {
     let reads = name == "client-reader";
@@ -87,7 +88,7 @@ fn a_server_links_with_a_voter_unless_there_is_a_reason() {
             .unwrap();
         judge.pass(CHECKED_EVERY);
         judge.see(node, seen).unwrap();
-        holds_after(&mut judge, WITHIN.saturating_sub(CHECKED_EVERY))
+        holds_after(&mut judge, grace::LINK_OR_DELIVERY.saturating_sub(CHECKED_EVERY))
     };
     assert!(!holds("server-1", PACES));
     assert!(holds("server-1", Seen::Fact(&Fact::Linked { peer: peer("server-2"), role: Role::Server })));
@@ -127,7 +128,7 @@ fn a_withdrawn_address_must_be_learned_from_a_server_that_is_linked_with_both() 
     let mut judge = running(&["aggregator-1", "server-1", "server-2"]);
     link(&mut judge, "aggregator-1", "server-2");
     restart(&mut judge, ["aggregator-1", "server-1"], Some(Farewell::Departing), Duration::ZERO);
-    assert!(holds_after(&mut judge, WITHIN));
+    assert!(holds_after(&mut judge, grace::LINK_OR_DELIVERY));
     link(&mut judge, "server-1", "server-2");
     assert!(holds_after(&mut judge, Duration::from_secs(5)));
     assert!(!holds_after(&mut judge, Duration::from_secs(1)));
@@ -141,7 +142,7 @@ fn a_message_arrives_unchanged_unless_its_sender_loses_the_link() {
             send(&mut judge, to);
             received.iter().for_each(|bytes| receive(&mut judge, to, bytes).unwrap());
             step(&mut judge, "server-1", input, &[]).unwrap();
-            holds_after(&mut judge, WITHIN)
+            holds_after(&mut judge, grace::LINK_OR_DELIVERY)
         };
         assert!(holds(&[b"first", b"second"], Input::Tick) && holds(&[], Input::Unlinked { peer: peer(to) }));
         assert!(!holds(&[b"first", b"other"], Input::Tick) && !holds(&[], Input::Tick));
@@ -161,7 +162,7 @@ fn only_a_client_may_drop_an_envelope_and_only_a_held_one_that_is_obsolete() {
             let input = Input::Received { from: peer(sender), bytes: bytes.to_vec().into() };
             step(&mut judge, "aggregator-1", input, &[]).is_ok()
         };
-        received.iter().all(arrives) && holds_after(&mut judge, WITHIN)
+        received.iter().all(arrives) && holds_after(&mut judge, grace::LINK_OR_DELIVERY)
     };
     assert!(holds("client-1", &[first, second, third], &[first, third]));
     assert!(!holds("aggregator-2", &[first, second, third], &[first, third]), "a relay drops nothing");
@@ -193,7 +194,7 @@ fn the_requests_of_a_client_and_of_its_reader_must_both_arrive_even_if_they_are_
             let input = Input::Received { from: peer("client-1"), bytes: (*bytes).into() };
             step(&mut judge, "aggregator-1", input, &[]).is_ok()
         };
-        received.iter().all(arrives) && holds_after(&mut judge, WITHIN)
+        received.iter().all(arrives) && holds_after(&mut judge, grace::LINK_OR_DELIVERY)
     };
     assert!(holds(&[b"request", b"other", b"request"]));
     assert!(!holds(&[b"request", b"other"]) && !holds(&[b"other", b"request"]));
@@ -280,7 +281,7 @@ fn a_past_fault_excuses_a_loss_only_until_its_backlog_has_drained() {
         let mut judge = linked_with_a_client(true);
         send_to_client(&mut judge, &BACKLOG);
         judge.see("client-1", Seen::Hindered { over: true }).unwrap();
-        judge.pass(WITHIN / 3);
+        judge.pass(grace::LINK_OR_DELIVERY / 3);
         if has_drained {
             receive(&mut judge, "client-1", &BACKLOG).unwrap();
             send_to_client(&mut judge, &BACKLOG);
@@ -297,5 +298,5 @@ fn an_excused_message_does_not_hide_an_overdue_one() {
     judge.pass(CHECKED_EVERY);
     send_to_client(&mut judge, b"lost");
     judge.see("server-1", Seen::Overflowed(peer("client-1"))).unwrap();
-    assert!(!holds_after(&mut judge, WITHIN));
+    assert!(!holds_after(&mut judge, grace::LINK_OR_DELIVERY));
 }

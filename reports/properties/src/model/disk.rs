@@ -41,7 +41,6 @@ pub(super) struct Disk {
     /// An aggregator's trusted servers, and the time by which they are stored.
     believed: Option<(Vec<PeerId>, Time)>,
     instance: Option<UniqueId>,
-    is_hindered: bool,
     /// The trusted servers that this process has last logged.
     logged: Option<Vec<PeerId>>,
     /// How many entries that a snapshot covers may stay in the log: some always, and some for a slow follower.
@@ -51,22 +50,23 @@ pub(super) struct Disk {
 }
 
 impl Disk {
-    pub(super) fn see(&mut self, now: Time, seen: Seen<'_>) -> Verdict {
+    /// `is_faulty` says whether a fault affects the node.
+    pub(super) fn see(&mut self, now: Time, seen: Seen<'_>, is_faulty: bool) -> Verdict {
         match seen {
             Seen::Fact(fact @ Fact::ServersBelieved { servers }) => {
                 let is_change = self.logged.replace(servers.clone()).as_ref() != Some(servers);
                 need(is_change, "logs a change of its trusted servers, which are the same as before")?;
-                self.tell(now, fact);
+                self.tell(now, fact, is_faulty);
             }
             Seen::Fact(fact @ Fact::Leader { term, local: true, .. }) if self.is_followed => {
                 need(*term <= self.voted, "leads a term in which it has not stored its own vote")?;
-                self.tell(now, fact);
+                self.tell(now, fact, is_faulty);
             }
             Seen::Fact(fact @ Fact::Restored { .. }) if self.is_followed => {
                 need(!self.is_restored, "logs its restored state a second time")?;
-                self.tell(now, fact);
+                self.tell(now, fact, is_faulty);
             }
-            Seen::Fact(fact) => self.tell(now, fact),
+            Seen::Fact(fact) => self.tell(now, fact, is_faulty),
             Seen::Configured(config) => {
                 self.kept_max = config.tuning.keep_after_snapshot + config.tuning.snapshot_every;
                 (self.logged, self.purges) = Default::default();
@@ -83,10 +83,9 @@ impl Disk {
                 let last = due.and_then(|snapshot| snapshot.checked_sub(self.kept_max));
                 need(stored.purged >= last, "keeps entries that a snapshot has long covered")?;
             }
-            Seen::Hindered { over } => {
-                self.is_hindered = !over;
+            _ if seen.is_fault_change() => {
                 self.purges.clear();
-                self.believed.take_if(|(_, written)| !over && now < *written);
+                self.believed.take_if(|(_, written)| is_faulty && now < *written);
             }
             Seen::DiskLost | Seen::FileFailed => self.believed = None,
             Seen::Killed | Seen::Exited { .. } => _ = self.believed.take_if(|(_, written)| now < *written),
@@ -108,14 +107,13 @@ impl Disk {
         Ok(())
     }
 
-    fn tell(&mut self, now: Time, fact: &Fact) {
+    fn tell(&mut self, now: Time, fact: &Fact, is_faulty: bool) {
         self.cut = None;
         match fact {
             Fact::Opened { last_log, .. } => {
                 *self = Self {
                     reached: *last_log,
                     kept_max: self.kept_max,
-                    is_hindered: self.is_hindered,
                     is_followed: self.is_followed,
                     ..Self::default()
                 }
@@ -130,12 +128,12 @@ impl Disk {
             Fact::SnapshotTaken { index } | Fact::SnapshotInstalled { index } => {
                 self.snapshot = self.snapshot.max(Some(*index));
                 self.reached = self.reached.max(self.snapshot);
-                self.purges.extend((!self.is_hindered).then_some((*index, now.after(PURGED))));
+                self.purges.extend((!is_faulty).then_some((*index, now.after(PURGED))));
             }
             Fact::RoundFinalized { end } | Fact::RoundApplied { end } => {
                 self.records.insert(end.record, end.index);
             }
-            Fact::ServersBelieved { .. } if self.is_hindered => self.believed = None,
+            Fact::ServersBelieved { .. } if is_faulty => self.believed = None,
             Fact::ServersBelieved { servers } => self.believed = Some((servers.clone(), now.after(WRITTEN))),
             _ => {}
         }
@@ -173,7 +171,7 @@ mod tests {
             Stored { term: 0, entries: vec![4, 5], purged: Some(3), committed: Some(4), snapshot: Some(3) };
         let holds = |said: Fact, stored: &Stored| {
             let mut disk = Disk::default();
-            disk.tell(Time(0), &said);
+            disk.tell(Time(0), &said, false);
             disk.compare(stored).is_ok()
         };
         assert!(
@@ -194,8 +192,8 @@ mod tests {
     fn an_acknowledged_entry_is_on_the_disk_whatever_the_server_reports() {
         for (term, entries, holds) in [(2, vec![0, 1], true), (2, vec![0], false), (3, vec![0], true)] {
             let mut disk = Disk::default();
-            disk.tell(Time(0), &Fact::Appended { index: 1, term: 2 });
-            disk.see(Time(0), Seen::Acknowledges { term: 2, index: Some(1) }).unwrap();
+            disk.tell(Time(0), &Fact::Appended { index: 1, term: 2 }, false);
+            disk.see(Time(0), Seen::Acknowledges { term: 2, index: Some(1) }, false).unwrap();
             assert_eq!(disk.compare(&Stored { term, entries, ..Stored::default() }).is_ok(), holds);
         }
     }

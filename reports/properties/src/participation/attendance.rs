@@ -18,10 +18,8 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 use zipnet_link::config::Part;
 
-use super::ROUNDS_LEFT_OUT;
 use super::delays::{Delays, HOPS};
-use crate::calm::SETTLED;
-use crate::faults::Faults;
+use crate::cluster::{Cluster, grace};
 use crate::observation::{Seen, Subject};
 
 /// Compares the participants of each first round with the clients that must be in it.
@@ -85,9 +83,9 @@ impl Attendance {
         now: Time,
         subject: &Subject,
         seen: Seen<'_>,
-        faults: &Faults,
+        cluster: &Cluster,
     ) -> Result<(), String> {
-        let is_calm = now >= self.calm_from && !faults.affect_more_than_clients();
+        let is_calm = now >= self.calm_from && !cluster.has_faulty_server_or_aggregator();
         match seen {
             Seen::Network { latency, .. } => self.round_trip_max = latency * (u32::from(HOPS) + 1),
             Seen::Delayed(delay) => self.delayed(now, subject, delay),
@@ -104,7 +102,7 @@ impl Attendance {
                 // A process that has not sealed yet inherits the absence of the one before it.
                 let is_excused = |it: &&mut Client| it.due.is_none() || it.stage != Stage::Joined;
                 if let Some(client) = self.clients.get_mut(client).filter(is_excused) {
-                    client.left_out = ROUNDS_LEFT_OUT + 1;
+                    client.left_out = grace::ROUNDS_LEFT_OUT + 1;
                 }
             }
             Seen::Step(Step::Serves(Some(log), Some(registry))) if is_calm => {
@@ -112,20 +110,20 @@ impl Attendance {
                     if let (Stage::Joining(key), None) = (client.stage, client.due)
                         && registry.get(peer).is_some_and(|bundle| bundle.round_key == key)
                         && now >= client.calm_from
-                        && !faults.affect(peer)
+                        && !cluster.is_peer_faulty(peer)
                     {
                         client.due = Some((log, registry.version(), Round::default()));
                     }
                 }
             }
-            Seen::Mixed(mixed @ Mixed { what: Mixture::Partial { .. }, .. }) if faults.are_benign() => {
+            Seen::Mixed(mixed @ Mixed { what: Mixture::Partial { .. }, .. }) if cluster.is_benign() => {
                 return self.unmasked(now, mixed);
             }
             _ if subject.role == Role::Client => {
-                self.follow(now, subject, seen, is_calm && !faults.affect(&subject.peer));
+                self.follow(now, subject, seen, is_calm && !cluster.is_peer_faulty(&subject.peer));
             }
             _ if self.is_disturbance(seen) => {
-                self.calm_from = now.after(SETTLED);
+                self.calm_from = now.after(grace::ROUNDS_SETTLE);
                 self.clients.iter_mut().for_each(|(_, client)| client.excuse());
             }
             _ => {}
@@ -145,7 +143,7 @@ impl Attendance {
         for (_, client) in self.clients.iter_mut().filter(|(peer, _)| is_shared || **peer == subject.peer) {
             if self.round_trip_max + client.delays.worst_with(&self.delays, now) > deadline {
                 client.excuse();
-                client.calm_from = client.calm_from.max(now.after(delay + SETTLED));
+                client.calm_from = client.calm_from.max(now.after(delay + grace::ROUNDS_SETTLE));
             }
         }
     }
@@ -153,8 +151,8 @@ impl Attendance {
     /// Whether this is a fault or an operator's action at a server or an aggregator, which may affect any client.
     const fn is_disturbance(&self, seen: Seen<'_>) -> bool {
         match seen {
-            Seen::Hindered { .. }
-            | Seen::Killed
+            _ if seen.is_fault_change() => true,
+            Seen::Killed
             | Seen::Exited { .. }
             | Seen::AllowsClients(_)
             | Seen::Refuses
@@ -189,9 +187,9 @@ impl Attendance {
                 client.excuse();
                 client.stage = Stage::Down;
             }
-            Seen::Hindered { .. } => {
+            _ if seen.is_fault_change() => {
                 client.excuse();
-                client.calm_from = client.calm_from.max(now.after(SETTLED));
+                client.calm_from = client.calm_from.max(now.after(grace::ROUNDS_SETTLE));
             }
             // A key change can cause these. They count at once, because a round that many clients miss is never unmasked.
             Seen::Fact(Fact::HeaderUntrusted {

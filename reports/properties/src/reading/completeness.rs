@@ -14,16 +14,12 @@ use zipnet_facts::Fact;
 use zipnet_link::config::Part;
 
 use self::gaps::Gaps;
-use super::nodes::{FETCH, SERVER_KEEPS};
+use super::nodes::SERVER_KEEPS;
 use super::{Held, Read};
+use crate::cluster::{Cluster, grace};
 use crate::observation::{Seen, Subject};
 
 mod gaps;
-
-/// How long the aggregator in use may take to have its links and its disk back after a fault.
-const RECOVERY: Duration = Duration::from_secs(12);
-/// How long two aggregators may take to find each other, and to compare and exchange their files.
-const EXCHANGE: Duration = Duration::from_secs(30);
 
 type Place = (LogId, Round);
 
@@ -46,14 +42,10 @@ struct TrueRecord {
 
 #[derive(Debug, Default)]
 struct NodeState {
+    /// The index by which the cluster knows it.
+    index: usize,
     peer: PeerId,
     duty: Duty,
-    is_running: bool,
-    has_fault: bool,
-    is_byzantine: bool,
-    /// When it last started, and when a fault last began or ended.
-    started_at: Time,
-    hindered_at: Time,
     /// On an aggregator, the records that its history must hold. On a member, those that it has gone past without an excuse.
     owed: BTreeSet<Place>,
     /// How many rounds a history keeps, if records expire within the run.
@@ -86,6 +78,7 @@ pub(super) struct Member<'a> {
     /// How long it retries a history, and whether it has made no progress for that long.
     pub(super) wait: Duration,
     pub(super) has_waited: bool,
+    pub(super) cluster: &'a Cluster,
 }
 
 impl TrueRecord {
@@ -95,24 +88,14 @@ impl TrueRecord {
 }
 
 impl NodeState {
-    fn is_healthy_for(&self, time: Duration, now: Time) -> bool {
-        self.is_running && now.since(self.started_at) >= time && !self.was_hindered_within(time, now)
-    }
-
-    fn was_hindered_within(&self, time: Duration, now: Time) -> bool {
-        self.has_fault
-            || self.is_byzantine
-            || self.hindered_at > Time::default() && now.since(self.hindered_at) < time
-    }
-
     const fn is_aggregator(&self) -> bool {
         matches!(self.duty, Duty::Aggregator | Duty::History)
     }
 }
 
 impl Completeness {
-    pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) {
-        self.follow_node(now, subject, seen);
+    pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) {
+        self.follow_node(subject, seen);
 
         match seen.fact() {
             Some(Fact::RoundOpened { log, round, aggregator, .. }) => {
@@ -126,8 +109,8 @@ impl Completeness {
             {
                 // The servers are about to drop their oldest record.
                 if self.newest.0 == end.log {
-                    self.owe_from_servers(now);
-                    self.owe_from_peers(now);
+                    self.owe_from_servers(now, cluster);
+                    self.owe_from_peers(now, cluster);
                 }
                 self.newest = (end.log, end.round);
                 let record = TrueRecord {
@@ -146,18 +129,11 @@ impl Completeness {
         }
     }
 
-    fn follow_node(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) {
-        let node = self.nodes.entry(subject.node).or_default();
-        if node.is_byzantine != subject.liar {
-            node.is_byzantine = subject.liar;
-            node.hindered_at = now;
-        }
-
+    fn follow_node(&mut self, subject: &Subject, seen: Seen<'_>) {
+        let node = self.node_mut(subject.node);
         match seen {
             Seen::Started(_) => {
                 node.peer = subject.peer;
-                node.is_running = true;
-                node.started_at = now;
                 node.duty = match subject.role {
                     Role::Server => Duty::Server(Vec::new()),
                     Role::Aggregator => Duty::Aggregator,
@@ -170,11 +146,6 @@ impl Completeness {
                 Part::Aggregator(part) if part.history.is_some() => node.duty = Duty::History,
                 _ => {}
             },
-            Seen::Killed | Seen::Exited { .. } | Seen::Fact(Fact::Departing) => node.is_running = false,
-            Seen::Hindered { over } => {
-                node.has_fault = !over;
-                node.hindered_at = now;
-            }
             Seen::DiskLost => {
                 node.owed.clear();
                 node.delivered.clear();
@@ -186,39 +157,53 @@ impl Completeness {
         }
     }
 
+    fn node_mut(&mut self, index: usize) -> &mut NodeState {
+        self.nodes.entry(index).or_insert_with(|| NodeState { index, ..NodeState::default() })
+    }
+
     /// The aggregator in use must have the confirmed records that healthy servers have offered it.
-    fn owe_from_servers(&mut self, now: Time) {
+    fn owe_from_servers(&mut self, now: Time, cluster: &Cluster) {
         let (in_use, since) = self.in_use;
-        let mut servers =
-            self.nodes.values().filter(|node| matches!(node.duty, Duty::Server(_)) && node.is_running);
-        if now.since(since) < RECOVERY || !servers.all(|server| server.is_healthy_for(FETCH, now)) {
+        let mut servers = self
+            .nodes
+            .values()
+            .filter(|node| matches!(node.duty, Duty::Server(_)) && cluster.is_running(node.index));
+        if now.since(since) < grace::AGGREGATOR_RECOVERY
+            || !servers.all(|server| cluster.is_healthy_for(server.index, grace::RECORD_FETCH, now))
+        {
             return;
         }
 
         let kept = self.of_log(self.newest.0).rev().take(SERVER_KEEPS);
         let offered = kept.filter(|(place, record)| {
-            now.since(record.confirmed_at) >= FETCH && self.has_current_roster(place)
+            now.since(record.confirmed_at) >= grace::RECORD_FETCH && self.has_current_roster(place)
         });
         let offered = Vec::from_iter(offered.map(|(place, _)| *place));
         for node in self.nodes.values_mut() {
-            if node.peer == in_use && node.duty == Duty::History && node.is_healthy_for(RECOVERY, now) {
+            if node.peer == in_use
+                && node.duty == Duty::History
+                && cluster.is_healthy_for(node.index, grace::AGGREGATOR_RECOVERY, now)
+            {
                 node.owed.extend(&offered);
             }
         }
     }
 
     /// Aggregators that a server lists together must have each other's records, as far as they can verify them.
-    fn owe_from_peers(&mut self, now: Time) {
-        let lists =
-            self.nodes.values().filter(|node| node.is_healthy_for(EXCHANGE, now)).filter_map(|node| {
-                match &node.duty {
-                    Duty::Server(listed) if listed.contains(&self.in_use.0) => Some(listed.clone()),
-                    _ => None,
-                }
+    fn owe_from_peers(&mut self, now: Time, cluster: &Cluster) {
+        let lists = self
+            .nodes
+            .values()
+            .filter(|node| cluster.is_healthy_for(node.index, grace::HISTORY_EXCHANGE, now))
+            .filter_map(|node| match &node.duty {
+                Duty::Server(listed) if listed.contains(&self.in_use.0) => Some(listed.clone()),
+                _ => None,
             });
         let listed = lists.min_by_key(Vec::len).unwrap_or_default();
         let exchanges = |node: &NodeState| {
-            node.duty == Duty::History && listed.contains(&node.peer) && node.is_healthy_for(EXCHANGE, now)
+            node.duty == Duty::History
+                && listed.contains(&node.peer)
+                && cluster.is_healthy_for(node.index, grace::HISTORY_EXCHANGE, now)
         };
         let peers = Vec::from_iter(self.nodes.values().filter(|node| exchanges(node)));
         if peers.len() < 2 {
@@ -231,7 +216,7 @@ impl Completeness {
             let is_held = peers.iter().any(|peer| self.must_hold(peer, place));
             let is_verifiable = verified_log == Some(place.0) || self.has_current_roster(place);
             verified_log = (is_held && is_verifiable).then_some(place.0);
-            if verified_log.is_some() && now.since(record.confirmed_at) >= EXCHANGE {
+            if verified_log.is_some() && now.since(record.confirmed_at) >= grace::HISTORY_EXCHANGE {
                 shared.push(*place);
             }
         }
@@ -240,7 +225,7 @@ impl Completeness {
 
     /// Follows a member's stream.
     pub(super) fn follow_member(&mut self, now: Time, member: &Member<'_>, read: &Read<'_>) {
-        let state = self.nodes.entry(member.node).or_default();
+        let state = self.node_mut(member.node);
         let (log, skipped) = match *read {
             Read::Begins { positions, .. } => {
                 state.cursor = positions.last().map(|(log, round, _)| (*log, round.next()));
@@ -274,14 +259,14 @@ impl Completeness {
         member: &Member<'_>,
         read: &Read<'_>,
     ) -> Result<(), String> {
-        let mut gaps = core::mem::take(&mut self.nodes.entry(member.node).or_default().gaps);
+        let mut gaps = core::mem::take(&mut self.node_mut(member.node).gaps);
         let mut overdue = None;
         match *read {
             Read::Begins { positions: [], .. } => gaps = Gaps::default(),
             Read::Begins { .. } | Read::Pauses => gaps.interrupt(),
             // A Byzantine node can make a record look invalid, which is final.
             Read::Gap { log, rounds: (from, oldest), .. }
-                if !self.sources().any(|node| node.is_byzantine) =>
+                if !self.sources().any(|node| member.cluster.is_byzantine(node.index)) =>
             {
                 let missing = self.records.range((log, from)..(log, oldest.max(from)));
                 missing.for_each(|(place, _)| gaps.add(now, *place));
@@ -293,7 +278,7 @@ impl Completeness {
             }
             _ => {}
         }
-        self.nodes.entry(member.node).or_default().gaps = gaps;
+        self.node_mut(member.node).gaps = gaps;
 
         match overdue {
             Some((_, round)) => {
@@ -306,8 +291,10 @@ impl Completeness {
     /// Whether the histories have a record that the member's pins confirm, and the member has a later one of that log.
     fn is_recoverable(&self, now: Time, member: &Member<'_>, place: &Place) -> bool {
         let Some(state) = self.nodes.get(&member.node) else { return false };
-        let mut path = self.sources().filter(|node| node.is_running).chain([state]);
-        if !path.all(|node| node.is_healthy_for(RECOVERY, now)) || !self.is_in_every_history(place) {
+        let mut path = self.sources().filter(|node| member.cluster.is_running(node.index)).chain([state]);
+        if !path.all(|node| member.cluster.is_healthy_for(node.index, grace::AGGREGATOR_RECOVERY, now))
+            || !self.is_in_every_history(place, member.cluster)
+        {
             return false;
         }
 
@@ -330,27 +317,29 @@ impl Completeness {
     fn skip(&mut self, now: Time, member: &Member<'_>, log: LogId, rounds: Range<Round>) {
         let skipped = self.records.range((log, rounds.start)..(log, rounds.end)).map(|(place, _)| *place);
         let owed = Vec::from_iter(skipped.filter(|place| self.excuse(now, member, place).is_none()));
-        self.nodes.entry(member.node).or_default().owed.extend(owed);
+        self.node_mut(member.node).owed.extend(owed);
     }
 
     /// Why a member may go past this record now, if it may.
     fn excuse(&self, now: Time, member: &Member<'_>, place: &Place) -> Option<&'static str> {
-        if self.sources().any(|node| node.is_byzantine) {
+        if self.sources().any(|node| member.cluster.is_byzantine(node.index)) {
             return Some("a Byzantine node may have withheld it");
         }
         let mut path = self.sources().chain(self.nodes.get(&member.node));
-        if member.has_waited && path.any(|node| node.was_hindered_within(member.wait, now)) {
+        if member.has_waited
+            && path.any(|node| member.cluster.was_impaired_within(node.index, member.wait, now))
+        {
             return Some("a fault has used up its waiting time");
         }
 
-        let is_served = self.is_in_every_history(place);
+        let is_served = self.is_in_every_history(place, member.cluster);
         let may_arrive = place.0 == self.newest.0 && self.later(place).count() < SERVER_KEEPS;
         if !is_served && (member.has_waited || !may_arrive) {
             return Some("an aggregator has had no chance to get it");
         }
 
-        let is_verifiable =
-            self.is_verifiable(place, self.pins(member), |later| self.is_in_every_history(later));
+        let is_verifiable = self
+            .is_verifiable(place, self.pins(member), |later| self.is_in_every_history(later, member.cluster));
         (!is_verifiable).then_some("no record of its pinned servers leads to it")
     }
 
@@ -393,15 +382,17 @@ impl Completeness {
         }
 
         // One hole can hold it up for its waiting time.
-        let patience = member.wait + EXCHANGE;
-        let is_calm = self.nodes.values().all(|node| !node.is_running || node.is_healthy_for(patience, now));
+        let patience = member.wait + grace::HISTORY_EXCHANGE;
+        let is_calm = self.nodes.values().all(|node| {
+            !member.cluster.is_running(node.index) || member.cluster.is_healthy_for(node.index, patience, now)
+        });
         let is_overdue = |(place, record): &(&Place, &TrueRecord)| {
             state.cursor.is_some_and(|(log, next)| log == place.0 && next <= place.1)
                 && now.since(record.confirmed_at) >= patience
                 && self.excuse(now, member, place).is_none()
         };
         match self.of_log(self.newest.0).find(is_overdue) {
-            Some(((_, round), _)) if state.is_running && is_calm => {
+            Some(((_, round), _)) if member.cluster.is_running(state.index) && is_calm => {
                 Err(format!("has still not delivered {round}"))
             }
             _ => Ok(()),
@@ -419,9 +410,12 @@ impl Completeness {
         }
     }
 
-    fn is_in_every_history(&self, place: &Place) -> bool {
-        let mut running =
-            self.nodes.values().filter(|node| node.is_aggregator() && node.is_running).peekable();
+    fn is_in_every_history(&self, place: &Place, cluster: &Cluster) -> bool {
+        let mut running = self
+            .nodes
+            .values()
+            .filter(|node| node.is_aggregator() && cluster.is_running(node.index))
+            .peekable();
         running.peek().is_some() && running.all(|node| self.must_hold(node, place))
     }
 

@@ -1,39 +1,31 @@
 //! Which records the nodes could have given to a reader, judged by what the manual promises and by the injected faults.
 
 use core::time::Duration;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use litemap::LiteMap;
 use zipnet_core::types::id::{Digest, LogId, PeerId, Role, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
+use crate::cluster::{Cluster, grace};
 use crate::observation::{Seen, Subject};
 
 /// How many of the newest records a server keeps.
 pub(super) const SERVER_KEEPS: usize = 8;
 /// How many the aggregator keeps, and how many bytes of them at most.
 const AGGREGATOR_KEEPS: (usize, usize) = (64, 64 << 20);
-/// The time after a fault in which dead links end and new ones are made.
-const RECOVERY: Duration = Duration::from_secs(30);
-/// The time in which a linked reader gets what it lacks: it asks every second, and for signatures every four seconds.
-pub(super) const FETCH: Duration = Duration::from_secs(7);
 
 /// A reader's links, with the time at which each began.
 pub(super) type Links = LiteMap<PeerId, Time>;
 
-/// The newest records of each log, and whether the nodes are free of faults.
+/// The newest records of each log.
 #[derive(Debug, Default)]
 pub(super) struct Nodes {
     logs: LiteMap<LogId, Log>,
     vector_bytes: usize,
-    faulty: BTreeSet<usize>,
-    /// The server whose next fault only delays its signatures.
-    signs_late: Option<usize>,
-    /// When a fault last began or ended, or a server or an aggregator did.
+    /// When a server or an aggregator last started or ended, or the statements or the aggregator in use changed.
     disturbed: Time,
-    /// Some node is or was Byzantine.
-    pub(super) byzantine: bool,
 }
 
 #[derive(Debug, Default)]
@@ -54,18 +46,7 @@ struct Kept {
 
 impl Nodes {
     pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) {
-        self.byzantine |= subject.liar;
         match seen {
-            Seen::SignsLate => self.signs_late = Some(subject.node),
-            Seen::Hindered { over } => {
-                if self.signs_late.take() != Some(subject.node) {
-                    self.disturbed = now;
-                    self.faulty.insert(subject.node);
-                }
-                if over {
-                    self.faulty.remove(&subject.node);
-                }
-            }
             Seen::Started(_) | Seen::Killed | Seen::Exited { .. } if subject.role != Role::Client => {
                 self.disturbed = now;
             }
@@ -105,13 +86,13 @@ impl Nodes {
     }
 
     /// The rounds whose confirmed records a reader with these links could have fetched by now.
-    pub(super) fn offered(&self, now: Time, log: LogId, links: &Links) -> Vec<Round> {
-        let calm = if self.byzantine || !self.faulty.is_empty() {
+    pub(super) fn offered(&self, now: Time, log: LogId, links: &Links, cluster: &Cluster) -> Vec<Round> {
+        let calm = if cluster.has_had_byzantine_node() {
             Time::NEVER
         } else {
-            self.disturbed.after(RECOVERY)
+            self.disturbed.max(cluster.records_flow_since()).after(grace::READER_LINKS)
         };
-        let is_settled = |since: Time| since.max(calm).after(FETCH) <= now;
+        let is_settled = |since: Time| since.max(calm).after(grace::RECORD_FETCH) <= now;
         let is_linked = |peer: &PeerId| links.get(peer).is_some_and(|since| is_settled(*since));
         let Some(Log { records, aggregator }) = self.logs.get(&log) else { return Vec::new() };
         // The nodes may have left a log without a recent record, and a reader may rightly refuse an earlier roster.

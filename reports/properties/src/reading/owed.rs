@@ -9,6 +9,7 @@ use zipnet_facts::Fact;
 
 use super::nodes::{Links, Nodes};
 use super::{Verdict, need};
+use crate::cluster::Cluster;
 
 pub(super) type Place = (LogId, Round);
 
@@ -38,19 +39,26 @@ impl Owed {
     }
 
     /// Follows the reader's node, while the application is in the log `current`.
-    pub(super) fn follow(&mut self, now: Time, fact: &Fact, current: Option<LogId>, nodes: &Nodes) {
+    pub(super) fn follow(
+        &mut self,
+        now: Time,
+        fact: &Fact,
+        current: Option<LogId>,
+        nodes: &Nodes,
+        cluster: &Cluster,
+    ) {
         match *fact {
             Fact::Linked { peer, .. } => _ = self.links.insert(peer, now),
             Fact::Unlinked { peer, .. } => _ = self.links.remove(&peer),
             Fact::RecordsMissing { log, from, oldest } => {
-                let offered = nodes.offered(now, log, &self.links);
+                let offered = nodes.offered(now, log, &self.links, cluster);
                 for round in offered.into_iter().filter(|round| (from..oldest).contains(round)) {
                     self.offer((log, round));
                 }
             }
             Fact::RecordSeen { log, round, confirmed, .. } => {
                 self.is_leaving |= current.is_some_and(|current| current != log);
-                for round in nodes.offered(now, log, &self.links) {
+                for round in nodes.offered(now, log, &self.links, cluster) {
                     if self.was_reported((log, round)) {
                         self.offer((log, round));
                     }
@@ -60,7 +68,7 @@ impl Owed {
                 }
                 let count = self.reported.len();
                 self.reported.entry((log, round)).or_insert(count);
-                if confirmed && !nodes.byzantine {
+                if confirmed && !cluster.has_had_byzantine_node() {
                     self.offer((log, round));
                 }
             }

@@ -15,20 +15,25 @@ pub(super) struct Requests {
     named: BTreeSet<String>,
     /// It has paused since its last request or record.
     has_paused: bool,
-    /// A fault has affected its machine, whose clock may therefore run fast.
-    pub(super) was_hindered: bool,
 }
 
 impl Requests {
-    /// `is_archived` says whether this delivers a record that only an archive has supplied.
-    pub(super) fn follow(&mut self, now: Time, read: &Read<'_>, is_archived: bool) -> Verdict {
+    /// `is_archived` says whether this delivers a record that only an archive has supplied. `was_faulty` says whether a
+    /// fault has affected the reader's machine, whose clock may therefore run fast.
+    pub(super) fn follow(
+        &mut self,
+        now: Time,
+        read: &Read<'_>,
+        is_archived: bool,
+        was_faulty: bool,
+    ) -> Verdict {
         match *read {
-            Read::Begins { .. } => *self = Self { was_hindered: self.was_hindered, ..Self::default() },
+            Read::Begins { .. } => *self = Self::default(),
             Read::Pauses => self.has_paused = true,
             Read::Asks(archive) => {
                 self.has_paused = false;
                 let is_due = self.failed.get(archive).is_none_or(|until| *until <= now);
-                need(is_due || self.was_hindered, "requests", || {
+                need(is_due || was_faulty, "requests", || {
                     format!("asks {archive} again before its Retry-After has passed")
                 })?;
             }
@@ -78,7 +83,7 @@ mod tests {
             (later, &Read::Asks("one"), true),
             (later, &delivers, true),
         ] {
-            assert_eq!(requests.follow(now, read, true).is_ok(), holds, "{read:?}");
+            assert_eq!(requests.follow(now, read, true, false).is_ok(), holds, "{read:?}");
         }
     }
 }

@@ -10,7 +10,7 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 use zipnet_link::control::Expiry;
 
-use crate::faults::Faults;
+use crate::cluster::{Cluster, grace};
 use crate::observation::{Seen, Subject};
 
 /// A client must notice a suspension of this length.
@@ -28,16 +28,12 @@ const WALL_TICK: Duration = Duration::from_secs(1);
 /// How long a client without a fault may take to handle a timer or a withdrawal.
 const REACTION: Duration = Duration::from_millis(5);
 
-/// How long a client may lag after a fault. A suspension delays the timers that were set before it.
-const RECOVERY: Duration = Duration::from_secs(10);
-
 /// The submitted messages that have no outcome yet, by node.
 #[derive(Debug, Default)]
 pub(super) struct Expiries {
     messages: BTreeMap<(usize, RequestId), Message>,
     /// Since when each frozen node is frozen.
     paused_at: BTreeMap<usize, Time>,
-    faults: Faults,
 }
 
 #[derive(Debug, Default)]
@@ -72,12 +68,13 @@ impl Message {
 
 impl Expiries {
     /// Fails if a message expires early or late. The error completes a sentence about the client.
-    pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        // The wall clock shows a virtual machine's suspension, so that is no excuse here, unlike a drift.
-        if !matches!(seen, Seen::ClocksStood { .. }) {
-            self.faults.see(now, subject, seen);
-        }
-
+    pub(super) fn see(
+        &mut self,
+        now: Time,
+        subject: &Subject,
+        seen: Seen<'_>,
+        cluster: &Cluster,
+    ) -> Result<(), String> {
         let node = subject.node;
         match seen {
             Seen::Exited { .. } | Seen::Killed => {
@@ -122,10 +119,10 @@ impl Expiries {
                 client::Input::Publish { request, .. } => {
                     self.messages.entry((node, request)).and_modify(|message| message.accepted = Some(now));
                 }
-                client::Input::Expire { request } => return self.expires(now, node, request),
+                client::Input::Expire { request } => return self.expires(now, node, request, cluster),
                 _ => {}
             },
-            Seen::Fact(Fact::Published { request, .. }) => return self.reports(now, node, *request),
+            Seen::Fact(Fact::Published { request, .. }) => return self.reports(now, node, *request, cluster),
             _ => {}
         }
         Ok(())
@@ -137,23 +134,32 @@ impl Expiries {
     }
 
     /// The event after which the client must not seal this message for a first round, if there was one.
-    pub(super) fn ended_by(&self, now: Time, node: usize, request: RequestId) -> Option<&'static str> {
+    pub(super) fn ended_by(
+        &self,
+        now: Time,
+        node: usize,
+        request: RequestId,
+        cluster: &Cluster,
+    ) -> Option<&'static str> {
         let message = self.messages.get(&(node, request))?;
         if message.latest_deadline().is_some_and(|deadline| deadline < now)
-            && !self.has_drifted(node, message)
+            && !Self::has_drifted(node, message, cluster)
         {
             Some("its deadline")
         } else if message.expiry.at_suspension && message.has_slept {
             Some("a suspension")
         } else {
-            message.withdrawn.filter(|time| self.is_late(now, node, *time)).map(|_| "its withdrawal")
+            message
+                .withdrawn
+                .filter(|time| Self::is_late(now, node, *time, cluster))
+                .map(|_| "its withdrawal")
         }
     }
 
-    fn expires(&self, now: Time, node: usize, request: RequestId) -> Result<(), String> {
+    fn expires(&self, now: Time, node: usize, request: RequestId, cluster: &Cluster) -> Result<(), String> {
         let Some(message) = self.messages.get(&(node, request)) else { return Ok(()) };
         let is_due = message.deadline().is_some_and(|deadline| {
-            deadline <= now.after(message.early_max) || self.has_drifted(node, message)
+            deadline <= now.after(message.early_max) || Self::has_drifted(node, message, cluster)
         });
         let is_suspended = message.expiry.at_suspension && message.may_have_slept;
         if is_due || is_suspended || message.withdrawn.is_some() {
@@ -162,10 +168,20 @@ impl Expiries {
         Err(format!("let message {} expire before any deadline, withdrawal or suspension", request.0))
     }
 
-    fn reports(&mut self, now: Time, node: usize, request: RequestId) -> Result<(), String> {
+    fn reports(
+        &mut self,
+        now: Time,
+        node: usize,
+        request: RequestId,
+        cluster: &Cluster,
+    ) -> Result<(), String> {
         let Some(message) = self.messages.remove(&(node, request)) else { return Ok(()) };
-        let deadline = message.latest_deadline().filter(|_| !self.has_drifted(node, &message));
-        match deadline.into_iter().chain(message.withdrawn).find(|end| self.is_late(now, node, *end)) {
+        let deadline = message.latest_deadline().filter(|_| !Self::has_drifted(node, &message, cluster));
+        match deadline
+            .into_iter()
+            .chain(message.withdrawn)
+            .find(|end| Self::is_late(now, node, *end, cluster))
+        {
             Some(end) => Err(format!(
                 "reported the outcome of message {} only {} ms after it had expired",
                 request.0,
@@ -176,13 +192,14 @@ impl Expiries {
     }
 
     /// Whether a client has had the time to react to something that was `due`.
-    fn is_late(&self, now: Time, node: usize, due: Time) -> bool {
-        now > due.after(REACTION) && !self.faults.affected_within(node, RECOVERY, now)
+    fn is_late(now: Time, node: usize, due: Time, cluster: &Cluster) -> bool {
+        now > due.after(REACTION) && !cluster.was_faulty_within(node, grace::CLIENT_TIMERS, now)
     }
 
-    /// A client can only measure a deadline with its own clock.
-    fn has_drifted(&self, node: usize, message: &Message) -> bool {
-        self.faults.drifted_until(node) > message.accepted
+    /// A client can only measure a deadline with its own clock. The wall clock shows a virtual machine's suspension, so
+    /// that is no excuse.
+    fn has_drifted(node: usize, message: &Message, cluster: &Cluster) -> bool {
+        cluster.drifted_until(node) > message.accepted
     }
 }
 

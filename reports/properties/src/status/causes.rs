@@ -85,7 +85,7 @@ pub(super) fn check_links(own: &Process, shown: &Matters<'_>) -> Result<(), Stri
 
 /// Checks a server's causes against the rest of its status, which the other rules have checked.
 fn check_server(reading: &Reading<'_>, part: &ServerPart, shown: &Matters<'_>) -> Result<(), String> {
-    let Reading { now, view, status, own, all, .. } = *reading;
+    let Reading { now, view, status, own, all, cluster, .. } = *reading;
     let (me, voters) = (&own.peer, &view.voters);
     let standing = |peer: &PeerId| {
         let row = status.servers.iter().find(|row| row.peer == peer.to_string());
@@ -137,7 +137,7 @@ fn check_server(reading: &Reading<'_>, part: &ServerPart, shown: &Matters<'_>) -
         "too-few-clients" => status.clients < status.min_participants,
         // Rounds can lack servers only if an operator has asked for a minimum.
         "too-few-servers" => {
-            (all.has_roster_floor || all.faults.byzantine)
+            (all.has_roster_floor || cluster.has_had_byzantine_node())
                 && view.open.is_none()
                 && active < view.roster_floor
         }

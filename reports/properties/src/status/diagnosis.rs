@@ -31,10 +31,10 @@ fn check_relay(reading: &Reading<'_>) -> Result<(), String> {
 
 /// Whether the aggregator of the newest round is among those that have not accepted a relay. `None` if it is unclear
 /// which aggregator is in use, or if an acceptance may be on its way.
-fn is_left_out(Reading { own, all, .. }: &Reading<'_>, unaccepted_by: &[PeerId]) -> Option<bool> {
+fn is_left_out(Reading { own, all, cluster, .. }: &Reading<'_>, unaccepted_by: &[PeerId]) -> Option<bool> {
     let in_use = all.openings.values().next()?.aggregator;
     let is_changing = all.processes.values().any(|it| it.applied.aggregator.is_some_and(|it| it != in_use));
-    if is_changing || all.logs.len() > 1 || all.faults.byzantine {
+    if is_changing || all.logs.len() > 1 || cluster.has_had_byzantine_node() {
         return None;
     }
     if unaccepted_by.contains(&in_use) {

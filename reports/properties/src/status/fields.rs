@@ -91,7 +91,10 @@ fn check_table(Reading { view, status, own, .. }: &Reading<'_>) -> Result<(), St
 }
 
 /// Checks what follows from a server's settings and links.
-fn check_server(Reading { now, view, own, all, .. }: &Reading<'_>, part: &ServerPart) -> Result<(), String> {
+fn check_server(
+    Reading { now, view, own, cluster, .. }: &Reading<'_>,
+    part: &ServerPart,
+) -> Result<(), String> {
     let listed = Vec::from_iter(part.aggregator.iter().chain(&part.standbys).copied());
     same("its list of aggregators", &&view.listed[..], &if listed.len() > 1 { &listed[..] } else { &[] })?;
     let is_other = view.aggregator.is_some_and(|it| !listed.is_empty() && !listed.contains(&it));
@@ -120,7 +123,7 @@ fn check_server(Reading { now, view, own, all, .. }: &Reading<'_>, part: &Server
     if view.uptime < LATE {
         same("the voters that it has learned of a moment ago", &view.new_voters, &view.voters)?;
     }
-    let is_timely = !own.was_hindered && !all.faults.affect(&own.peer) && now.since(own.led_at) >= LATE;
+    let is_timely = !own.was_hindered && !cluster.is_peer_faulty(&own.peer) && now.since(own.led_at) >= LATE;
     let is_out_of_reach = |leader| !own.reaches(&leader) && own.link_age(&leader, *now) >= LATE;
     if !own.was_hindered && view.leader.is_none_or(is_out_of_reach) {
         same("whether its leader is active", &view.is_leader_active, &false)?;
@@ -146,7 +149,10 @@ pub(super) fn check_quota(view: &View, own: &Process, newest: Round) -> Result<(
 }
 
 /// Checks what a server takes from its log.
-fn check_log(Reading { view, status, own, all, .. }: &Reading<'_>, part: &ServerPart) -> Result<(), String> {
+fn check_log(
+    Reading { view, status, own, all, cluster, .. }: &Reading<'_>,
+    part: &ServerPart,
+) -> Result<(), String> {
     if own.applied.aggregator.is_some() {
         same("the aggregator", &view.aggregator, &own.applied.aggregator)?;
     }
@@ -169,7 +175,7 @@ fn check_log(Reading { view, status, own, all, .. }: &Reading<'_>, part: &Server
     }
     match part.floors.servers.filter(|_| is_registered) {
         Some(floor) => same("the roster floor", &status.min_servers, &status.min_servers.max(Some(floor)))?,
-        None if !all.has_roster_floor && !all.faults.byzantine => {
+        None if !all.has_roster_floor && !cluster.has_had_byzantine_node() => {
             same("the roster floor", &status.min_servers, &None)?
         }
         None => {}
@@ -190,7 +196,7 @@ fn check_log(Reading { view, status, own, all, .. }: &Reading<'_>, part: &Server
             same("the missing partials", &missing.iter().copied().collect(), &opening.lacking())
         }
         Awaits::Servers(missing) => {
-            let is_sent = all.forwarded.contains(&open.round) || all.faults.byzantine;
+            let is_sent = all.forwarded.contains(&open.round) || cluster.has_had_byzantine_node();
             same("whether the aggregate was sent", &true, &is_sent)?;
             let is_low = view.turnout.as_ref().is_some_and(|turnout| turnout.round == open.round);
             same("whether a round with an aggregate lacks envelopes", &is_low, &false)?;
@@ -201,7 +207,7 @@ fn check_log(Reading { view, status, own, all, .. }: &Reading<'_>, part: &Server
 }
 
 /// Checks what a client or an aggregator takes from the header, if it has contributed to the newest round.
-fn check_header(Reading { view, own, all, .. }: &Reading<'_>) -> Result<(), String> {
+fn check_header(Reading { view, own, all, cluster, .. }: &Reading<'_>) -> Result<(), String> {
     let is_own = |it: &&Opening| {
         own.contributed == Some(it.round) && (own.log == Some(it.log) || it.aggregator == own.peer)
     };
@@ -214,7 +220,7 @@ fn check_header(Reading { view, own, all, .. }: &Reading<'_>) -> Result<(), Stri
             || own.forwarded.is_some_and(has_stayed)
     };
     let opening = all.openings.values().filter(is_own).find(is_in_log);
-    let Some(opening) = opening.filter(|_| !all.faults.byzantine) else { return Ok(()) };
+    let Some(opening) = opening.filter(|_| !cluster.has_had_byzantine_node()) else { return Ok(()) };
     if opening.aggregator == own.peer && view.aggregator != Some(own.peer) && own.was_hindered {
         return Ok(());
     }
@@ -243,10 +249,12 @@ pub(super) fn check_lasting(Reading { now, view, status, own, .. }: &Reading<'_>
 }
 
 /// Checks a server's leader and membership, which it logs later than it knows them.
-pub(super) fn check_consensus(Reading { now, view, own, all, .. }: &Reading<'_>) -> Result<(), String> {
+pub(super) fn check_consensus(
+    Reading { now, view, own, all, cluster, .. }: &Reading<'_>,
+) -> Result<(), String> {
     same("the leader", &view.leader, &own.leader)?;
     let Some(members) = &own.members else { return Ok(()) };
-    let heard = view.leader.filter(|leader| !view.leader_is_silent && !all.faults.affect(leader));
+    let heard = view.leader.filter(|leader| !view.leader_is_silent && !cluster.is_peer_faulty(leader));
     let of_leader = heard.and_then(|leader| all.process_of(&leader)?.members.as_ref());
     if of_leader.is_some_and(|it| (&it.voters, it.is_joint) == (&members.voters, members.is_joint)) {
         same("whether its voters are outdated", &view.voters_are_outdated, &false)?;
@@ -255,7 +263,7 @@ pub(super) fn check_consensus(Reading { now, view, own, all, .. }: &Reading<'_>)
     if !view.members_settled {
         // Nothing keeps a complete committee that finalizes rounds from committing a change.
         let is_working = own.progress.count > 0 && own.progress.is_stalled(*now) == Some(false);
-        let is_complete = !all.faults.any() && voters.iter().all(|voter| own.reaches(voter));
+        let is_complete = !cluster.has_faulty_node() && voters.iter().all(|voter| own.reaches(voter));
         let is_unchanged = view.voters == voters && view.learners.is_empty() && members.learners.is_empty();
         let is_settled = is_working && is_complete && is_unchanged && !members.is_joint;
         return same("whether the membership is settled", &false, &is_settled);

@@ -187,7 +187,7 @@ impl Process {
 
     pub(super) fn see(&mut self, now: Time, seen: Seen<'_>) {
         match seen {
-            Seen::Hindered { .. } => self.was_hindered = true,
+            _ if seen.is_fault_change() => self.was_hindered = true,
             Seen::WallClockJumps(_) => self.clock_jumped_at = Some(now),
             Seen::Fact(Fact::ServerRegistered { server, .. }) => self.has_registered |= *server == self.peer,
             Seen::Step(Step::Allows(list)) => {

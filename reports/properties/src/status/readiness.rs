@@ -12,7 +12,7 @@ use zipnet_link::config::Part;
 use super::progress::{PATIENCE_MAX, PATIENCE_MIN, SLACK};
 use super::standing::Envelope;
 use super::{Reading, matters};
-use crate::faults::Faults;
+use crate::cluster::Cluster;
 use crate::observation::{Seen, Subject};
 
 /// The time that the manual gives a round, on a node that does not know the servers' deadline.
@@ -47,14 +47,14 @@ impl FinishedRounds {
         self.rounds.back().map(|newest| newest.log)
     }
 
-    pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, faults: &Faults) {
+    pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) {
         let is_disturbance = match seen {
-            Seen::Hindered { .. } | Seen::Tampers { .. } => true,
+            Seen::Tampers { .. } => true,
             // A record leaves the committee only once a leader has collected most of its signatures.
             Seen::Killed | Seen::Exited { .. } | Seen::Started(_) => subject.role == Role::Server,
-            _ => false,
+            _ => seen.is_fault_change(),
         };
-        if is_disturbance || faults.any() || subject.liar {
+        if is_disturbance || cluster.has_faulty_node() || subject.liar {
             self.disturbed_at = now;
         }
 
@@ -183,13 +183,13 @@ fn recent_for(envelopes: &[Envelope]) -> Duration {
 
 /// Whether something has happened to the node within this time that may have looked like a suspension.
 fn may_have_slept(reading: &Reading<'_>, within: Duration) -> bool {
-    let Reading { now, node, own, all, .. } = *reading;
+    let Reading { now, node, own, cluster, .. } = *reading;
     own.clock_jumped_at.is_some_and(|at| now.since(at) <= within)
-        || all.faults.affected_within(node, within, now)
+        || cluster.was_faulty_within(node, within, now)
 }
 
 /// The time since an event that the node's clock has certainly counted.
 fn measured_age(reading: &Reading<'_>, event: Time) -> Duration {
-    let drifted_until = reading.all.faults.drifted_until(reading.node).unwrap_or_default();
+    let drifted_until = reading.cluster.clock_wrong_until(reading.node).unwrap_or_default();
     reading.now.since(event.max(drifted_until))
 }

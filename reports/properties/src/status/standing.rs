@@ -1,6 +1,5 @@
 //! Checks, for the `status` property, what a member's page would say against what has happened in the whole instance.
 
-use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::checks::{Mixed, Mixture};
@@ -13,10 +12,9 @@ use zipnet_link::config::Part;
 use zipnet_link::status::Standing;
 
 use super::{Reading, matters};
+use crate::cluster::grace;
 use crate::observation::{Seen, Subject};
 
-/// How long after a change the aggregator may still count a client that has left: its link and its registration expire.
-const SETTLED: Duration = Duration::from_secs(75);
 /// For how many rounds the participants are remembered.
 const ROUNDS_KEPT: usize = 128;
 
@@ -39,7 +37,6 @@ pub(super) struct Truth {
     floors: BTreeMap<usize, Option<u32>>,
     /// When a node last started or ended, or had a fault or another list.
     changed_at: Time,
-    is_tampered: bool,
     /// The records that the adversary has made up.
     forged: BTreeSet<Digest>,
 }
@@ -81,8 +78,8 @@ impl Truth {
                 self.floors.remove(&subject.node);
                 self.changed_at = now;
             }
-            Seen::Hindered { .. } | Seen::Approves(_) | Seen::Step(Step::Allows(_)) => self.changed_at = now,
-            Seen::Tampers { .. } => self.is_tampered = true,
+            _ if seen.is_fault_change() => self.changed_at = now,
+            Seen::Approves(_) | Seen::Step(Step::Allows(_)) => self.changed_at = now,
             Seen::Status(view) if subject.role == Role::Server => {
                 let is_working =
                     view.leader.is_some() && view.aggregator.is_some_and(|it| view.linked.contains(&it));
@@ -132,17 +129,17 @@ impl Truth {
 }
 
 pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
-    let Reading { now, view, status, own, all, node, .. } = *reading;
+    let Reading { now, view, status, own, all, cluster, node, .. } = *reading;
     let (Part::Client(_), truth) = (&own.part, &all.truth) else { return Ok(()) };
-    if all.faults.byzantine_server {
+    if cluster.has_had_byzantine_server() {
         return Ok(());
     }
     let outcomes = truth.outcomes.get(&node).map_or(&[][..], Vec::as_slice);
     let is_in_recent = outcomes.iter().rev().take(2).any(|is_included| *is_included);
-    let may_be_deceived = all.faults.byzantine || truth.is_tampered;
+    let may_be_deceived = cluster.has_had_byzantine_node() || cluster.has_had_tampering();
     let is_settled = !may_be_deceived
-        && !all.faults.any()
-        && now.since(truth.changed_at) >= SETTLED
+        && !cluster.has_faulty_node()
+        && now.since(truth.changed_at) >= grace::CLIENT_COUNT
         && truth.settings.len() == 1;
     let online = all.processes.values().filter(|it| matches!(it.part, Part::Client(_))).count();
     let floor = truth.floors.values().try_fold(0, |highest, floor| Some(highest.max((*floor)?)));

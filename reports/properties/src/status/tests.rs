@@ -12,7 +12,7 @@ use crate::sample::{Judge, opened, peer, record, sealed, subject};
 const SECOND: Duration = Duration::from_secs(1);
 const RELAY: &str = "aggregator-relay";
 
-fn start(judge: &mut Judge<Statuses>, name: &str) {
+fn start(judge: &mut Judge<StatusChecker>, name: &str) {
     let (Subject { peer: me, role, .. }, secret) = (subject(name), "00112233".repeat(8));
     let mut env =
         BTreeMap::from([(INSTANCE.to_owned(), "acme".to_owned()), (SECRET.to_owned(), secret.clone())]);
@@ -25,8 +25,8 @@ fn start(judge: &mut Judge<Statuses>, name: &str) {
 }
 
 /// A node that is up, and linked with these nodes.
-fn started(name: &str, links: &[&str]) -> (Judge<Statuses>, View) {
-    let (Subject { peer: me, role, .. }, mut judge) = (subject(name), Judge::new(Statuses::default()));
+fn started(name: &str, links: &[&str]) -> (Judge<StatusChecker>, View) {
+    let (Subject { peer: me, role, .. }, mut judge) = (subject(name), Judge::new(StatusChecker::default()));
     start(&mut judge, name);
     for other in links {
         judge.fact(name, Fact::Linked { peer: peer(other), role: subject(other).role }).unwrap();
@@ -61,7 +61,7 @@ fn a_leader_may_be_outdated_only_for_a_moment() {
     judge.fact("server-1", leader).unwrap();
     judge.pass(SECOND);
     judge.see("server-1", Seen::Status(&view)).unwrap();
-    judge.pass(CONSENSUS_LAG);
+    judge.pass(grace::CONSENSUS_LAG);
     assert_violates(judge.see("server-1", Seen::Status(&view)), "shows the leader as None");
 }
 
@@ -83,7 +83,15 @@ fn voters_are_not_outdated_if_the_leader_has_the_same() {
         let view = View { leader, voters_are_outdated: true, members_settled: false, ..view };
         let (all, now) = (&judge.property, Time::default());
         let (node, status) = (subject("server-1").node, &Status::of(&view));
-        let reading = Reading { now, node, view: &view, status, own: &all.processes[&node], all };
+        let reading = Reading {
+            now,
+            node,
+            view: &view,
+            status,
+            own: &all.processes[&node],
+            all,
+            cluster: &judge.cluster,
+        };
         assert_eq!(fields::check_consensus(&reading).is_ok(), holds);
     }
 }
@@ -154,26 +162,41 @@ fn a_member_takes_part_only_if_the_servers_have_removed_its_pads() {
         let view = View { aggregator: Some(peer("aggregator")), enrolled: true, attendance, ..view };
         let (all, now) = (&judge.property, Time::default());
         let (node, status) = (subject("client-1").node, &Status::of(&view));
-        let result =
-            standing::check(&Reading { now, node, view: &view, status, own: &all.processes[&node], all });
+        let result = standing::check(&Reading {
+            now,
+            node,
+            view: &view,
+            status,
+            own: &all.processes[&node],
+            all,
+            cluster: &judge.cluster,
+        });
         assert_eq!(result.is_ok(), is_true, "{result:?}");
     }
 }
 
 /// Checks the readiness of a node that claims to be ready this long after the start of the run.
 fn claims_readiness(
-    judge: &mut Judge<Statuses>,
+    judge: &mut Judge<StatusChecker>,
     name: &str,
     view: &View,
     seconds: u32,
 ) -> Result<(), String> {
     let now = Time::default().after(seconds * SECOND);
     let all = &mut judge.property;
-    all.finished.see(now, &subject(name), Seen::Status(view), &all.faults);
+    all.finished.see(now, &subject(name), Seen::Status(view), &judge.cluster);
 
     let node = subject(name).node;
     let status = &Status { ready: true, ..Status::default() };
-    readiness::check(&Reading { now, node, view, status, own: &all.processes[&node], all })
+    readiness::check(&Reading {
+        now,
+        node,
+        view,
+        status,
+        own: &all.processes[&node],
+        all,
+        cluster: &judge.cluster,
+    })
 }
 
 #[test]
@@ -228,15 +251,15 @@ fn a_drifting_clock_excuses_an_early_stall_of_the_next_process_until_it_ends() {
 
 #[test]
 fn a_drifting_clock_does_not_excuse_another_machine_with_the_same_identity() {
-    let mut judge = Judge::new(Statuses::default());
+    let mut judge = Judge::new(StatusChecker::default());
     let twin = Subject { peer: peer("server-1"), ..subject("server-2") };
-    judge.property.see(Time::default(), &twin, Seen::Drifts { over: false }).unwrap();
+    judge.see_at(&twin, Seen::Drifts { over: false }).unwrap();
     start(&mut judge, "server-1");
     assert_violates(judge.fact("server-1", stalled("no-rounds")), "logs a stall");
 }
 
 /// A simulation in which `aggregator` has the newest round.
-fn open_round(judge: &mut Judge<Statuses>) {
+fn open_round(judge: &mut Judge<StatusChecker>) {
     judge.see("server-1", Seen::Paces { period: SECOND, deadline: SECOND }).unwrap();
     judge.fact("server-1", opened(1, 1)).unwrap();
 }
@@ -277,7 +300,15 @@ fn a_stalled_relay_reports_the_cause_that_the_newest_round_shows() {
         status.causes[0].name = cause.into();
         let (all, now) = (&judge.property, Time::default());
         let node = subject(RELAY).node;
-        let reading = Reading { now, node, view: &view, status: &status, own: &all.processes[&node], all };
+        let reading = Reading {
+            now,
+            node,
+            view: &view,
+            status: &status,
+            own: &all.processes[&node],
+            all,
+            cluster: &judge.cluster,
+        };
         assert_eq!(diagnosis::check(&reading).is_ok(), holds, "{cause} while {refusing} refuses");
     }
 }

@@ -8,8 +8,9 @@ use zipnet_core::wire::message::Message;
 use zipnet_core::wire::registry::ClientRegistry;
 
 use super::{Fold, Stage};
+use crate::cluster::grace::ROUNDS_LEFT_OUT;
 use crate::model::turn::{Turn, Verdict, need};
-use crate::participation::{ROUNDS_LEFT_OUT, left_out_max};
+use crate::participation::left_out_max;
 
 /// By client: how many first rounds it is still left out of.
 #[derive(Debug, Default)]

@@ -39,7 +39,7 @@ fn a_member_waits_for_a_record_that_the_servers_still_keep() {
     run.rounds(10);
     assert!(run.member_may_skip(9..10), "no history has it yet");
     run.rounds(5);
-    assert!(run.completeness.check_member(run.now, &member()).is_err());
+    assert!(run.completeness.check_member(run.now, &member(&run.cluster)).is_err());
 }
 
 #[test]
@@ -77,19 +77,25 @@ fn a_later_fetch_does_not_excuse_a_gap() {
 
     run.read(&Read::Recovered { record: &record(10, Digest::default()).0, signers: &[] }).unwrap();
 
-    let violation = run.completeness.check_member(run.now, &member()).unwrap_err();
+    let violation = run.completeness.check_member(run.now, &member(&run.cluster)).unwrap_err();
     assert!(violation.starts_with("has gone past r10"), "{violation}");
 }
 
 struct Run {
     completeness: Completeness,
+    cluster: Cluster,
     now: Time,
     held: Held,
 }
 
 impl Run {
     fn new() -> Self {
-        let mut run = Self { completeness: Completeness::default(), now: Time::default(), held: Held::new() };
+        let mut run = Self {
+            completeness: Completeness::default(),
+            cluster: Cluster::simulated(),
+            now: Time::default(),
+            held: Held::new(),
+        };
         run.start("server-1");
         run.start("aggregator");
         run.see("server-1", Seen::Fact(&opened(1, 1)));
@@ -97,7 +103,8 @@ impl Run {
     }
 
     fn see(&mut self, name: &str, seen: Seen<'_>) {
-        self.completeness.see(self.now, &subject(name), seen);
+        self.cluster.see(self.now, &subject(name), seen);
+        self.completeness.see(self.now, &subject(name), seen, &self.cluster);
     }
 
     fn start(&mut self, name: &str) {
@@ -126,8 +133,8 @@ impl Run {
     }
 
     fn read(&mut self, read: &Read<'_>) -> Result<(), String> {
-        self.completeness.follow_member(self.now, &member(), read);
-        self.completeness.check_gaps(self.now, &member(), read)
+        self.completeness.follow_member(self.now, &member(&self.cluster), read);
+        self.completeness.check_gaps(self.now, &member(&self.cluster), read)
     }
 
     fn history_may_lack(&self, name: &str, round: u64) -> bool {
@@ -141,12 +148,12 @@ impl Run {
         let positions = &[(next.log, Round(rounds.start - 1), Digest::default())];
         let begins = Read::Begins { positions, pins: &BTreeSet::new(), wait: WAIT };
         for read in [begins, Read::Record { record: next, confirmed: true, signers: &[] }] {
-            self.completeness.follow_member(self.now, &member(), &read);
+            self.completeness.follow_member(self.now, &member(&self.cluster), &read);
         }
-        self.completeness.check_member(self.now, &member()).is_ok()
+        self.completeness.check_member(self.now, &member(&self.cluster)).is_ok()
     }
 }
 
-fn member() -> Member<'static> {
-    Member { node: subject("client-1").node, pins: &[], wait: WAIT, has_waited: false }
+fn member(cluster: &Cluster) -> Member<'_> {
+    Member { node: subject("client-1").node, pins: &[], wait: WAIT, has_waited: false, cluster }
 }

@@ -1,4 +1,4 @@
-//! Tracks, for the `blame` property, which nodes a fault may still explain a stall of.
+//! Decides when a node has recovered from a fault: once it has done its part in a round that began afterwards.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,20 +9,18 @@ use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
+use super::grace;
 use crate::observation::{Seen, Subject};
 
-/// How long after its start or a fault a node may be blamed in any case.
-pub(super) const SETTLED: Duration = Duration::from_secs(60);
-
 #[derive(Debug, Default)]
-pub(super) struct Health {
-    nodes: LiteMap<PeerId, Node>,
+pub(super) struct Recovery {
+    nodes: LiteMap<PeerId, Identity>,
     /// By header: when its opening was first reported, and its aggregator.
     opened: BTreeMap<Digest, (Time, PeerId)>,
 }
 
 #[derive(Debug)]
-struct Node {
+struct Identity {
     /// Its last start or fault. `Time::NEVER` while no process runs.
     since: Time,
     has_had_fault: bool,
@@ -30,17 +28,17 @@ struct Node {
     is_recovering: bool,
 }
 
-impl Health {
+impl Recovery {
     pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) {
         match seen {
             Seen::Started(_) => {
-                let node = Node { since: now, has_had_fault: false, is_recovering: false };
+                let node = Identity { since: now, has_had_fault: false, is_recovering: false };
                 self.nodes.entry(subject.peer).or_insert(node).since = now;
             }
             Seen::Exited { .. } | Seen::Killed => self.fail(subject.peer, Time::NEVER),
+            _ if seen.is_fault_change() => self.fail(subject.peer, now),
             // A node that declines an aggregator waits for a decision of its operator.
             Seen::DiskLost
-            | Seen::Hindered { .. }
             | Seen::Fact(Fact::HeaderDeclined { reason: Refused::AggregatorNotConfigured, .. }) => {
                 self.fail(subject.peer, now);
             }
@@ -62,14 +60,14 @@ impl Health {
     }
 
     /// For how long a node has run without a new fault, unless an earlier one or its start may still have effects.
-    pub(super) fn well_for(&self, peer: &PeerId, now: Time) -> Option<Duration> {
+    pub(super) fn recovered_for(&self, peer: &PeerId, now: Time) -> Option<Duration> {
         let node = self.nodes.get(peer).filter(|node| !node.is_recovering)?;
-        Some(now.since(node.since)).filter(|time| *time >= SETTLED)
+        Some(now.since(node.since)).filter(|time| *time >= grace::BLAME)
     }
 
     fn fail(&mut self, peer: PeerId, since: Time) {
         let since = self.nodes.get(&peer).map_or(since, |node| node.since.max(since));
-        self.nodes.insert(peer, Node { since, has_had_fault: true, is_recovering: true });
+        self.nodes.insert(peer, Identity { since, has_had_fault: true, is_recovering: true });
     }
 
     fn took_part(&mut self, peer: &PeerId, opened_at: Time) {
