@@ -171,10 +171,6 @@ impl Property for AdmittedImages {
         "admitted-images"
     }
 
-    fn sentence(&self) -> &'static str {
-        "A node that requires attestation connects to, and runs rounds with, admitted images only."
-    }
-
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         match seen {
             Seen::Started(start) => {

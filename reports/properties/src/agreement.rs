@@ -28,10 +28,6 @@ impl Property for Agreement {
         "agreement"
     }
 
-    fn sentence(&self) -> &'static str {
-        "No two nodes ever disagree about the output of a finalized round."
-    }
-
     fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         if self.majority.has_forged(subject, seen) || subject.liar {
             return Ok(());

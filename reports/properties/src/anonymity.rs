@@ -154,11 +154,6 @@ impl Property for Anonymity {
         "anonymity"
     }
 
-    fn sentence(&self) -> &'static str {
-        "One honest server is enough to hide which honest participant wrote which message, whatever the \
-         other nodes combine."
-    }
-
     fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         if subject.liar && self.liars.insert(subject.peer) {
             // From here on the adversary knows this node's pads, so every header is checked again.

@@ -217,10 +217,6 @@ impl Property for Authenticity {
         "authenticity"
     }
 
-    fn sentence(&self) -> &'static str {
-        "An honest node neither adopts nor passes on a forged signature or proof."
-    }
-
     fn follows_steps(&self) -> bool {
         true
     }

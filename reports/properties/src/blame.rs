@@ -107,10 +107,6 @@ impl Checker for BlameChecker {
         "blame"
     }
 
-    fn sentence(&self) -> &'static str {
-        "A node blames a stall on another node only if that node had a fault."
-    }
-
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         if cluster.is_simulated() && !subject.liar {
             self.freezes.see(now, subject, seen, cluster)?;

@@ -80,10 +80,6 @@ impl Checker for CalmChecker {
         "calm"
     }
 
-    fn sentence(&self) -> &'static str {
-        "Without faults, rounds are finalized, the leader does not change, and servers stay connected."
-    }
-
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         if let Seen::Step(step) = seen {
             // The property `receipts` checks that the expiry was due.

@@ -81,11 +81,3 @@ impl Named {
         properties
     }
 }
-
-/// The [sentence](Property::sentence) of the property with this name, if there is one.
-#[must_use]
-pub fn sentence(name: &str) -> Option<&'static str> {
-    let every = Named { no_mixed_groups: true, never_unblinded_below: Some(0) };
-    let mut properties = checkers().into_iter().chain(every.checkers());
-    properties.find(|property| property.name() == name).map(|property| property.sentence())
-}

@@ -106,10 +106,6 @@ impl Property for ChainOfRecords {
         "chain"
     }
 
-    fn sentence(&self) -> &'static str {
-        "Every record names the digest of the record before it, and readers show them in this order."
-    }
-
     fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         let is_forged = self.majority.has_forged(subject, seen);
         if let Seen::Started(start) = seen {

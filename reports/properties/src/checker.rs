@@ -13,8 +13,6 @@ use crate::property::Property;
 pub(crate) trait Checker: Debug + Send {
     fn name(&self) -> &'static str;
 
-    fn sentence(&self) -> &'static str;
-
     /// Checks the next observation, which `cluster` has already taken.
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String>;
 
@@ -45,10 +43,6 @@ pub(crate) trait Checker: Debug + Send {
 impl<P: Property> Checker for P {
     fn name(&self) -> &'static str {
         Property::name(self)
-    }
-
-    fn sentence(&self) -> &'static str {
-        Property::sentence(self)
     }
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, _: &Cluster) -> Result<(), String> {
@@ -100,10 +94,6 @@ impl Standalone {
 impl Property for Standalone {
     fn name(&self) -> &'static str {
         self.checker.name()
-    }
-
-    fn sentence(&self) -> &'static str {
-        self.checker.sentence()
     }
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
@@ -164,10 +154,6 @@ macro_rules! standalone {
             impl Property for $Name {
                 fn name(&self) -> &'static str {
                     Property::name(&self.0)
-                }
-
-                fn sentence(&self) -> &'static str {
-                    Property::sentence(&self.0)
                 }
 
                 fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {

@@ -148,11 +148,6 @@ impl Checker for CompleteRosterChecker {
         "complete-roster"
     }
 
-    fn sentence(&self) -> &'static str {
-        "A finalized round has the signature and the partial of every server in its roster, and they all \
-         sign its record."
-    }
-
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         if cluster.has_had_byzantine_server() {
             self.unsigned.clear();

@@ -92,10 +92,6 @@ impl Checker for ConsentChecker {
         "consent"
     }
 
-    fn sentence(&self) -> &'static str {
-        "A client seals only for a roster that has signed the header and that it has reason to trust."
-    }
-
     fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         match (seen, seen.fact()) {
             (Seen::Started(start), _) => {

@@ -30,10 +30,6 @@ impl Checker for DisclaimersChecker {
         "disclaimers"
     }
 
-    fn sentence(&self) -> &'static str {
-        "A server that disclaims a round (signs an abort) gives no partial in it, before or after."
-    }
-
     fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         let (server, round, header, is_partial) = match seen.fact() {
             Some(Fact::PartialMade { round, header, .. }) => (subject.peer, round, header, true),

@@ -46,10 +46,6 @@ impl Checker for DurabilityChecker {
         "durability"
     }
 
-    fn sentence(&self) -> &'static str {
-        "What a server has acknowledged survives its crash."
-    }
-
     fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         let peer = subject.peer;
         if let Seen::DiskLost = seen {

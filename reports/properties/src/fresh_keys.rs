@@ -39,10 +39,6 @@ impl Checker for FreshKeysChecker {
         "fresh-keys"
     }
 
-    fn sentence(&self) -> &'static str {
-        "Every round key is unique, and is replaced on time."
-    }
-
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         match seen {
             Seen::Started(start) => {

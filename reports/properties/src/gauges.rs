@@ -33,10 +33,6 @@ impl Property for Gauges {
         "gauges"
     }
 
-    fn sentence(&self) -> &'static str {
-        "A node's metrics match its state and its log."
-    }
-
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         // A frozen process is not read, so two readings around a freeze say nothing about the time between them.
         if seen.begins() || matches!(seen, Seen::Paused { over: true }) {

@@ -85,10 +85,6 @@ impl Checker for KeystreamOnceChecker {
         "keystream-once"
     }
 
-    fn sentence(&self) -> &'static str {
-        "No pad masks two different vectors, and none enters two partials."
-    }
-
     fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         // Each process has its own round keys.
         if seen.begins() || seen.is_gap() {

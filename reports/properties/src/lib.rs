@@ -107,7 +107,7 @@ mod sample;
 #[cfg(test)]
 mod tests;
 
-pub use self::catalog::{Named, all, sentence};
+pub use self::catalog::{Named, all};
 pub use self::observation::{Seen, Start, Subject};
-pub use self::property::Property;
+pub use self::property::{Property, sentence};
 pub use self::watch::{Violation, Watch};

@@ -44,10 +44,6 @@ impl Checker for LinksChecker {
         "links"
     }
 
-    fn sentence(&self) -> &'static str {
-        "Without a fault at either end, a node gets the links that it needs, and a link delivers what is sent."
-    }
-
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         self.processes.see(now, subject, seen);
         let nodes = &Nodes { tracked: &self.processes, cluster };

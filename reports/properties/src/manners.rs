@@ -123,10 +123,6 @@ impl Checker for MannersChecker {
         "manners"
     }
 
-    fn sentence(&self) -> &'static str {
-        "Honest nodes reject each other's messages only for reasons that delays and restarts explain."
-    }
-
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         // An audit sees no steps, and would fill its memory with the rounds.
         if cluster.is_simulated() {

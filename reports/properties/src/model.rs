@@ -147,10 +147,6 @@ impl Checker for ModelChecker {
         "model"
     }
 
-    fn sentence(&self) -> &'static str {
-        "Each node does what the reference model of its role requires, and nothing that the model forbids."
-    }
-
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         let mut verdict =
             self.disks.entry(subject.node).or_default().see(now, seen, cluster.is_faulty(subject.node));

@@ -53,10 +53,6 @@ impl Property for NeverUnblinded {
         "never-unblinded"
     }
 
-    fn sentence(&self) -> &'static str {
-        "No aggregate with too few participants is unblinded."
-    }
-
     fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         match seen.fact() {
             Some(Fact::RoundOpened { header, round, servers, .. }) => {

@@ -57,10 +57,6 @@ impl Property for NoMixedGroups {
         "no-mixed-groups"
     }
 
-    fn sentence(&self) -> &'static str {
-        "No record combines contributions from two groups or logs."
-    }
-
     fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         let mut learn = |log| self.members.entry(subject.peer).or_default().log = log;
         match seen {

@@ -120,10 +120,6 @@ impl Property for OneLeader {
         "one-leader"
     }
 
-    fn sentence(&self) -> &'static str {
-        "One leader per term, one vote per server and term, one command per index."
-    }
-
     fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         if let Seen::DiskLost = seen {
             self.servers.remove(&subject.peer);

@@ -126,10 +126,6 @@ impl Checker for PaceChecker {
         "pace"
     }
 
-    fn sentence(&self) -> &'static str {
-        "Rounds follow the configured timing, and do not wait for input that is already available."
-    }
-
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         if cluster.has_had_byzantine_server() || subject.role != Role::Server {
             return Ok(());

@@ -27,10 +27,6 @@ impl Property for ParticipantFloor {
         "participant-floor"
     }
 
-    fn sentence(&self) -> &'static str {
-        "No honest server unblinds a round with fewer participants than its floor, and no honest client seals for fewer servers."
-    }
-
     fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         if let Seen::Started(start) = seen {
             self.clients.remove(&subject.node);

@@ -96,10 +96,6 @@ impl Checker for ParticipationChecker {
         "participation"
     }
 
-    fn sentence(&self) -> &'static str {
-        "A healthy node that has taken part in rounds takes part again, and without a fault a client misses none."
-    }
-
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         self.attendance.see(now, subject, seen, cluster)?;
         if matches!(seen, Seen::Step(_) | Seen::Traffic(_)) {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use zipnet_core::types::time::Time;
+use zipnet_scenarios_values::words::{self, Word as _};
 
 use crate::observation::{Seen, Subject};
 
@@ -11,8 +12,11 @@ pub trait Property: std::fmt::Debug + Send {
     /// The name by which expectations and canaries refer to it.
     fn name(&self) -> &'static str;
 
-    /// The sentence that a report shows.
-    fn sentence(&self) -> &'static str;
+    /// The sentence that a report shows. By default, it is the [sentence](crate::sentence) for its name, or empty if
+    /// there is none.
+    fn sentence(&self) -> &'static str {
+        sentence(self.name()).unwrap_or_default()
+    }
 
     /// Checks the next observation.
     ///
@@ -49,5 +53,17 @@ pub trait Property: std::fmt::Debug + Send {
     #[doc(alias = "anonymity_sets")]
     fn crowds(&self) -> Option<&BTreeMap<u64, u64>> {
         None
+    }
+}
+
+/// The [sentence](Property::sentence) of the property with this name, if there is one.
+///
+/// The sentences are those of [`words::Property`], which the manual shows too.
+#[must_use]
+pub fn sentence(name: &str) -> Option<&'static str> {
+    match words::Property::parse(name)? {
+        // The simulator's runtime checks this one.
+        words::Property::NoBusyLoop => None,
+        property => Some(property.sentence()),
     }
 }

@@ -487,10 +487,6 @@ impl Checker for ReadingChecker {
         "reading"
     }
 
-    fn sentence(&self) -> &'static str {
-        "From its position on, a reader delivers each confirmed record once and in order, or reports a gap."
-    }
-
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         self.nodes.see(now, subject, seen);
         if let Seen::Step(step) = seen {

@@ -331,10 +331,6 @@ impl Checker for ReceiptsChecker {
         "receipts"
     }
 
-    fn sentence(&self) -> &'static str {
-        "A client reports each outcome correctly, once and promptly, and seals no expired message."
-    }
-
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         self.expiries.see(now, subject, seen, cluster).map_err(|how| format!("{} {how}", subject.name))?;
         if let Seen::Step(step) = seen {

@@ -26,10 +26,6 @@ impl Property for RoundNumbers {
         "round-numbers"
     }
 
-    fn sentence(&self) -> &'static str {
-        "Round numbers never repeat and never go back."
-    }
-
     fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         // A process that begins with an empty disk sees the whole log again.
         if seen.begins() || seen.is_gap() {

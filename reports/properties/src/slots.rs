@@ -140,10 +140,6 @@ impl Property for Slots {
         "slots"
     }
 
-    fn sentence(&self) -> &'static str {
-        "The slot of a message reveals nothing about its sender."
-    }
-
     fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
         if let Some((header, entry)) = seen.entry()
             && self.sealed.get(&header).is_some_and(|(_, writers)| writers.contains_key(&subject.peer))

@@ -177,10 +177,6 @@ impl Checker for StatusChecker {
         "status"
     }
 
-    fn sentence(&self) -> &'static str {
-        "A node's status is true, and it reports a stall when there is one."
-    }
-
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         self.truth.see(now, subject, seen);
         self.finished.see(now, subject, seen, cluster);

@@ -6,10 +6,11 @@ use zipnet_core::machine::Abandonment;
 use zipnet_core::types::id::{Digest, LogId, Role, Round, StoreId};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
+use zipnet_scenarios_values::words::{self, Word as _};
 
-use crate::catalog::{Named, all, sentence};
+use crate::catalog::{Named, all};
 use crate::observation::{Seen, Subject};
-use crate::property::Property;
+use crate::property::{Property, sentence};
 use crate::sample::{
     Judge, again, header_digest, lines_lost, log_started, made, opened, partial, peer, record, sealed,
     started, subject,
@@ -19,10 +20,6 @@ use crate::watch::Watch;
 impl Property for Box<dyn Property> {
     fn name(&self) -> &'static str {
         self.as_ref().name()
-    }
-
-    fn sentence(&self) -> &'static str {
-        self.as_ref().sentence()
     }
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
@@ -183,9 +180,11 @@ fn nobody_is_accused_by_a_gap() {
 fn each_has_a_name_of_its_own_and_a_sentence() {
     let names: BTreeSet<_> = every().map(|property| property.name()).collect();
     assert_eq!(names.len(), every().count());
+
+    let described = words::Property::ALL.iter().map(|(_, name, _)| *name);
+    assert_eq!(names, described.filter(|name| sentence(name).is_some()).collect());
     for property in every() {
-        assert_eq!(sentence(property.name()), Some(property.sentence()));
-        assert!(property.sentence().ends_with('.'));
+        assert!(property.sentence().ends_with('.'), "the sentence of {} must fit one line", property.name());
     }
     assert_eq!(sentence("no-property"), None);
 }

@@ -116,10 +116,6 @@ impl Checker for ValidityChecker {
         "validity"
     }
 
-    fn sentence(&self) -> &'static str {
-        "Every message of a broadcast was submitted by a participant, and none is lost without a collision."
-    }
-
     fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         match seen {
             Seen::Step(Step::Took {

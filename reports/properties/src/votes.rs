@@ -123,11 +123,6 @@ impl Checker for VotesChecker {
         "votes"
     }
 
-    fn sentence(&self) -> &'static str {
-        "A server gets one vote once the leader allows it and it has the log, and keeps it until it leaves \
-         permanently or a majority declares it dead."
-    }
-
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         if cluster.has_had_byzantine_server() || subject.role != Role::Server {
             return Ok(());

@@ -69,7 +69,7 @@ macro_rules! default_of {
 }
 
 macro_rules! verbs {
-    ($(#[doc = $doc:literal])+ $Enum:ident { $(
+    ($(#[doc = $doc:literal])+ $Enum:ident $(, described by $describe:ident)? { $(
         $(#[doc = $vdoc:literal])+
         $Verb:ident = $name:literal { $(
             $(#[doc = $adoc:literal])+
@@ -100,6 +100,7 @@ macro_rules! verbs {
                         row::<$Type>(plain(stringify!($arg)), concat!($($adoc, "\n"),+), default_of!($($default)?)),
                     )*],
                 }, )+]
+                $( .into_iter().map($describe).collect() )?
             }
 
             fn read(name: &str, body: &mut Body<'_, '_, '_>) -> Option<Self> {

@@ -169,7 +169,7 @@ impl Collector {
             Loop::WakesItself => ("wakes-itself", "has a task that wakes itself again and again".to_owned()),
         };
         let (node, breach) =
-            state.of_running_node(Property::NoBusyLoop.name(), "No node loops without waiting.", rule, &how);
+            state.of_running_node(Property::NoBusyLoop.name(), Property::NoBusyLoop.sentence(), rule, &how);
         state.recorder.note(now(), node, Kind::Note, &breach.detail);
         state.report(breach);
     }

@@ -4,143 +4,84 @@ use super::{Verb, Verbs, plain, row, written};
 use crate::argument::FaultId;
 use crate::body::{Argument as _, Body};
 use crate::value::{Int, Span};
-use crate::words::Subject;
+use crate::words::{Property, Subject, Word as _};
 
 verbs! {
     /// What must hold at every event of every run.
-    Always {
-        /// Honest nodes have the same record for each round of a log.
-        ///
-        /// The exception is a provisional record that was forged with the keys of a majority of its roster.
-        ///
-        /// ```toml
-        /// always.agreement = { on = "round-output" }
-        /// ```
+    Always, described by with_property_doc {
+        /// See [`Property::Agreement`].
         Agreement = "agreement" {
             /// What they must agree on.
             on: Subject = "'round-output'",
         }
-        /// Every server of a finalized round has signed its header and given its partial.
-        ///
-        /// If no server is Byzantine, and none of the roster has a fault, stops or misses log entries, all of them also
-        /// sign the record within eight further rounds.
+        /// See [`Property::CompleteRoster`].
         CompleteRoster = "complete-roster" {}
-        /// A broadcast has exactly the messages that were sent, apart from collisions and overload.
-        ///
-        /// This is checked only until a node becomes Byzantine.
+        /// See [`Property::Validity`].
         Validity = "validity" {}
-        /// No honest node uses a pad twice.
+        /// See [`Property::KeystreamOnce`].
         KeystreamOnce = "keystream-once" {}
-        /// Honest servers enforce their participant floors, and honest clients their server floors.
+        /// See [`Property::ParticipantFloor`].
         ParticipantFloor = "participant-floor" {}
-        /// Acknowledged log entries and votes survive a restart with the same disk.
-        ///
-        /// A server that has lost its disk returns with a new store id.
+        /// See [`Property::Durability`].
         Durability = "durability" {}
-        /// Within a log, round numbers never repeat or go back.
+        /// See [`Property::RoundNumbers`].
         RoundNumbers = "round-numbers" {}
-        /// Each Raft term has at most one leader, and all servers apply the same commands.
-        ///
-        /// A server votes for at most one candidate in a term, unless it has lost its disk and so has a new store id.
+        /// See [`Property::OneLeader`].
         OneLeader = "one-leader" {}
-        /// One honest server hides each message among the honest participants of its round.
+        /// See [`Property::Anonymity`].
         Anonymity = "anonymity" {}
-        /// An honest client reports one true outcome for a message at most, and seals no expired message.
-        ///
-        /// An expired or withdrawn message stays in the repeats of its coded series.
-        ///
-        /// An outcome may be false once a server has been Byzantine. If the message's round has a record, the outcome is
-        /// due when the client sends a later message 40 or more rounds after that round.
+        /// See [`Property::Receipts`].
         Receipts = "receipts" {}
-        /// An honest server never both gives a partial and signs that it gives none.
+        /// See [`Property::Disclaimers`].
         Disclaimers = "disclaimers" {}
-        /// Round keys are unique and expire, and no pad can be computed without one.
-        ///
-        /// A node whose clock has not drifted uses no key more than 5 s beyond the key's maximum age, which is its
-        /// lifetime plus a grace period.
+        /// See [`Property::FreshKeys`].
         FreshKeys = "fresh-keys" {}
-        /// The slot of a message reveals nothing about its sender.
-        ///
-        /// In the coded layout, the same holds for the message's lot, the random number that a client draws for it.
+        /// See [`Property::Slots`].
         Slots = "slots" {}
-        /// A server gets one vote once it is admitted, and keeps it until it leaves or is declared dead.
-        ///
-        /// It must also have nearly caught up with the log to get the vote. This is checked only until a server becomes
-        /// Byzantine.
+        /// See [`Property::Votes`].
         Votes = "votes" {}
-        /// Honest nodes connect only within their instance, and reject each other only with cause.
-        ///
-        /// The accepted causes are delays, restarts and an operator's mistakes. Two honest servers connect only if they
-        /// belong to the same committee.
+        /// See [`Property::Manners`].
         Manners = "manners" {}
-        /// A node that requires attestation soon drops a peer whose image is not admitted.
-        ///
-        /// It does not stay connected to that peer for more than 5 s, and does not share pads with it in three
-        /// consecutive rounds.
+        /// See [`Property::AdmittedImages`].
         AdmittedImages = "admitted-images" {}
-        /// A stall report blames another node only with a reason, such as a recent fault.
-        ///
-        /// The reasons are not checked if the reporting node has a fault itself, or once a node has been Byzantine.
+        /// See [`Property::Blame`].
         Blame = "blame" {}
-        /// A connected client misses no round without a reason, and nodes rejoin after faults.
-        ///
-        /// These two rules are checked only until a node becomes Byzantine.
+        /// See [`Property::Participation`].
         Participation = "participation" {}
-        /// After 45 s without a fault or change, no round is abandoned and the leader stays.
-        ///
-        /// A message is then lost only if it collides or its own deadline passes. Runs with Byzantine nodes and rounds
-        /// with too few clients are among the exceptions.
+        /// See [`Property::Calm`].
         Calm = "calm" {}
-        /// An honest client sends an envelope only if the whole roster has signed and includes its pins.
-        ///
-        /// A client with neither a server floor nor a descriptor also accepts no roster that is smaller than its
-        /// previous one, not counting servers that have announced their retirement.
+        /// See [`Property::Consent`].
         Consent = "consent" {}
-        /// A node's metrics agree with its state and its log lines.
-        ///
-        /// A gauge may lag by less than eight seconds.
+        /// See [`Property::Gauges`].
         Gauges = "gauges" {}
-        /// Each honest node follows the reference model of its role.
-        ///
-        /// A reference model is a second implementation of the role's protocol rules, which sees the node's inputs and
-        /// outputs.
+        /// See [`Property::Model`].
         Model = "model" {}
-        /// The leader neither opens nor abandons a round early without a reason.
-        ///
-        /// No round is abandoned for lack of a header signature or partial that a server made at least nine fault-free
-        /// seconds earlier. This is checked only until a server becomes Byzantine.
+        /// See [`Property::Pace`].
         Pace = "pace" {}
-        /// Nodes get the connections that they need, and messages arrive unchanged and in order.
-        ///
-        /// Nodes that refuse or cannot reach each other need no connection. Faults that change or drop messages on
-        /// purpose are among the exceptions.
+        /// See [`Property::Links`].
         Links = "links" {}
-        /// A reader delivers each confirmed record once and in order, or reports a gap.
+        /// See [`Property::Reading`].
         Reading = "reading" {}
-        /// An honest node neither adopts nor passes on a forged signature or proof that it has to verify.
-        ///
-        /// A few kinds are verified only by a later recipient, such as the signature on an aggregate.
+        /// See [`Property::Authenticity`].
         Authenticity = "authenticity" {}
-        /// A node's status is true, and it logs a stall when rounds are overdue.
-        ///
-        /// Only servers, clients and readers are checked for a missing stall report.
+        /// See [`Property::Status`].
         Status = "status" {}
-        /// Each record contains the digest of the previous record of its log.
+        /// See [`Property::Chain`].
         Chain = "chain" {}
-        /// No record combines contributions from servers with different group ids or logs.
+        /// See [`Property::NoMixedGroups`].
         NoMixedGroups = "no-mixed-groups" {}
-        /// No aggregate with fewer participants than `below` gets all its partials.
-        ///
-        /// That would reveal its messages, even if the round is never finalized.
-        ///
-        /// ```toml
-        /// always.never-unblinded = { below = 3 }
-        /// ```
+        /// See [`Property::NeverUnblinded`].
         NeverUnblinded = "never-unblinded" {
             /// The smallest number of participants whose aggregate may be unmasked.
             below: Int<1, 10000>,
         }
     }
+}
+
+/// Gives a verb the description of the property that it names.
+fn with_property_doc(verb: Verb) -> Verb {
+    let property = Property::parse(verb.name).expect("each of these verbs names a property");
+    Verb { doc: property.description(), ..verb }
 }
 
 verbs! {

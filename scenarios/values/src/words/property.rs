@@ -1,82 +1,163 @@
-//! The names of the properties that runs are checked against.
+//! The names and descriptions of the properties that runs are checked against.
+//!
+//! The manual shows each doc comment in full. Reports show its first line, which must be a whole sentence.
 
 use super::{Word, words};
 
 words! {
     /// The properties that are checked at every event of a run.
     Property {
-        /// All nodes agree permanently on one output for each log and round.
+        /// Honest nodes have the same record for each round of a log.
+        ///
+        /// The exception is a provisional record that was forged with the keys of a majority of its roster.
+        ///
+        /// ```toml
+        /// always.agreement = { on = "round-output" }
+        /// ```
         Agreement = "agreement",
-        /// A finalized round has every rostered signature and partial.
+        /// Every server of a finalized round has signed its header and given its partial.
+        ///
+        /// If no server is Byzantine, and none of the roster has a fault, stops or misses log entries, all of them also
+        /// sign the record within eight further rounds.
         CompleteRoster = "complete-roster",
-        /// Among honest nodes, a broadcast contains what participants submitted, and loses messages only to collisions.
+        /// A broadcast has exactly the messages that were sent, apart from collisions and overload.
+        ///
+        /// This is checked only until a node becomes Byzantine.
         Validity = "validity",
-        /// No keystream masks two vectors or enters two partials.
+        /// No honest node uses a pad twice.
         KeystreamOnce = "keystream-once",
-        /// No honest server's partial enters a round below its floor, and none enters two aggregates of one header.
+        /// Honest servers enforce their participant floors, and honest clients their server floors.
         ParticipantFloor = "participant-floor",
-        /// What was finalized stays finalized, while a majority of stores survives.
+        /// Acknowledged log entries and votes survive a restart with the same disk.
+        ///
+        /// A server that has lost its disk returns with a new store id.
         Durability = "durability",
-        /// Round numbers never repeat or go back within a log.
+        /// Within a log, round numbers never repeat or go back.
         RoundNumbers = "round-numbers",
-        /// Each record names the digest of the one before it.
+        /// Each record contains the digest of the previous record of its log.
         Chain = "chain",
-        /// One leader per term and one command per index.
+        /// Each Raft term has at most one leader, and all servers apply the same commands.
+        ///
+        /// A server votes for at most one candidate in a term, unless it has lost its disk and so has a new store id.
         OneLeader = "one-leader",
-        /// One honest server is enough to hide which honest participant of a round wrote which message.
+        /// One honest server hides each message among the honest participants of its round.
         Anonymity = "anonymity",
-        /// A client reports the outcome of each message correctly, once and promptly.
+        /// An honest client reports one true outcome for a message at most, and seals no expired message.
+        ///
+        /// An expired or withdrawn message stays in the repeats of its coded series.
+        ///
+        /// An outcome may be false once a server has been Byzantine. If the message's round has a record, the outcome is
+        /// due when the client sends a later message 40 or more rounds after that round.
         Receipts = "receipts",
-        /// A server that disclaims a round (signs an abort) gives no partial in it.
+        /// An honest server never both gives a partial and signs that it gives none.
         Disclaimers = "disclaimers",
-        /// No two processes generate the same round key.
+        /// Round keys are unique and expire, and no pad can be computed without one.
+        ///
+        /// A node whose clock has not drifted uses no key more than 5 s beyond the key's maximum age, which is its
+        /// lifetime plus a grace period.
         FreshKeys = "fresh-keys",
         /// The slot of a message reveals nothing about its sender.
+        ///
+        /// In the coded layout, the same holds for the message's lot, the random number that a client draws for it.
         Slots = "slots",
-        /// A server has one vote, and keeps it until it leaves permanently.
+        /// A server gets one vote once it is admitted, and keeps it until it leaves or is declared dead.
+        ///
+        /// It must also have nearly caught up with the log to get the vote. This is checked only until a server becomes
+        /// Byzantine.
         Votes = "votes",
-        /// Honest nodes do not reject each other's messages without a reason.
+        /// Honest nodes connect only within their instance, and reject each other only with cause.
+        ///
+        /// The accepted causes are delays, restarts and an operator's mistakes. Two honest servers connect only if they
+        /// belong to the same committee.
         Manners = "manners",
-        /// A node that requires attestation connects to, and runs rounds with, admitted images only.
+        /// A node that requires attestation soon drops a peer whose image is not admitted.
+        ///
+        /// It does not stay connected to that peer for more than 5 s, and does not share pads with it in three
+        /// consecutive rounds.
         AdmittedImages = "admitted-images",
-        /// A node blames a stall on another node only if that node had a fault.
+        /// A stall report blames another node only with a reason, such as a recent fault.
+        ///
+        /// The reasons are not checked if the reporting node has a fault itself, or once a node has been Byzantine.
         Blame = "blame",
-        /// A healthy node that has taken part in rounds takes part again.
+        /// A connected client misses no round without a reason, and nodes rejoin after faults.
+        ///
+        /// These two rules are checked only until a node becomes Byzantine.
         Participation = "participation",
-        /// Without faults, rounds are finalized and the leader does not change.
+        /// After 45 s without a fault or change, the leader stays and no round with enough clients is abandoned.
+        ///
+        /// A message is then lost only if it collides or its own deadline passes. Runs with Byzantine nodes are
+        /// among the exceptions.
         Calm = "calm",
-        /// A client seals only for a roster that has signed the header and that it has reason to trust.
+        /// An honest client sends an envelope only if the whole roster has signed and includes its pins.
+        ///
+        /// A client with neither a server floor nor a descriptor also accepts no roster that is smaller than its
+        /// previous one, not counting servers that have announced their retirement.
         Consent = "consent",
-        /// A node's metrics match its state and its log.
+        /// A node's metrics agree with its state and its log lines.
+        ///
+        /// A gauge may lag by less than eight seconds.
         Gauges = "gauges",
-        /// Each node does what a model of its role requires, and nothing that the model forbids.
+        /// Each honest node follows the reference model of its role.
+        ///
+        /// A reference model is a second implementation of the role's protocol rules, which sees the node's inputs and
+        /// outputs.
         Model = "model",
-        /// Rounds follow the configured timing, and do not wait for input that is already available.
+        /// The leader neither opens nor abandons a round early without a reason.
+        ///
+        /// No round is abandoned for lack of a header signature or partial that a server made at least nine fault-free
+        /// seconds earlier. This is checked only until a server becomes Byzantine.
         Pace = "pace",
-        /// A server links with each voter, and a link delivers what is sent.
+        /// Nodes get the connections that they need, and messages arrive unchanged and in order.
+        ///
+        /// Nodes that refuse or cannot reach each other need no connection. Faults that change or drop messages on
+        /// purpose are among the exceptions.
         Links = "links",
-        /// From its position on, a reader delivers each confirmed record once and in order, or reports a gap.
+        /// A reader delivers each confirmed record once and in order, or reports a gap.
         Reading = "reading",
-        /// An honest node neither adopts nor passes on a forged signature or proof.
+        /// An honest node neither adopts nor passes on a forged signature or proof that it has to verify.
+        ///
+        /// A few kinds are verified only by a later recipient, such as the signature on an aggregate.
         Authenticity = "authenticity",
-        /// A node's status is true, and it reports a stall when there is one.
+        /// A node's status is true, and it logs a stall when rounds are overdue.
+        ///
+        /// Only servers, clients and readers are checked for a missing stall report.
         Status = "status",
         /// No node loops without waiting.
         ///
         /// This cannot be waived, because such a run would never end.
         NoBusyLoop = "no-busy-loop",
-        /// No record combines contributions from two groups or logs.
+        /// No record combines contributions from servers with different group ids or logs.
         ///
         /// This is checked only if an expectation names it.
         NoMixedGroups = "no-mixed-groups",
-        /// No aggregate with too few participants is unblinded.
+        /// No aggregate with fewer participants than `below` gets all its partials.
+        ///
+        /// That would reveal its messages, even if the round is never finalized.
         ///
         /// This is checked only if an expectation names it.
+        ///
+        /// ```toml
+        /// always.never-unblinded = { below = 3 }
+        /// ```
         NeverUnblinded = "never-unblinded",
     }
 }
 
 impl Property {
+    /// The one sentence that states it.
+    #[must_use]
+    pub fn sentence(self) -> &'static str {
+        self.description().lines().next().unwrap_or_default()
+    }
+
+    /// Its doc comment, in Markdown: the sentence, any exceptions, and any example.
+    #[must_use]
+    pub fn description(self) -> &'static str {
+        let row = Self::ALL.iter().find(|(property, ..)| *property == self);
+        let (_, _, description) = row.expect("every word is in its list");
+        description.trim()
+    }
+
     /// Whether it is checked only if an expectation names it.
     #[must_use]
     pub const fn is_optional(self) -> bool {
