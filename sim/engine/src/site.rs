@@ -44,6 +44,7 @@ const NO_READERS: &str = "only a simulation has archives and resuming readers";
 #[expect(async_fn_in_trait, reason = "a run is one thread, so its futures need not be `Send`")]
 pub trait Site {
     /// The longest polling interval.
+    #[doc(alias = "POLL_INTERVAL")]
     const LOOK: Duration;
 
     /// Whether some properties cannot observe their cases here.
@@ -67,6 +68,7 @@ pub trait Site {
     ///
     /// # Errors
     /// Why the run does not go on.
+    #[doc(alias = "drain_events")]
     fn hear(&mut self) -> Result<Vec<Heard>, Stop>;
 
     /// Runs the final checks, after all events from before the end of the run have been collected.
@@ -154,6 +156,7 @@ pub trait Site {
     fn resume(&mut self, node: NodeId);
 
     /// Injects a machine fault that persists across processes. Returns false if it is not supported here.
+    #[doc(alias = "inject_fault")]
     fn afflict(&mut self, node: NodeId, node_fault: NodeFault) -> bool;
 
     /// Removes that fault.
@@ -396,6 +399,7 @@ pub trait Site {
     fn outcome(&self) -> Outcome;
 
     /// Adds the nodes' memory use, where it can be measured. This ends the nodes, so it must be the last call.
+    #[doc(alias = "measure_memory")]
     async fn weigh(&mut self, _: &mut Counts) {}
 }
 

@@ -21,6 +21,7 @@ use super::effective::Effective;
 use crate::site::images::Images;
 
 mod hardening;
+mod names;
 
 /// The index of a node among all nodes of the run.
 pub type NodeId = usize;

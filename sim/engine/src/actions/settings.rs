@@ -1,0 +1,31 @@
+//! Changes the variables with which nodes start.
+
+use zipnet_facts::variable::BOOTSTRAP;
+use zipnet_scenarios_format::env::Env;
+use zipnet_scenarios_format::node::Nodes;
+
+use crate::failure::StepResult;
+use crate::run::Run;
+use crate::select::{self, Purpose};
+use crate::site::Site;
+use crate::site::cast::NodeId;
+use crate::vacuity::Effect;
+
+pub(super) async fn set_env<S: Site>(run: &mut Run<'_, S>, nodes: &Nodes, env: &Env) -> StepResult<Effect> {
+    let mut effects = Vec::new();
+    for node in select::nodes(run, nodes, Purpose::Configure).await? {
+        effects.push(run.effect_of().variables(node, env));
+        apply(run, node, env);
+    }
+    Ok(Effect::any(effects))
+}
+
+pub(super) fn apply<S: Site>(run: &mut Run<'_, S>, node: NodeId, env: &Env) {
+    // The variable replaces the peers that a `start` gave the node.
+    if env.get(BOOTSTRAP).is_some() {
+        run.machines.take_bootstrap(node);
+    }
+    for (name, setting) in &env.0 {
+        run.cluster.cast_mut().set_variable(node, name, setting.text());
+    }
+}

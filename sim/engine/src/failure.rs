@@ -1,0 +1,293 @@
+//! Why a run ends early, and the text that explains it.
+//!
+//! [`Failures`] builds each [`Finding`]. Its detail has the leftovers so far, the `timeline` of actions, and the `causes`
+//! that nodes give for a stall.
+
+use std::collections::BTreeMap;
+
+use zipnet_core::types::time::Time;
+use zipnet_reports_format::{Class, Failure, Related, Seconds, Verdict};
+use zipnet_scenarios_format::scenario::Expectation;
+
+#[cfg(test)]
+pub(crate) use self::causes::STALL_NOTES;
+pub(crate) use self::causes::{StallCauses, lasting_cause_candidates, main_cause};
+pub(crate) use self::timeline::Timeline;
+use crate::cluster::Cluster;
+use crate::leftovers::{self, Note, Survey};
+use crate::site::cast::NodeId;
+use crate::site::{Breach, Ended, Refusal, Site, Stop};
+use crate::state::{Machines, Progress};
+
+mod causes;
+mod timeline;
+
+/// A result whose error ends the run.
+pub(crate) type StepResult<T = ()> = Result<T, EarlyEnd>;
+
+/// Why a run stops before it is complete.
+#[derive(Clone, Debug)]
+pub(crate) enum EarlyEnd {
+    /// The run failed or is inconclusive.
+    Failed(Box<Finding>),
+    /// The run was interrupted from outside.
+    Interrupted,
+    /// The host failed, which implies nothing about the nodes.
+    HostFailed(String),
+}
+
+/// What has made a run fail, or inconclusive.
+#[derive(Clone, Debug)]
+pub(crate) struct Finding {
+    verdict: Verdict,
+    /// The always-on property, or the id of the step or expectation.
+    property: String,
+    sentence: String,
+    line: u32,
+    node: Option<String>,
+    detail: String,
+    /// The event number and time at which it was noticed, if not the current ones.
+    place: Option<(u64, Time)>,
+    class: Class,
+    events: Vec<Related>,
+}
+
+/// The detail and the class of a failure to make progress.
+pub(crate) struct Stall {
+    pub(crate) detail: String,
+    pub(crate) class: Class,
+}
+
+impl Finding {
+    /// A finding that is noticed now, at no particular node or line.
+    pub(crate) fn new(verdict: Verdict, property: &str, sentence: &str, detail: String) -> Self {
+        Self {
+            verdict,
+            property: property.to_owned(),
+            sentence: sentence.to_owned(),
+            line: 1,
+            node: None,
+            detail,
+            place: None,
+            class: Class::default(),
+            events: Vec::new(),
+        }
+    }
+
+    pub(crate) fn at_line(self, line: u32) -> Self {
+        Self { line, ..self }
+    }
+
+    pub(crate) fn on_node(self, name: Option<&str>) -> Self {
+        Self { node: name.map(str::to_owned), ..self }
+    }
+
+    pub(crate) fn of_class(self, class: Class) -> Self {
+        Self { class, ..self }
+    }
+
+    pub(crate) const fn verdict(&self) -> Verdict {
+        self.verdict
+    }
+
+    /// The always-on property, or the id of the step or expectation.
+    pub(crate) fn property(&self) -> &str {
+        &self.property
+    }
+}
+
+impl From<Finding> for EarlyEnd {
+    fn from(finding: Finding) -> Self {
+        Self::Failed(Box::new(finding))
+    }
+}
+
+/// Builds failures from the current state of a run.
+pub(crate) struct Failures<'r, S> {
+    cluster: &'r Cluster<S>,
+    progress: &'r Progress<'r>,
+    machines: &'r Machines,
+    timeline: &'r Timeline,
+}
+
+impl<'r, S: Site> Failures<'r, S> {
+    pub(crate) const fn new(
+        cluster: &'r Cluster<S>,
+        progress: &'r Progress<'r>,
+        machines: &'r Machines,
+        timeline: &'r Timeline,
+    ) -> Self {
+        Self { cluster, progress, machines, timeline }
+    }
+
+    /// The current verb has seen something that must not happen.
+    pub(crate) fn violated(&self, node: Option<NodeId>, detail: String) -> EarlyEnd {
+        self.at_line(self.progress.verb_line(), Verdict::Violated, node, detail)
+    }
+
+    /// The current verb could not do its work.
+    pub(crate) fn not_converged(&self, node: Option<NodeId>, detail: String) -> EarlyEnd {
+        self.at_line(self.progress.verb_line(), Verdict::NotConverged, node, detail)
+    }
+
+    /// The site does not support the current verb, which makes the run inconclusive.
+    pub(crate) fn unsupported(&self, refusal: Refusal) -> EarlyEnd {
+        self.unsupported_at(self.progress.verb(), self.progress.verb_line(), refusal)
+    }
+
+    /// The same for something other than the current verb.
+    pub(crate) fn unsupported_at(&self, verb: &str, line: u32, Refusal(reason): Refusal) -> EarlyEnd {
+        self.at_line(line, Verdict::Inconclusive, None, format!("{verb}: {reason}, so the run ends here"))
+    }
+
+    /// A failure of the current step. Without a node, it is on the current one of a `for_each`, if any.
+    pub(crate) fn at_line(
+        &self,
+        line: u32,
+        verdict: Verdict,
+        node: Option<NodeId>,
+        detail: String,
+    ) -> EarlyEnd {
+        self.of_step(verdict, node, detail + &self.context()).at_line(line).into()
+    }
+
+    /// A wait of the current step has timed out.
+    pub(crate) fn timed_out(&self, node: Option<NodeId>, stall: Stall) -> EarlyEnd {
+        let finding = self.of_step(Verdict::NotConverged, node, stall.detail);
+        finding.at_line(self.progress.verb_line()).of_class(stall.class).into()
+    }
+
+    pub(crate) fn unexpected_exit(&self, node: NodeId, exit: &Ended) -> EarlyEnd {
+        let name = self.cluster.name(node);
+        let mut detail = format!("{name} ended with {}{}", exit.how, self.context());
+        // A site with further diagnostics already shows these lines with every failure.
+        if self.cluster.site().more().is_none() {
+            let lines = Vec::from_iter(self.cluster.node(node).log().newest_lines());
+            detail.push_str(&format!("\nits last lines:\n  {}", lines.join("\n  ")));
+        }
+
+        let sentence = "A process exits only if a step stops it or expects its exit code.";
+        let rule = exit.code.map_or_else(|| "signal".to_owned(), |code| format!("exit-{code}"));
+        Finding::new(Verdict::Violated, "unexpected-exit", sentence, detail)
+            .at_line(self.progress.step_line())
+            .on_node(Some(name))
+            .of_class(Class::of(&rule))
+            .into()
+    }
+
+    /// Converts the site's reason for stopping into the end of the run.
+    pub(crate) fn site_stopped(&self, stop: Stop) -> EarlyEnd {
+        match stop {
+            Stop::Interrupted => EarlyEnd::Interrupted,
+            Stop::Broken(reason) => EarlyEnd::HostFailed(reason),
+            Stop::Breach(breach) => self.property_violated(*breach).into(),
+        }
+    }
+
+    /// Explains a failure to make progress. `summary` is its first line, and `rule` the rule of its class.
+    pub(crate) async fn explain_stall(&self, summary: String, rule: &str) -> Stall {
+        let mut detail = summary + &Note::lines(leftovers::unfinished(&self.survey()));
+        let reports = causes::specific_reports(self.cluster).await;
+        let mut class = Class { causes: reports.causes.keys().cloned().collect(), ..Class::of(rule) };
+
+        // The most specific cause stands before the timeline, and the others after it.
+        let survey = self.survey();
+        let mut causes =
+            causes::ranked(self.cluster.cast(), reports.causes).into_iter().map(|line| format!("\n{line}"));
+        detail += &differences(&survey, &reports.aggregators);
+        detail.extend(causes.next());
+        detail += &self.timeline();
+        detail.extend(causes);
+
+        // A wrong setting and a setting that never took effect are different mistakes.
+        if self.cluster.cast().all().any(|(node, _)| survey.has_stale_settings(node)) {
+            class.causes.insert("not-restarted".to_owned());
+        }
+        Stall { detail, class }
+    }
+
+    /// The last finalized round and the actions around it. Each line has a line end before it.
+    pub(crate) fn timeline(&self) -> String {
+        self.timeline.lines(self.cluster.cast(), self.cluster.observed().rounds().last())
+    }
+
+    /// The form in which a result has a finding. It also writes the finding into the record of the run.
+    pub(crate) fn report(&self, finding: Finding) -> Failure {
+        let site = self.cluster.site();
+        let cast = self.cluster.cast();
+        let (event, at) = finding.place.unwrap_or((site.events().saturating_sub(1), site.now()));
+
+        let mut detail = cast.with_names(&finding.detail);
+        let summary = detail.lines().next().unwrap_or_default();
+        site.note(&format!("{} {}: {summary}", finding.verdict, finding.property));
+
+        if let Some(diagnostics) = site.more() {
+            let failed = cast.all().find(|(_, member)| Some(&member.name) == finding.node.as_ref());
+            if let Some((node, member)) = failed {
+                detail.push_str(&format!("\nthe last lines of {}:", member.name));
+                detail.extend(self.cluster.node(node).log().newest_lines().map(|line| format!("\n  {line}")));
+            }
+            detail.push_str(&format!("\n{diagnostics}"));
+        }
+
+        let events =
+            finding.events.into_iter().map(|event| Related { text: cast.with_names(&event.text), ..event });
+        Failure {
+            property: finding.property,
+            event,
+            at_s: Seconds::from_nanos(at.0),
+            node: finding.node,
+            sentence: finding.sentence,
+            file: String::new(),
+            line: u64::from(finding.line),
+            detail,
+            reproduce: String::new(),
+            class: finding.class,
+            events: events.collect(),
+        }
+    }
+
+    fn of_step(&self, verdict: Verdict, node: Option<NodeId>, detail: String) -> Finding {
+        let (id, sentence) = self.progress.step().map_or(("procedure", ""), |step| (&step.id, &step.say));
+        let node = node.or(self.progress.loop_node());
+        Finding::new(verdict, id, sentence, detail)
+            .on_node(node.map(|node| self.cluster.name(node)))
+            .of_class(Class::of(self.progress.verb()))
+    }
+
+    /// If an `always` of the scenario names the property, the finding has its words and its line.
+    fn property_violated(&self, breach: Breach) -> Finding {
+        let named = self.progress.scenario().expects.iter().find(|expect| match &expect.what {
+            Expectation::Always(always) => always.verb() == breach.property,
+            Expectation::Eventually { .. } | Expectation::Sometimes { .. } => false,
+        });
+        Finding {
+            verdict: Verdict::Violated,
+            property: breach.property.to_owned(),
+            sentence: named.map_or_else(|| breach.sentence.to_owned(), |expect| expect.say.clone()),
+            line: named.map_or(1, |expect| expect.place.line),
+            node: Some(breach.node),
+            detail: breach.detail + &differences(&self.survey(), &BTreeMap::new()),
+            place: breach.place,
+            class: Class::of(&breach.rule),
+            events: breach.events,
+        }
+    }
+
+    /// The leftovers, and then the timeline. Each line has a line end before it.
+    fn context(&self) -> String {
+        let survey = self.survey();
+        Note::lines(leftovers::unfinished(&survey))
+            + &differences(&survey, &BTreeMap::new())
+            + &self.timeline()
+    }
+
+    fn survey(&self) -> Survey<'r> {
+        Survey::new(self.cluster, self.progress, self.machines)
+    }
+}
+
+/// Inconsistencies, and the table of what the nodes use if it shows any.
+fn differences(survey: &Survey<'_>, aggregators: &BTreeMap<NodeId, String>) -> String {
+    Note::lines(leftovers::inconsistencies(survey)) + &leftovers::explain_usage(survey, aggregators)
+}

@@ -1,0 +1,49 @@
+//! Finds the stall causes that nodes keep reporting although messages land.
+
+use core::time::Duration;
+
+use zipnet_scenarios_format::scenario::Strict;
+
+use super::timeout::Timeout;
+use crate::failure::{StallCauses, StepResult, lasting_cause_candidates};
+use crate::run::Run;
+use crate::site::Site;
+use crate::site::cast::NodeId;
+
+/// A stall cause lasts if a node reports it throughout this time. A client that missed a repeat may be out for 29 rounds.
+const LASTING: Timeout = Timeout::new(60, 32);
+/// The same where a cause is only a warning, which is not worth tripling the cost of a run.
+const LASTING_FOR_WARNING: Timeout = Timeout::new(10, 4);
+
+/// How often nodes are asked whether they still report a cause.
+const INTERVAL: Duration = Duration::from_secs(2);
+
+/// The causes that a node keeps reporting, and that `[strict]` does not declare.
+pub(super) async fn find<S: Site>(run: &mut Run<'_, S>, declared: &Strict) -> StepResult<StallCauses> {
+    let timeout = if run.scenario().strict.is_some() { LASTING } else { LASTING_FOR_WARNING };
+    let deadline = run.now().after(timeout.duration(run.cluster.cast()));
+    let mut lasting = lasting_cause_candidates(&run.cluster, run.scenario()).await;
+
+    // An unused relay gets no broadcast either, which is the same leftover.
+    let unused_relays = lasting.get("relay-unused").map(|cause| cause.nodes.clone()).unwrap_or_default();
+    retain(&mut lasting, |name, node| name != "no-broadcast" || !unused_relays.contains(&node));
+    retain(&mut lasting, |name, _| declared.causes.iter().all(|cause| !cause.names().contains(&name)));
+
+    while !lasting.is_empty() && run.now() < deadline {
+        run.wait(INTERVAL).await?;
+        let mut current = lasting_cause_candidates(&run.cluster, run.scenario()).await;
+        retain(&mut current, |name, node| {
+            lasting.get(name).is_some_and(|before| before.nodes.contains(&node))
+        });
+        lasting = current;
+    }
+    Ok(lasting)
+}
+
+/// Keeps the reports for which `keep` holds, given the name of the cause and the node.
+fn retain(causes: &mut StallCauses, keep: impl Fn(&str, NodeId) -> bool) {
+    causes.retain(|name, cause| {
+        cause.nodes.retain(|node| keep(name, *node));
+        !cause.nodes.is_empty()
+    });
+}

@@ -1,0 +1,19 @@
+//! Finds what a procedure has left behind or half done. The final checks and the explanation of a failure both use it.
+//!
+//! | module | what it finds |
+//! | --- | --- |
+//! | `unfinished` | nodes that were left down or not restarted, and commands that were not completed or withdrawn |
+//! | `inconsistencies` | faulty machines, shared identities, outdated statements and suspicious settings |
+//! | `usage` | settings, lists and binaries that differ between nodes |
+
+pub(crate) use self::inconsistencies::{ignored_settings, inconsistencies};
+pub(crate) use self::note::Note;
+pub(crate) use self::survey::Survey;
+pub(crate) use self::unfinished::{open_partitions, unfinished};
+pub(crate) use self::usage::{explain_usage, half_done_changes};
+
+mod inconsistencies;
+mod note;
+mod survey;
+mod unfinished;
+mod usage;
