@@ -62,8 +62,8 @@ type Place = u64;
 #[derive(Debug, Default)]
 pub struct Anonymity {
     next: Place,
-    headers: BTreeMap<Place, Trace>,
-    places: BTreeMap<Digest, Place>,
+    headers: LiteMap<Place, Trace>,
+    places: LiteMap<Digest, Place>,
     /// The headers under which each pad was used.
     uses: BTreeSet<(Pad, Place)>,
     /// For each header, the others with which it shares a pad.

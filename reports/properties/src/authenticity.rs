@@ -12,8 +12,9 @@ mod senders;
 mod snapshots;
 
 use core::time::Duration;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use litemap::LiteMap;
 use memchr::memmem;
 use zipnet_core::crypto::key::{PublicKey, Signature};
 use zipnet_core::machine::{self, Effect, Job, Report};
@@ -28,6 +29,7 @@ use zipnet_facts::Fact;
 use self::samples::Samples;
 use self::senders::Senders;
 pub use self::snapshots::Unsigned;
+use crate::lite_set::LiteSet;
 use crate::model::common_input;
 pub use crate::observation::Traffic;
 use crate::observation::{Seen, Subject};
@@ -76,19 +78,19 @@ fn need(holds: bool, otherwise: &str) -> Verdict {
 #[derive(Debug, Default)]
 pub struct Authenticity {
     /// The processes that require attestation, and whether they also require it of clients.
-    attesting: BTreeMap<usize, bool>,
+    attesting: LiteMap<usize, bool>,
     /// The processes that are relays.
-    relays: BTreeSet<usize>,
+    relays: LiteSet<usize>,
     /// The nodes that are or ever were Byzantine. They may have signed an extreme epoch themselves.
-    once_byzantine: BTreeSet<usize>,
+    once_byzantine: LiteSet<usize>,
     /// By node and peer: whether the last hello was forged, and when the last genuine one arrived.
     hellos: BTreeMap<(usize, PeerId), (bool, Option<Time>)>,
     /// The committee of each server.
-    committees: BTreeMap<usize, committee::Config>,
+    committees: LiteMap<usize, committee::Config>,
     /// By server.
-    senders: BTreeMap<usize, Senders>,
+    senders: LiteMap<usize, Senders>,
     /// The forged registrations that each server has received from the servers that they name.
-    registrations: BTreeMap<usize, Vec<Command>>,
+    registrations: LiteMap<usize, Vec<Command>>,
     samples: Samples,
     cases: u64,
 }

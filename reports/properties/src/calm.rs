@@ -17,6 +17,7 @@ use zipnet_facts::Fact;
 
 use crate::checker::{Checker, standalone};
 use crate::cluster::{Cluster, grace};
+use crate::lite_set::LiteSet;
 use crate::observation::{Seen, Subject};
 
 /// A round that is abandoned sooner than this is tolerated if a server has declined a header, unless for its own key.
@@ -55,7 +56,7 @@ pub(crate) struct CalmChecker {
     /// The messages that have expired, by node.
     expired: BTreeSet<(usize, RequestId)>,
     /// The nodes whose latest process is opaque, so that no step shows an expiry.
-    opaque: BTreeSet<usize>,
+    opaque: LiteSet<usize>,
     cases: u64,
 }
 

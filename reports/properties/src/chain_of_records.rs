@@ -10,6 +10,7 @@ use zipnet_core::types::id::{Digest, LogId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::{Fact, RoundEnd};
 
+use crate::lite_set::LiteSet;
 use crate::majority::Majority;
 use crate::observation::{Seen, Subject};
 use crate::property::Property;
@@ -32,9 +33,9 @@ pub struct ChainOfRecords {
     unverified: LiteMap<usize, Digest>,
     /// All records that Byzantine nodes have reported, and the nodes that may have skipped them with a snapshot.
     claimed: BTreeSet<Digest>,
-    installed: BTreeSet<usize>,
+    installed: LiteSet<usize>,
     /// The nodes whose start was observed.
-    started: BTreeSet<usize>,
+    started: LiteSet<usize>,
     /// By reader: the rounds whose records it has shown, in the log of the last one, and whether they may be forged.
     shown: LiteMap<usize, (LogId, BTreeMap<Round, bool>)>,
     /// Whether facts are missing, because they were lost or a process started before the observation did.

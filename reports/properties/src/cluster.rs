@@ -14,6 +14,7 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use self::recovery::Recovery;
+use crate::lite_set::LiteSet;
 use crate::observation::{Seen, Subject};
 
 /// The state of all nodes, including the effect of the observation that is being checked.
@@ -30,7 +31,7 @@ pub(crate) struct Cluster {
     /// Whether the last observation began its node's first fault, or ended its last one.
     has_health_changed: bool,
     /// The faulty nodes whose faults do more than delay signatures, and when such a fault last began or ended.
-    blocking: BTreeSet<usize>,
+    blocking: LiteSet<usize>,
     blocking_changed_at: Time,
     /// The server that [`Seen::SignsLate`] has named since the last [`Seen::Hindered`].
     signs_late: Option<usize>,

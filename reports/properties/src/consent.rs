@@ -3,7 +3,7 @@
 //! A violation reveals a missing check in the client, through which an aggregator could present a roster without an
 //! honest server.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use litemap::LiteMap;
 use zipnet_core::checks::{Mixed, Mixture};
@@ -42,7 +42,7 @@ struct Client {
     has_floor: bool,
     pins: BTreeSet<PeerId>,
     /// The pins that applied when each unfinished envelope was requested. A statement may arrive in between.
-    requested: BTreeMap<(LogId, Round), BTreeSet<PeerId>>,
+    requested: LiteMap<(LogId, Round), BTreeSet<PeerId>>,
     cadence: u32,
     /// The last roster that it has sealed for.
     roster: BTreeSet<PeerId>,

@@ -3,8 +3,6 @@
 //! A violation reveals a missing sync or a reused store id, through which Raft could lose a committed entry or count a
 //! second vote in one term.
 
-use std::collections::BTreeSet;
-
 use litemap::LiteMap;
 use zipnet_core::types::id::{PeerId, StoreId};
 use zipnet_core::types::time::Time;
@@ -12,6 +10,7 @@ use zipnet_facts::Fact;
 
 use crate::checker::{Checker, standalone};
 use crate::cluster::Cluster;
+use crate::lite_set::LiteSet;
 use crate::observation::{Seen, Subject};
 
 standalone! {
@@ -27,7 +26,7 @@ pub(crate) struct DurabilityChecker {
     /// The last term in which each has voted.
     voted: LiteMap<(PeerId, StoreId), u64>,
     /// The stores whose disks were lost. A server that returns with such a store id has forgotten its votes.
-    lost: BTreeSet<(PeerId, StoreId)>,
+    lost: LiteSet<(PeerId, StoreId)>,
     /// Whether any server has reported an acknowledgment.
     told: bool,
     cases: u64,

@@ -57,6 +57,8 @@
 //! | `never-unblinded` | [`never_unblinded`] | facts |
 //!
 //! The last two are optional: see [`Named`].
+//!
+//! [`Fact::LinesLost`]: zipnet_facts::Fact::LinesLost
 #![forbid(unsafe_code)]
 
 pub mod admitted_images;
@@ -79,6 +81,7 @@ pub mod gauges;
 pub mod history;
 pub mod keystream_once;
 pub mod links;
+mod lite_set;
 mod majority;
 pub mod manners;
 pub mod model;

@@ -19,6 +19,7 @@ use self::conflicts::Conflicts;
 use self::handshakes::Handshakes;
 use crate::checker::{Checker, standalone};
 use crate::cluster::{Cluster, grace};
+use crate::lite_set::LiteSet;
 use crate::observation::{Seen, Subject};
 
 /// The rejections that can occur between honest nodes: the kind of message, the reason, and how it happens.
@@ -50,7 +51,7 @@ pub(crate) struct MannersChecker {
     /// Each peer's name, and whether it is Byzantine or replays messages.
     peers: LiteMap<PeerId, (String, bool)>,
     /// The logs that were started. In a simulation these are all.
-    logs: BTreeSet<LogId>,
+    logs: LiteSet<LogId>,
     /// The last fault, start or exit of any node.
     disturbed_at: Time,
     handshakes: Handshakes,

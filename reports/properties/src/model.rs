@@ -28,8 +28,6 @@ mod signatures;
 mod turn;
 mod words;
 
-use std::collections::BTreeSet;
-
 use litemap::LiteMap;
 use zipnet_core::machine::Effect;
 use zipnet_core::machine::Input::Stop;
@@ -50,6 +48,7 @@ pub(crate) use self::turn::common_input;
 use self::turn::{Turn, Verdict, need};
 use crate::checker::{Checker, standalone};
 use crate::cluster::Cluster;
+use crate::lite_set::LiteSet;
 pub use crate::observation::Stored;
 use crate::observation::{Seen, Subject};
 
@@ -67,7 +66,7 @@ pub(crate) struct ModelChecker {
     statements: Statements,
     snapshots: Snapshots,
     /// The nodes whose current process has broken a rule while Byzantine.
-    excused: BTreeSet<usize>,
+    excused: LiteSet<usize>,
     /// The round that a server has opened last.
     round: Option<Round>,
     /// The rule that was broken last.

@@ -18,7 +18,7 @@ use crate::recent::Recent;
 /// itself, so its earlier reports are checked as soon as that id is known.
 #[derive(Debug, Default)]
 pub struct OneLeader {
-    leaders: BTreeMap<(LogId, u64), RaftId>,
+    leaders: LiteMap<(LogId, u64), RaftId>,
     /// By log and index: the term and digest of the command.
     commands: Recent<Fingerprint, (u64, Digest)>,
     votes: BTreeMap<(PeerId, StoreId, u64), RaftId>,

@@ -40,6 +40,7 @@ use self::owed::Owed;
 use self::requests::Requests;
 use crate::checker::{Checker, standalone};
 use crate::cluster::Cluster;
+use crate::lite_set::LiteSet;
 pub use crate::observation::{Held, MemberList, Read};
 use crate::observation::{Seen, Subject};
 
@@ -92,7 +93,7 @@ struct Reader {
     /// By operator: the highest sequence number that it has accepted, and the servers of those statements.
     sequences: LiteMap<PeerId, (u64, BTreeSet<PeerId>)>,
     /// The operator and sequence number of each statement that the current process has had in force.
-    held: BTreeSet<(PeerId, u64)>,
+    held: LiteSet<(PeerId, u64)>,
     wait: Duration,
     /// The time of its start, or of its last new record.
     progress: Time,
@@ -292,7 +293,10 @@ impl ReadingChecker {
                 reader.log = positions.last().map(|(log, ..)| *log);
                 let resumed =
                     |&(log, round, digest): &_| (log, Log { last: (round, digest), ..Log::default() });
-                reader.logs = positions.iter().map(resumed).collect();
+                reader.logs.clear();
+                for (log, state) in positions.iter().map(resumed) {
+                    reader.logs.insert(log, state);
+                }
                 let is_kept = |(log, saved): &(LogId, Round)| {
                     reader.logs.get(log).is_some_and(|it| it.last.0 >= *saved)
                 };

@@ -59,9 +59,9 @@ struct Client {
     /// The records that it has reported as confirmed, by round.
     confirmed: BTreeMap<Round, (LogId, Digest)>,
     /// Under which first header each message was sealed last.
-    sealed: BTreeMap<RequestId, Digest>,
+    sealed: LiteMap<RequestId, Digest>,
     /// The repeats of that header that hold it.
-    repeats: BTreeMap<RequestId, Vec<Digest>>,
+    repeats: LiteMap<RequestId, Vec<Digest>>,
     /// A message whose outcome is due at this moment, and the violation if the moment passes without it.
     overdue: Option<(Time, RequestId, String)>,
     receipts: publisher::Owed,
@@ -160,7 +160,7 @@ impl ReceiptsChecker {
         }
         client.repeats.remove(&request);
         let owed = sealed(&header).map(|now| now.header.round).and_then(|now| {
-            let mut earlier = client.sealed.range(..request);
+            let mut earlier = client.sealed.iter().take_while(|(other, _)| **other < request);
             earlier.find_map(|(request, header)| {
                 // It takes longer to learn that a round was abandoned.
                 let round = sealed(header).filter(|sealed| sealed.broadcast.is_some())?.header.round;

@@ -26,6 +26,7 @@ use core::fmt::Debug;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
+use litemap::LiteMap;
 use zipnet_core::types::id::{LogId, PeerId, Role, Round, UniqueId};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
@@ -37,6 +38,7 @@ use self::readiness::FinishedRounds;
 use self::standing::Truth;
 use crate::checker::{Checker, standalone};
 use crate::cluster::{Cluster, grace};
+use crate::lite_set::LiteSet;
 use crate::observation::{Seen, Subject};
 
 /// A status is made a moment before it is observed, so it is not checked this soon after a fact of its node.
@@ -51,11 +53,11 @@ standalone! {
 #[derive(Debug, Default)]
 pub(crate) struct StatusChecker {
     /// The running processes that have never been Byzantine, by node.
-    processes: BTreeMap<usize, Process>,
+    processes: LiteMap<usize, Process>,
     /// The logs that were started or have had a round.
-    logs: BTreeSet<LogId>,
+    logs: LiteSet<LogId>,
     /// The newest round of each log.
-    openings: BTreeMap<LogId, Opening>,
+    openings: LiteMap<LogId, Opening>,
     /// The rounds, of any log, for which an aggregator has sent an aggregate.
     forwarded: BTreeSet<Round>,
     /// Whether any server has ever set `ZIPNET_MIN_SERVERS`.
@@ -151,7 +153,9 @@ impl StatusChecker {
                 if cluster.is_simulated() && self.openings.get(log).is_none_or(|it| it.round < *round) =>
             {
                 self.logs.insert(*log);
-                self.openings.extend(Opening::of(fact).map(|opening| (*log, opening)));
+                if let Some(opening) = Opening::of(fact) {
+                    self.openings.insert(*log, opening);
+                }
             }
             _ => {}
         }

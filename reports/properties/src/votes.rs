@@ -18,6 +18,7 @@ use self::leading::Leading;
 use crate::checker::{Checker, standalone};
 use crate::cluster::{Cluster, grace};
 use crate::digests::{Fingerprint, fingerprint, hash};
+use crate::lite_set::LiteSet;
 use crate::observation::{Seen, Subject};
 use crate::recent::Recent;
 
@@ -63,7 +64,7 @@ struct Applied {
     /// The registered servers that have not announced their retirement, with the entry that registered each.
     staying: LiteMap<PeerId, u64>,
     /// The voters with their stores.
-    stores: BTreeSet<(PeerId, StoreId)>,
+    stores: LiteSet<(PeerId, StoreId)>,
     retired: BTreeSet<PeerId>,
     /// By server: the witnesses that have voted it dead since it registered.
     testified: LiteMap<PeerId, BTreeSet<PeerId>>,
@@ -100,10 +101,10 @@ impl Applied {
 
     /// Records the voters, and returns the pairs of server and store that had no vote before.
     fn newcomers(&mut self, voters: &[PeerId], stores: &[StoreId]) -> Vec<(PeerId, StoreId)> {
-        let now: BTreeSet<_> = voters.iter().copied().zip(stores.iter().copied()).collect();
+        let now: LiteSet<_> = voters.iter().copied().zip(stores.iter().copied()).collect();
         let before = core::mem::replace(&mut self.stores, now);
         // The founders of a log are not newcomers.
-        let new = self.stores.difference(&before).filter(|_| !before.is_empty());
+        let new = self.stores.iter().filter(|store| !before.is_empty() && !before.contains(*store));
         new.copied().collect()
     }
 
@@ -137,7 +138,9 @@ impl Checker for VotesChecker {
         } else if let Seen::AllowsServers(servers) = seen {
             let allowed = self.allowed.entry(subject.node).or_default();
             allowed.iter_mut().for_each(|(_, until)| *until = now.min(*until));
-            allowed.extend(servers.iter().map(|server| (*server, Time::NEVER)));
+            for server in servers {
+                allowed.insert(*server, Time::NEVER);
+            }
         }
         let Some(fact) = seen.fact() else { return Ok(()) };
         let is_timely = !cluster.was_faulty_within(subject.node, grace::SERVER_REACTION, now);

@@ -7,6 +7,7 @@ use zipnet_core::types::time::Time;
 use crate::catalog::{Named, alone, checkers};
 use crate::checker::Checker;
 use crate::cluster::Cluster;
+use crate::lite_set::LiteSet;
 use crate::observation::{Seen, Subject};
 use crate::property::Property;
 
@@ -18,7 +19,7 @@ pub struct Watch {
     /// For each of them, whether it [follows steps](Property::follows_steps).
     follow_steps: Vec<bool>,
     /// The properties that have been switched off.
-    waived: BTreeSet<&'static str>,
+    waived: LiteSet<&'static str>,
     named: Named,
 }
 
@@ -34,7 +35,7 @@ impl Watch {
     pub fn new(named: Named) -> Self {
         let properties: Vec<_> = checkers().into_iter().chain(named.checkers()).collect();
         let follow_steps = properties.iter().map(|property| property.follows_steps()).collect();
-        Self { cluster: Cluster::default(), properties, follow_steps, waived: BTreeSet::new(), named }
+        Self { cluster: Cluster::default(), properties, follow_steps, waived: LiteSet::default(), named }
     }
 
     /// Like [`Self::new`], for a caller that reports every fault and has one clock for all nodes.

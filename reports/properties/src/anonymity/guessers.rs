@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use litemap::LiteMap;
 use zipnet_core::types::id::{PeerId, Round};
 
 use super::senders::Sender;
@@ -18,9 +19,9 @@ pub(super) struct Guessers {
     /// The first and the last round of each client's latest unbroken participation.
     spans: BTreeMap<PeerId, (Round, Round)>,
     /// By delay: the guesses that a client writes in its first round back. Only those with a waiting message count.
-    returning: BTreeMap<u32, Score>,
+    returning: LiteMap<u32, Score>,
     /// By delay: the guesses that the participant which came last writes.
-    newest: BTreeMap<u32, Score>,
+    newest: LiteMap<u32, Score>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -70,7 +71,7 @@ impl Guessers {
 ///
 /// By the Chernoff bound, a share x of n guesses has a probability of at most exp(−n KL(x, p)) on its side of p. The n-th
 /// test may use 1/(n(n + 1)) of the false alarms, and these shares add up to one.
-fn add(scores: &mut BTreeMap<u32, Score>, sender: &Sender) -> Option<(Score, bool)> {
+fn add(scores: &mut LiteMap<u32, Score>, sender: &Sender) -> Option<(Score, bool)> {
     let score = scores.entry(sender.settings.delay).or_default();
     score.guesses += 1;
     score.right += u32::from(sender.writes);

@@ -4,8 +4,9 @@
 //! from its first vector and the range alone, and neither the choice of that message nor the time of its outcome may
 //! depend on its lot or length.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use litemap::LiteMap;
 use zipnet_core::checks::{Mixed, Mixture};
 use zipnet_core::client::Input as ClientInput;
 use zipnet_core::layout::coded::Entry;
@@ -31,7 +32,7 @@ pub(super) struct Writer {
     waiting: BTreeSet<RequestId>,
     /// For each message without an outcome: from when it is overdue, and whether a suspension makes it so. The
     /// property `receipts` compares expiries with what the publisher has asked for.
-    limits: BTreeMap<RequestId, (Time, bool)>,
+    limits: LiteMap<RequestId, (Time, bool)>,
     first: Option<First>,
     /// The header of its last envelope, if that is a repeat.
     repeat: Option<Digest>,
@@ -106,13 +107,13 @@ impl Writer {
                 self.limits.insert(*request, (deadline.unwrap_or(Time::NEVER), *at_suspension));
             }
             ClientInput::UncountedTime(time) => {
-                for (overdue_at, _) in self.limits.values_mut() {
+                for (_, (overdue_at, _)) in &mut self.limits {
                     *overdue_at = crate::time::earlier_by(*overdue_at, *time);
                 }
             }
             ClientInput::Resumed => {
-                let ended = self.limits.values_mut().filter(|(_, at_suspension)| *at_suspension);
-                ended.for_each(|(overdue_at, _)| *overdue_at = now);
+                let ended = self.limits.iter_mut().filter(|(_, (_, at_suspension))| *at_suspension);
+                ended.for_each(|(_, (overdue_at, _))| *overdue_at = now);
             }
             _ => {}
         }
@@ -144,7 +145,8 @@ impl Writer {
     /// Whether a message waits that is neither overdue nor behind an overdue one.
     fn has_message_to_send(&self, now: Time) -> bool {
         let Some(oldest) = self.waiting.first() else { return false };
-        self.limits.range(..=oldest).all(|(_, (overdue_at, _))| now < *overdue_at)
+        let mut limits = self.limits.iter().take_while(|(request, _)| *request <= oldest);
+        limits.all(|(_, (overdue_at, _))| now < *overdue_at)
     }
 
     fn entry(&mut self, header: Digest, entry: Entry) -> Result<(), String> {

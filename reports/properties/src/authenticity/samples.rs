@@ -1,7 +1,6 @@
 //! Picks the values of a run that are compared with the specification.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use litemap::LiteMap;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::Effect;
 use zipnet_core::step::Step;
@@ -11,6 +10,7 @@ use zipnet_core::wire::message::{Command, Message};
 use zipnet_core::wire::relay::RelayMessage;
 
 use super::{Verdict, digests};
+use crate::lite_set::LiteSet;
 use crate::observation::Seen;
 
 /// How many values of one kind are examined in a run. Each has another size.
@@ -25,7 +25,7 @@ enum Kind {
 
 #[derive(Debug, Default)]
 pub(super) struct Samples {
-    sizes: BTreeMap<Kind, BTreeSet<usize>>,
+    sizes: LiteMap<Kind, LiteSet<usize>>,
     /// The log and the parameters of the last examined header.
     params: Option<(LogId, RoundParams)>,
 }

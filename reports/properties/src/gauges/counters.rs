@@ -1,7 +1,6 @@
 //! Derives the metrics of one process from its log, as an operator would, for the `gauges` property.
 
-use std::collections::BTreeMap;
-
+use litemap::LiteMap;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
@@ -35,9 +34,9 @@ type Series<'a> = (&'a str, &'a str);
 #[derive(Debug, Default)]
 pub(super) struct Counters {
     /// The exact value of each series.
-    values: BTreeMap<(&'static str, String), u64>,
+    values: LiteMap<(&'static str, String), u64>,
     /// The metrics that no fact gives the exact value of, with the least sum over their labels.
-    minima: BTreeMap<&'static str, u64>,
+    minima: LiteMap<&'static str, u64>,
     is_server: bool,
     /// When the open round was opened, and when the last one was finalized or else the process started.
     opened_at: Option<Time>,
@@ -52,13 +51,14 @@ pub(super) struct Counters {
 impl Counters {
     /// Alerts need the metrics of a role to exist before their first event.
     pub(super) fn new(now: Time, config: &Config) -> Self {
-        let mut counters =
-            Self { finalized_at: now, minima: [("zipnet_build_info", 1)].into(), ..Self::default() };
+        let mut counters = Self { finalized_at: now, ..Self::default() };
+        counters.minima.insert("zipnet_build_info", 1);
         match &config.part {
             Part::Server(part) => {
                 counters.is_server = true;
-                counters.minima.extend(OF_STATE.map(|name| (name, 0)));
-                counters.minima.extend([(SATURATED, 0), (SPOILED, 0)]);
+                for name in OF_STATE.into_iter().chain([SATURATED, SPOILED]) {
+                    counters.minima.insert(name, 0);
+                }
                 counters.noise = Noise::new(config.build.params);
                 // A floor that follows the list is also compared with the server's state.
                 counters.minima.insert("zipnet_min_participants", part.floors.participants.into());
@@ -165,7 +165,7 @@ impl Counters {
 
     /// Checks a page in the Prometheus text format. A counter that the log does not explain must be zero.
     pub(super) fn check(&self, now: Time, page: &str) -> Result<(), String> {
-        let mut shown = BTreeMap::new();
+        let mut shown = LiteMap::new_vec();
         for line in page.lines().filter(|line| !line.starts_with('#')) {
             let (series, value) =
                 parse(line).ok_or_else(|| format!("shows the malformed metric {line:?}"))?;

@@ -9,6 +9,7 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
+use litemap::LiteMap;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
@@ -34,7 +35,7 @@ const ADDRESS_KEPT: Duration = Duration::from_secs(12);
 #[derive(Debug, Default)]
 pub(super) struct Dialing {
     /// By node.
-    dialers: BTreeMap<usize, Dialer>,
+    dialers: LiteMap<usize, Dialer>,
     /// When each pair last lost or refused a link.
     parted: BTreeMap<[PeerId; 2], Time>,
     /// The pairs that have not linked since a refusal, after which a node waits longer.

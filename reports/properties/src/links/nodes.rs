@@ -3,6 +3,7 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
+use litemap::LiteMap;
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::step::Step;
 use zipnet_core::types::id::{PeerId, Role};
@@ -25,13 +26,13 @@ pub(super) struct Nodes<'a> {
 #[derive(Debug, Default)]
 pub(super) struct Processes {
     /// The running processes that are not opaque and have never been Byzantine, by node.
-    pub(super) processes: BTreeMap<usize, Process>,
+    pub(super) processes: LiteMap<usize, Process>,
     /// By identity: its node, or `None` once it has run on two.
     homes: BTreeMap<PeerId, Option<usize>>,
-    machines: BTreeMap<usize, Machine>,
+    machines: LiteMap<usize, Machine>,
     pub(super) relays: BTreeSet<PeerId>,
     /// The newest statement of each operator.
-    newest: BTreeMap<PeerId, u64>,
+    newest: LiteMap<PeerId, u64>,
 }
 
 #[derive(Debug)]
@@ -53,7 +54,7 @@ pub(super) struct Process {
 #[derive(Debug, Default)]
 struct Machine {
     /// The newest statement of each operator that it has stored.
-    stored: BTreeMap<PeerId, u64>,
+    stored: LiteMap<PeerId, u64>,
 }
 
 impl Processes {
@@ -74,7 +75,9 @@ impl Processes {
                     operators: Vec::new(),
                     accepted_at: None,
                 };
-                self.processes.extend((!subject.liar && !start.is_opaque).then_some((node, process)));
+                if !subject.liar && !start.is_opaque {
+                    self.processes.insert(node, process);
+                }
             }
             Seen::Exited { .. } | Seen::Killed | Seen::Deviates => _ = self.processes.remove(&node),
             Seen::Runs { image: Some(_) } => self.change(node, |process| process.attests = true),
@@ -155,7 +158,7 @@ impl Nodes<'_> {
     }
 }
 
-fn raise(sequences: &mut BTreeMap<PeerId, u64>, statement: &Statement) {
+fn raise(sequences: &mut LiteMap<PeerId, u64>, statement: &Statement) {
     let known = sequences.entry(statement.operator).or_default();
     *known = statement.declares.sequence.max(*known);
 }

@@ -1,7 +1,8 @@
 //! Describes, for the `manners` property, the two records or headers behind a report of equivocation.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use litemap::LiteMap;
 use zipnet_core::machine::{Effect, Input, Report};
 use zipnet_core::step::Step;
 use zipnet_core::types::id::{Digest, LogId, Round};
@@ -9,6 +10,7 @@ use zipnet_core::types::refused::Refused;
 use zipnet_core::wire::{self, message::Message};
 use zipnet_facts::Fact;
 
+use crate::lite_set::LiteSet;
 use crate::model::common_input;
 use crate::observation::Seen;
 
@@ -18,9 +20,9 @@ type Place = (&'static str, Round);
 #[derive(Debug, Default)]
 pub(super) struct Conflicts {
     /// The log and digest of everything that servers have reported.
-    known: BTreeMap<Place, BTreeSet<(LogId, Digest)>>,
+    known: BTreeMap<Place, LiteSet<(LogId, Digest)>>,
     /// By node: what it has last refused as equivocation.
-    refused: BTreeMap<usize, (Place, LogId, Digest)>,
+    refused: LiteMap<usize, (Place, LogId, Digest)>,
 }
 
 impl Conflicts {
@@ -30,7 +32,9 @@ impl Conflicts {
             && effects.iter().any(is_equivocation)
         {
             self.refused.remove(&node);
-            self.refused.extend(identify(bytes).map(|it| (node, it)));
+            if let Some(refused) = identify(bytes) {
+                self.refused.insert(node, refused);
+            }
         }
         let (place, made) = match seen.fact() {
             Some(Fact::RoundOpened { log, round, header, .. }) => (("header", *round), (*log, *header)),
@@ -46,7 +50,8 @@ impl Conflicts {
     pub(super) fn describe(&self, node: usize) -> Option<String> {
         let (place @ (word, round), log, digest) = *self.refused.get(&node)?;
         let name = |(log, digest): &(LogId, Digest)| format!("{} of log {}", digest.short(), log.short());
-        let others = self.known.get(&place).into_iter().flatten().filter(|it| **it != (log, digest));
+        let others =
+            self.known.get(&place).into_iter().flat_map(LiteSet::iter).filter(|it| **it != (log, digest));
         let others = others.map(name).reduce(|all, next| format!("{all} and {next}"));
         Some(format!(
             "for {round} it has received the {word} {}, and servers have made {}",

@@ -6,14 +6,15 @@ use litemap::LiteMap;
 use zipnet_core::types::id::{GroupId, PeerId};
 use zipnet_facts::{Fact, Refusal};
 
+use crate::lite_set::LiteSet;
 use crate::observation::{Seen, Subject};
 
 /// What each identity has ever been, because a handshake may be reported after a restart.
 #[derive(Debug, Default)]
 pub(super) struct Handshakes {
-    instances: LiteMap<PeerId, BTreeSet<(String, String)>>,
-    groups: LiteMap<PeerId, BTreeSet<GroupId>>,
-    nodes: LiteMap<PeerId, BTreeSet<usize>>,
+    instances: LiteMap<PeerId, LiteSet<(String, String)>>,
+    groups: LiteMap<PeerId, LiteSet<GroupId>>,
+    nodes: LiteMap<PeerId, LiteSet<usize>>,
     retired: BTreeSet<PeerId>,
     /// The servers that have had an allow-list of servers.
     listing: BTreeSet<PeerId>,
@@ -75,15 +76,18 @@ impl Handshakes {
     }
 }
 
-fn both<'a, T>(known: &'a LiteMap<PeerId, BTreeSet<T>>, pair: [&PeerId; 2]) -> Option<[&'a BTreeSet<T>; 2]> {
+fn both<'a, T: Ord>(
+    known: &'a LiteMap<PeerId, LiteSet<T>>,
+    pair: [&PeerId; 2],
+) -> Option<[&'a LiteSet<T>; 2]> {
     let [one, other] = pair.map(|peer| known.get(peer).filter(|all| !all.is_empty()));
     Some([one?, other?])
 }
 
-fn are_disjoint<T: Ord>(known: &LiteMap<PeerId, BTreeSet<T>>, pair: [&PeerId; 2]) -> bool {
-    both(known, pair).is_some_and(|[one, other]| one.is_disjoint(other))
+fn are_disjoint<T: Ord>(known: &LiteMap<PeerId, LiteSet<T>>, pair: [&PeerId; 2]) -> bool {
+    both(known, pair).is_some_and(|[one, other]| !one.iter().any(|value| other.contains(value)))
 }
 
-fn may_differ<T: Ord>(known: &LiteMap<PeerId, BTreeSet<T>>, pair: [&PeerId; 2]) -> bool {
-    both(known, pair).is_none_or(|[one, other]| one.union(other).count() > 1)
+fn may_differ<T: Ord>(known: &LiteMap<PeerId, LiteSet<T>>, pair: [&PeerId; 2]) -> bool {
+    both(known, pair).is_none_or(|[one, other]| one.len() > 1 || one != other)
 }

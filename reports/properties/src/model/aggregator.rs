@@ -76,7 +76,7 @@ struct Log {
     /// The newest headers, oldest first.
     headers: VecDeque<Known>,
     records: Records,
-    farewells: BTreeMap<PeerId, Counter>,
+    farewells: LiteMap<PeerId, Counter>,
 }
 
 #[derive(Debug)]

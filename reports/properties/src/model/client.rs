@@ -5,7 +5,7 @@ mod keys;
 mod series;
 mod traffic;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use litemap::LiteMap;
@@ -34,6 +34,7 @@ use super::turn::{Broken, Turn, Verdict, exactly, need};
 use super::words::{
     Shown, delegates, disclaim, fits, is_delegation, is_farewell, is_live, roster, signatures, signers,
 };
+use crate::lite_set::LiteSet;
 
 const ATTEMPTS_MAX: u32 = 3;
 const ROUNDS_WAITED: u64 = 16;
@@ -72,7 +73,7 @@ struct Told {
     delegations: LiteMap<PeerId, Delegation>,
     /// The peer that sent the header that is being considered.
     shown_by: PeerId,
-    farewells: BTreeSet<(LogId, PeerId)>,
+    farewells: LiteSet<(LogId, PeerId)>,
     verdicts: LiteMap<PadParty, bool>,
     signatures: Shown,
     /// Set if it requires countersignatures.
@@ -83,8 +84,8 @@ struct Told {
     held_since: (Digest, Time),
     /// The log, with the headers and records that it trusts.
     log: Option<LogId>,
-    headers: BTreeMap<Round, (Header, Digest)>,
-    records: BTreeMap<Round, (Digest, Option<Arc<Record>>)>,
+    headers: LiteMap<Round, (Header, Digest)>,
+    records: LiteMap<Round, (Digest, Option<Arc<Record>>)>,
 }
 
 #[derive(Debug, Default)]
@@ -414,7 +415,7 @@ impl Client {
     ) -> Result<Envelope, Broken> {
         let (header, digest, servers) = (live.header.clone(), live.header.digest(), roster(&live.header));
         let is_same_log = self.told.log == Some(header.log);
-        let newest = self.told.headers.last_key_value().filter(|_| is_same_log);
+        let newest = self.told.headers.last().filter(|_| is_same_log);
         let (round, known) = newest.map(|(round, (_, known))| (*round, *known)).unzip();
         self.demand(round <= Some(header.round), Refused::WrongRound, "the header is not the newest")?;
         let is_ahead =
@@ -699,7 +700,8 @@ impl Client {
         let Told { headers, records, .. } = &mut self.told;
         keep(records, record.round, (digest, (!confirmed).then(|| Arc::clone(record))));
         let before = records
-            .range(..record.round)
+            .iter()
+            .take_while(|(round, _)| **round < record.round)
             .find(|(_, (known, _))| *known == record.previous)
             .map(|(round, _)| *round);
         let before = before.or_else(|| Some(headers.get(&record.round)?.0.previous.round));
@@ -825,9 +827,12 @@ const fn is_seal(job: &Job) -> bool {
 }
 
 /// Inserts a round's value, evicting the oldest if `ROUNDS_KEPT` are already kept.
-fn keep<T>(kept: &mut BTreeMap<Round, T>, round: Round, new: T) {
-    if kept.len() == ROUNDS_KEPT && !kept.contains_key(&round) {
-        kept.pop_first();
+fn keep<T>(kept: &mut LiteMap<Round, T>, round: Round, new: T) {
+    if kept.len() == ROUNDS_KEPT
+        && !kept.contains_key(&round)
+        && let Some((&oldest, _)) = kept.first()
+    {
+        kept.remove(&oldest);
     }
     kept.insert(round, new);
 }

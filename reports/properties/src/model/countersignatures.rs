@@ -1,7 +1,6 @@
 //! Models the countersignatures that a client has received, if it is configured to require them.
 
-use std::collections::BTreeMap;
-
+use litemap::LiteMap;
 use zipnet_core::signatures::countersign::{Countersignatures, Kind, Topic};
 use zipnet_core::signatures::signed::Signed;
 use zipnet_core::types::id::Digest;
@@ -17,7 +16,7 @@ pub(super) struct Required {
     /// The sets of the peers that the client does not rely on, and those of the others.
     shown: [Vec<Countersignatures>; 2],
     /// By header: disclaimers that identity keys have signed, and the first of `shown` that counts for them.
-    disclaimers: BTreeMap<Digest, (Vec<Disclaimer>, [usize; 2])>,
+    disclaimers: LiteMap<Digest, (Vec<Disclaimer>, [usize; 2])>,
 }
 
 impl Required {

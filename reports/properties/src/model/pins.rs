@@ -3,8 +3,9 @@
 //! The model knows the descriptor and what the operators have signed since. It takes nothing from the node but the
 //! sequence numbers that the node reports and, if an operator has signed several statements with one, which of them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use litemap::LiteMap;
 use zipnet_core::machine::Input;
 use zipnet_core::signatures::descriptor::{Pins, Statement};
 use zipnet_core::step::Step;
@@ -19,24 +20,24 @@ type Servers = BTreeSet<PeerId>;
 #[derive(Debug, Default)]
 pub(super) struct Statements {
     /// The servers of every statement, by operator, sequence number and digest.
-    signed: BTreeMap<PeerId, BTreeMap<u64, BTreeMap<Digest, Servers>>>,
+    signed: LiteMap<PeerId, LiteMap<u64, LiteMap<Digest, Servers>>>,
     /// The processes that have a descriptor.
-    processes: BTreeMap<usize, Process>,
+    processes: LiteMap<usize, Process>,
     /// By node and operator: the newest statement that is certainly on the node's disk.
-    stored: BTreeMap<(usize, PeerId), u64>,
+    stored: LiteMap<(usize, PeerId), u64>,
 }
 
 #[derive(Debug)]
 struct Process {
     /// By operator: the servers of what this process has accepted last. Until then it may hold a newer statement than is
     /// known to be stored, because its predecessor may have ended between the write and the report.
-    operators: BTreeMap<PeerId, Option<Servers>>,
+    operators: LiteMap<PeerId, Option<Servers>>,
     /// By operator and sequence number: how many statements this process has accepted.
-    accepted: BTreeMap<(PeerId, u64), usize>,
+    accepted: LiteMap<(PeerId, u64), usize>,
     min_operators: usize,
     local: Servers,
     /// The state machines that need pins, and whether each has those of the newest accepted statement.
-    is_pinned: BTreeMap<PinnedMachine, bool>,
+    is_pinned: LiteMap<PinnedMachine, bool>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -61,17 +62,19 @@ impl Statements {
             }
             Seen::Declared(statement) => self.add(statement),
             Seen::Described { operators, pins } => {
+                let mut accepted_servers = LiteMap::new();
                 for statement in operators.statements() {
+                    accepted_servers.insert(statement.operator, None);
                     self.add(statement);
                     let stored = self.stored.entry((node, statement.operator)).or_default();
                     *stored = statement.declares.sequence.max(*stored);
                 }
                 let process = Process {
-                    operators: operators.statements().map(|statement| (statement.operator, None)).collect(),
-                    accepted: BTreeMap::new(),
+                    operators: accepted_servers,
+                    accepted: LiteMap::new(),
                     min_operators: operators.min_operators() as usize,
                     local: pins.clone(),
-                    is_pinned: BTreeMap::new(),
+                    is_pinned: LiteMap::new(),
                 };
                 self.processes.insert(node, process);
             }
@@ -86,13 +89,13 @@ impl Statements {
                         && process.operators.insert(*operator, Some(servers.clone())).is_some(),
                     "accepts a statement that none of its operators has signed",
                 )?;
-                process.is_pinned.values_mut().for_each(|is_pinned| *is_pinned = false);
+                process.is_pinned.iter_mut().for_each(|(_, is_pinned)| *is_pinned = false);
 
                 let accepted = process.accepted.entry((*operator, *sequence)).or_default();
                 *accepted += 1;
                 let stored = self.stored.insert((node, *operator), *sequence);
                 // Each acceptance adds a statement.
-                let is_another = names_them(true) && Some(*accepted) <= signed.map(BTreeMap::len);
+                let is_another = names_them(true) && Some(*accepted) <= signed.map(LiteMap::len);
                 need(
                     stored < Some(*sequence) || stored == Some(*sequence) && is_another,
                     "accepts a statement that is not newer than its stored one",
@@ -144,7 +147,9 @@ impl Statements {
     fn may_hold(&self, node: usize, process: &Process) -> BTreeSet<Vec<Servers>> {
         process.operators.iter().fold(BTreeSet::from([Vec::new()]), |combinations, (operator, accepted)| {
             let oldest = self.stored.get(&(node, *operator)).copied().unwrap_or_default();
-            let signed = self.signed[operator].range(oldest..).filter(|_| accepted.is_none());
+            let signed = self.signed[operator]
+                .iter()
+                .filter(|(sequence, _)| **sequence >= oldest && accepted.is_none());
             let possible = signed.flat_map(|(_, it)| unions(it, false).chain(unions(it, true)));
             let extended = possible.chain(accepted.clone()).flat_map(|servers| {
                 combinations.iter().map(move |held| held.iter().chain([&servers]).cloned().collect())
@@ -155,9 +160,11 @@ impl Statements {
 }
 
 /// The servers of each of these statements, or of each pair of them.
-fn unions(statements: &BTreeMap<Digest, Servers>, is_pair: bool) -> impl Iterator<Item = Servers> {
+fn unions(statements: &LiteMap<Digest, Servers>, is_pair: bool) -> impl Iterator<Item = Servers> {
     statements.iter().flat_map(move |(digest, one)| {
-        let others = statements.range(digest..).filter(move |(other, _)| (*other != digest) == is_pair);
+        let others = statements
+            .iter()
+            .filter(move |(other, _)| if is_pair { *other > digest } else { *other == digest });
         others.map(move |(_, other)| one | other)
     })
 }

@@ -17,6 +17,7 @@ use zipnet_core::wire::message::{Message, Record, RecordSignature};
 use self::duties::Duties;
 use super::turn::{Turn, Verdict, need};
 use super::words::{Shown, are_most, is_roster, signers};
+use crate::lite_set::LiteSet;
 
 #[derive(Debug)]
 pub(super) struct Reader {
@@ -29,7 +30,7 @@ pub(super) struct Reader {
     signatures: Shown,
     /// The records that it has reason to trust, and their rosters.
     credible: BTreeSet<Digest>,
-    rosters: BTreeSet<Vec<PeerId>>,
+    rosters: LiteSet<Vec<PeerId>>,
     shown: LiteMap<LogId, BTreeMap<Round, Digest>>,
     /// The last round of each log that it has shown as confirmed, or has resumed after.
     confirmed: LiteMap<LogId, Round>,

@@ -6,6 +6,7 @@ mod outcomes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use litemap::LiteMap;
 use zipnet_core::machine::Input;
 use zipnet_core::relay::Config;
 use zipnet_core::signatures::countersign::Exchange;
@@ -28,7 +29,7 @@ use super::words::{delegates, is_live};
 pub(super) struct Relay {
     config: Config,
     /// The linked aggregators, each with the time of the next offer until it accepts one, and with its last registry.
-    uplinks: BTreeMap<PeerId, (Option<Time>, ClientRegistry)>,
+    uplinks: LiteMap<PeerId, (Option<Time>, ClientRegistry)>,
     clients: Clients,
     delegation: Option<Delegation>,
     round: Option<Round>,

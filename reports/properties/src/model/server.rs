@@ -1,7 +1,7 @@
 //! The reference model of a server: what it signs, proposes and sends, and when.
 
 use core::time::Duration;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 
 use litemap::LiteMap;
 use zipnet_core::committee::Transition;
@@ -52,7 +52,7 @@ const COUNTERSIGNATURES_KEPT: usize = 32;
 const SNAPSHOTS_KEPT: usize = 8;
 
 /// The newest snapshots of each node: the hash, the state, and the last round in it that came from a peer.
-pub(super) type Snapshots = BTreeMap<usize, VecDeque<(Digest, Log, Round)>>;
+pub(super) type Snapshots = LiteMap<usize, VecDeque<(Digest, Log, Round)>>;
 
 #[derive(Debug)]
 pub(super) struct Server {
@@ -103,7 +103,7 @@ struct Own {
     key: Option<(Bundle, Time)>,
     has_boot_key: bool,
     /// By the epoch of each key, the clients for which it has last requested key agreement.
-    agreed: BTreeMap<Epoch, ClientRegistry>,
+    agreed: LiteMap<Epoch, ClientRegistry>,
     /// It has seen its own registration, and has installed no snapshot since.
     has_joined: bool,
     round_is_news: bool,

@@ -8,6 +8,7 @@ use core::ops::Range;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
+use litemap::LiteMap;
 use zipnet_core::types::id::{Digest, LogId, PeerId, Role, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
@@ -29,7 +30,7 @@ pub(super) struct Completeness {
     newest: Place,
     /// The aggregator of the newest round, and since when it has been that.
     in_use: (PeerId, Time),
-    nodes: BTreeMap<usize, NodeState>,
+    nodes: LiteMap<usize, NodeState>,
 }
 
 #[derive(Debug)]
@@ -179,7 +180,7 @@ impl Completeness {
             now.since(record.confirmed_at) >= grace::RECORD_FETCH && self.has_current_roster(place)
         });
         let offered = Vec::from_iter(offered.map(|(place, _)| *place));
-        for node in self.nodes.values_mut() {
+        for (_, node) in &mut self.nodes {
             if node.peer == in_use
                 && node.duty == Duty::History
                 && cluster.is_healthy_for(node.index, grace::AGGREGATOR_RECOVERY, now)
@@ -220,7 +221,11 @@ impl Completeness {
                 shared.push(*place);
             }
         }
-        self.nodes.values_mut().filter(|node| exchanges(node)).for_each(|node| node.owed.extend(&shared));
+        for (_, node) in &mut self.nodes {
+            if exchanges(node) {
+                node.owed.extend(&shared);
+            }
+        }
     }
 
     /// Follows a member's stream.
@@ -402,7 +407,7 @@ impl Completeness {
     /// Frees the memory of all records so far, which are then not checked.
     pub(super) fn forget(&mut self) {
         self.records.clear();
-        for node in self.nodes.values_mut() {
+        for (_, node) in &mut self.nodes {
             node.owed.clear();
             node.delivered.clear();
             node.recovered.clear();

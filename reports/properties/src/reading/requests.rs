@@ -1,18 +1,18 @@
 //! How a reader treats the web servers of archives, as those and its application see it.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use litemap::LiteMap;
 use zipnet_core::types::time::Time;
 
 use super::{Read, Verdict, need};
+use crate::lite_set::LiteSet;
 
 /// The requests of one process.
 #[derive(Debug, Default)]
 pub(super) struct Requests {
     /// The archives that have been unavailable, each with the end of its last `Retry-After`.
-    failed: BTreeMap<String, Time>,
+    failed: LiteMap<String, Time>,
     /// Those of them that a warning has named.
-    named: BTreeSet<String>,
+    named: LiteSet<String>,
     /// It has paused since its last request or record.
     has_paused: bool,
 }

@@ -1,7 +1,8 @@
 //! Counts a message's attempts from what the servers have signed, rather than from what its client was shown.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use litemap::LiteMap;
 use zipnet_core::client::Input;
 use zipnet_core::machine::RequestId;
 use zipnet_core::step::{self, Step};
@@ -15,7 +16,7 @@ pub(super) struct Attempts {
     /// The messages for which a disclaimed round is no attempt.
     exempt: BTreeSet<RequestId>,
     /// The first rounds of each message, with the servers that have not disclaimed them.
-    rounds: BTreeMap<RequestId, Vec<(Digest, BTreeSet<PeerId>)>>,
+    rounds: LiteMap<RequestId, Vec<(Digest, BTreeSet<PeerId>)>>,
 }
 
 impl Attempts {
@@ -38,7 +39,8 @@ impl Attempts {
     }
 
     pub(super) fn disclaimed(&mut self, header: &Digest, server: &PeerId) {
-        for (_, servers) in self.rounds.values_mut().flatten().filter(|(sealed, _)| sealed == header) {
+        let rounds = self.rounds.iter_mut().flat_map(|(_, rounds)| rounds);
+        for (_, servers) in rounds.filter(|(sealed, _)| sealed == header) {
             servers.remove(server);
         }
     }

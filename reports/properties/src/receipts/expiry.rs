@@ -3,6 +3,7 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
+use litemap::LiteMap;
 use zipnet_core::client;
 use zipnet_core::machine::RequestId;
 use zipnet_core::step::{Input, Step};
@@ -33,7 +34,7 @@ const REACTION: Duration = Duration::from_millis(5);
 pub(super) struct Expiries {
     messages: BTreeMap<(usize, RequestId), Message>,
     /// Since when each frozen node is frozen.
-    paused_at: BTreeMap<usize, Time>,
+    paused_at: LiteMap<usize, Time>,
 }
 
 #[derive(Debug, Default)]

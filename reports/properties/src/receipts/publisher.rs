@@ -1,7 +1,8 @@
 //! Checks what the publishing application gets from a client, which takes another path than the client's log.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use litemap::LiteMap;
 use zipnet_core::machine::{Outcome, RequestId};
 use zipnet_link::control::Fate;
 
@@ -9,7 +10,7 @@ use zipnet_link::control::Fate;
 #[derive(Debug, Default)]
 pub(super) struct Owed {
     /// The logged outcomes, each with the number of participants in its round, if that is known.
-    logged: BTreeMap<RequestId, (Fate, Option<u32>)>,
+    logged: LiteMap<RequestId, (Fate, Option<u32>)>,
     /// The messages whose receipts said that the process had ended.
     dropped: BTreeSet<RequestId>,
 }

@@ -3,6 +3,7 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
+use litemap::LiteMap;
 use zipnet_core::committee::RECORDS_KEPT;
 use zipnet_core::step::Step;
 use zipnet_core::types::id::{Digest, LogId, PeerId, Role, Round, StoreId};
@@ -85,7 +86,7 @@ pub(super) struct Applied {
     pub(super) aggregator: Option<PeerId>,
     pub(super) clients: Option<u32>,
     /// The standing of each server, as a status spells it.
-    pub(super) standings: BTreeMap<PeerId, &'static str>,
+    pub(super) standings: LiteMap<PeerId, &'static str>,
     /// The last round that was opened, and those that were abandoned since one was finalized.
     pub(super) round: Option<Opening>,
     pub(super) abandoned: Vec<Opening>,

@@ -2,8 +2,9 @@
 //! only if it was in that round.
 
 use core::time::Duration;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
+use litemap::LiteMap;
 use zipnet_core::types::id::{LogId, Role, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
@@ -31,7 +32,7 @@ pub(super) struct FinishedRounds {
     /// The last time at which a fault was active, a server started or ended, or a Byzantine node acted.
     disturbed_at: Time,
     /// The last round in each node's status, and when the status first had it.
-    shown: BTreeMap<usize, (Round, Time)>,
+    shown: LiteMap<usize, (Round, Time)>,
 }
 
 #[derive(Debug)]

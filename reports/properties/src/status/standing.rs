@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use litemap::LiteMap;
 use zipnet_core::checks::{Mixed, Mixture};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::step::Step;
@@ -13,6 +14,7 @@ use zipnet_link::status::Standing;
 
 use super::{Reading, matters};
 use crate::cluster::grace;
+use crate::lite_set::LiteSet;
 use crate::observation::{Seen, Subject};
 
 /// For how many rounds the participants are remembered.
@@ -22,19 +24,19 @@ const ROUNDS_KEPT: usize = 128;
 #[derive(Debug, Default)]
 pub(super) struct Truth {
     /// The clients whose pads the servers have removed from each round.
-    participants: BTreeMap<(Round, LogId), BTreeSet<PeerId>>,
+    participants: LiteMap<(Round, LogId), BTreeSet<PeerId>>,
     /// The envelopes of each client's process, oldest first.
-    envelopes: BTreeMap<usize, Vec<Envelope>>,
+    envelopes: LiteMap<usize, Vec<Envelope>>,
     /// Whether each of them was in its round, in the order in which the client got the confirmed records.
-    outcomes: BTreeMap<usize, Vec<bool>>,
+    outcomes: LiteMap<usize, Vec<bool>>,
     /// The clients whose last vector was for a repeat.
-    repeating: BTreeSet<usize>,
+    repeating: LiteSet<usize>,
     /// The instances and round parameters of all processes so far.
-    settings: BTreeSet<(UniqueId, UniqueId, RoundParams)>,
+    settings: LiteSet<(UniqueId, UniqueId, RoundParams)>,
     /// The nodes on which each identity has run.
-    homes: BTreeMap<PeerId, BTreeSet<usize>>,
+    homes: BTreeMap<PeerId, LiteSet<usize>>,
     /// The participant floor of each running server, if it knows a leader.
-    floors: BTreeMap<usize, Option<u32>>,
+    floors: LiteMap<usize, Option<u32>>,
     /// When a node last started or ended, or had a fault or another list.
     changed_at: Time,
     /// The records that the adversary has made up.

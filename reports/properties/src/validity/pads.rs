@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use litemap::LiteMap;
 use zipnet_core::checks::{Mixed, Mixture};
 use zipnet_core::types::id::{Digest, PeerId};
 use zipnet_core::wire::message::Aggregate;
@@ -17,8 +18,8 @@ pub(super) struct Pads {
     /// By client: its envelope, and the XOR of its pads.
     envelopes: BTreeMap<PeerId, (Head, Head)>,
     /// By aggregate, then by client and server: the pad in that server's partial.
-    partials: BTreeMap<Digest, BTreeMap<PeerId, BTreeMap<PeerId, Head>>>,
-    aggregates: BTreeMap<Digest, Head>,
+    partials: LiteMap<Digest, BTreeMap<PeerId, BTreeMap<PeerId, Head>>>,
+    aggregates: LiteMap<Digest, Head>,
 }
 
 impl Pads {

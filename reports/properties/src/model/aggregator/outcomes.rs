@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use litemap::LiteMap;
 use zipnet_core::committee::FAREWELLS_KEPT;
 use zipnet_core::machine::Input;
 use zipnet_core::signatures::countersign::{Exchange, Kind, Topic};
@@ -32,7 +33,7 @@ pub(super) struct Countersigned {
     topics: BTreeMap<PeerId, VecDeque<Topic>>,
     subscribers: BTreeSet<PeerId>,
     /// Whether each topic was forwarded, and when the servers may be asked for it.
-    progress: BTreeMap<Topic, (bool, Time)>,
+    progress: LiteMap<Topic, (bool, Time)>,
 }
 
 impl Log {

@@ -20,7 +20,7 @@ use crate::model::words::delegates;
 pub(super) struct Relays {
     /// Whether the aggregator has ever accepted a relay.
     pub(super) is_used: bool,
-    pub(super) linked: BTreeMap<PeerId, Link>,
+    pub(super) linked: LiteMap<PeerId, Link>,
     /// The relay that last reported each client, and the client's bundle if that was accepted.
     clients: LiteMap<PeerId, (PeerId, Option<Bundle>)>,
     /// The clients that were behind a relay at some time in this series.
@@ -180,7 +180,7 @@ impl Aggregator {
             self.log.fold.as_ref().filter(|fold| fold.stage == Stage::Folding && fold.clients.is_some());
         let is_signing = turn.jobs().any(|job| matches!(job, Job::Delegate { .. }))
             || matches!(turn.common, Some(Input::Done(_)));
-        self.relays.linked.values_mut().filter(|_| !is_signing).try_for_each(|link| match open {
+        self.relays.linked.iter_mut().filter(|_| !is_signing).try_for_each(|(_, link)| match open {
             Some(fold) if link.header != Some(fold.digest) => {
                 Err("fails to assign the live round to a relay".into())
             }

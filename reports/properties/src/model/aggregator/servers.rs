@@ -1,8 +1,9 @@
 //! Models which servers an aggregator trusts, which log it serves, and when it sends them its bundle.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use litemap::LiteMap;
 use zipnet_core::aggregator::Config;
 use zipnet_core::machine::{Done, Input, Job, Report};
 use zipnet_core::types::id::{Digest, LogId, PeerId, Role};
@@ -17,7 +18,7 @@ const HEADERS_REMEMBERED: u32 = 64;
 
 #[derive(Debug, Default)]
 pub(super) struct Servers {
-    pub(super) linked: BTreeMap<PeerId, Server>,
+    pub(super) linked: LiteMap<PeerId, Server>,
     /// The linked servers that have told it to stand by.
     pub(super) standby_of: BTreeSet<PeerId>,
     /// The log that it has to serve.
@@ -29,7 +30,7 @@ pub(super) struct Servers {
     bootstrap: BTreeSet<PeerId>,
     met: BTreeSet<PeerId>,
     /// The servers of accepted headers, and how many headers have omitted each since.
-    learned: BTreeMap<PeerId, u32>,
+    learned: LiteMap<PeerId, u32>,
     /// Whether they were learned from the peers that the operator names now.
     is_named: bool,
     roster: BTreeSet<PeerId>,
@@ -53,7 +54,10 @@ impl Servers {
         let is_named = believed.named.iter().eq(pins.union(&bootstrap));
         let stored = believed.servers.iter().copied().filter(|_| is_named || pins.is_empty());
         let roster = stored.clone().filter(|server| !believed.left_out.contains(server)).collect();
-        let learned = stored.map(|server| (server, 0)).collect();
+        let mut learned = LiteMap::new();
+        for server in stored {
+            learned.insert(server, 0);
+        }
         Self { pins, bootstrap, learned, is_named, roster, ..Self::default() }
     }
 
@@ -97,7 +101,7 @@ impl Servers {
             }
             Some(Input::Done(Done::BundleMade(bundle))) => {
                 self.bundle = Some(bundle.clone());
-                self.linked.values_mut().for_each(|server| *server = Server::default());
+                self.linked.iter_mut().for_each(|(_, server)| *server = Server::default());
             }
             _ => {}
         }
@@ -108,7 +112,7 @@ impl Servers {
         let is_foreign = !self.is_named && !self.learned.is_empty() && !self.learned.contains_key(&server);
         if self.knows_none() || is_foreign {
             (self.learned, self.roster, self.forgotten, self.log) = Default::default();
-            self.linked.values_mut().for_each(|server| *server = Server::default());
+            self.linked.iter_mut().for_each(|(_, server)| *server = Server::default());
         }
         self.met.insert(server);
         self.is_named = true;
@@ -146,8 +150,10 @@ impl Servers {
         if before.is_empty() {
             self.is_named = !self.knows_none();
         }
-        self.learned.values_mut().for_each(|omitted| *omitted += 1);
-        self.learned.extend(roster.iter().map(|server| (*server, 0)));
+        self.learned.iter_mut().for_each(|(_, omitted)| *omitted += 1);
+        for server in roster {
+            self.learned.insert(*server, 0);
+        }
         self.learned.retain(|_, omitted| *omitted <= HEADERS_REMEMBERED);
         self.forgotten = before.iter().copied().find(|it| !self.learned.contains_key(it)).or(self.forgotten);
         self.roster = roster.iter().copied().collect();

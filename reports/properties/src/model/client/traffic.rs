@@ -1,8 +1,9 @@
 //! Models what a client sends besides envelopes, and which messages it refuses. No rule here reads the publisher's
 //! messages, so a client that follows them behaves alike with and without one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use litemap::LiteMap;
 use zipnet_core::machine::{Input, Report};
 use zipnet_core::signatures::countersign::Exchange;
 use zipnet_core::types::id::{Digest, PeerId, Role, Round};
@@ -27,7 +28,7 @@ pub(super) struct Traffic {
     pub(super) register_at: Time,
     elsewhere_at: Time,
     /// How often the record of each trusted header was requested, and when the next request is due.
-    pub(super) asked: BTreeMap<Round, u32>,
+    pub(super) asked: LiteMap<Round, u32>,
     ask_at: Option<Time>,
     /// Why the header of this step gets no envelope. `None` if it gets one, or if the client waits for evidence.
     pub(super) objection: Option<Refused>,
@@ -224,7 +225,7 @@ impl Client {
         }
         let newest = headers.keys().next_back();
         let overdue = awaited().filter(|round| Some(round) < newest || records.contains_key(round)).min();
-        let wanted = headers.last_key_value().and_then(|(_, (header, _))| {
+        let wanted = headers.last().and_then(|(_, (header, _))| {
             let previous = Some(header.previous.round).filter(|round| {
                 headers.contains_key(round)
                     && records.get(round).is_none_or(|(_, provisional)| provisional.is_some())

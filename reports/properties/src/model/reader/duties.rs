@@ -25,7 +25,7 @@ const SIGNATURES_WAITED: u32 = 5;
 #[derive(Debug, Default)]
 pub(super) struct Duties {
     peers: LiteMap<PeerId, Role>,
-    logs: BTreeMap<LogId, Log>,
+    logs: LiteMap<LogId, Log>,
     /// The log, round and roster of the last record that extended a log.
     newest: Option<(LogId, Round, Vec<PeerId>)>,
     has_position: bool,
@@ -289,7 +289,7 @@ impl Reader {
         let Duties { logs, due, .. } = &mut self.duties;
         due.extend(handled.err().map(Event::Refusal));
         let (is_only, mut wake) = (logs.len() == 1, Time::NEVER);
-        for log in logs.values_mut() {
+        for (_, log) in logs.iter_mut() {
             wake = wake.min(log.chain(turn.now, resend, is_only, due));
             wake = wake.min(log.deliver(turn.now, resend, kept, due));
         }

@@ -1,7 +1,8 @@
 //! Models what a relay passes from its aggregators to its clients: records, disclaimers, farewells and countersignatures.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 
+use litemap::LiteMap;
 use zipnet_core::signatures::countersign::{Countersignatures, Exchange, Topic};
 use zipnet_core::types::id::{LogId, PeerId, Round};
 use zipnet_core::types::time::Time;
@@ -26,7 +27,7 @@ pub(super) struct Outcomes {
     countersigned: VecDeque<Countersignatures>,
     /// The clients that have asked for countersignatures, and when each topic was last requested for them.
     pub(super) subscribers: BTreeSet<PeerId>,
-    topics_asked_at: BTreeMap<Topic, Time>,
+    topics_asked_at: LiteMap<Topic, Time>,
 }
 
 impl Outcomes {
