@@ -80,18 +80,18 @@ impl<P: Property> Checker for P {
 
 /// A checker with its own record of the cluster.
 #[derive(Debug)]
-pub(crate) struct Standalone {
-    checker: Box<dyn Checker>,
+pub(crate) struct Standalone<C: ?Sized> {
+    checker: Box<C>,
     cluster: Cluster,
 }
 
-impl Standalone {
-    pub(crate) fn new(checker: Box<dyn Checker>) -> Self {
+impl<C: ?Sized> Standalone<C> {
+    pub(crate) fn new(checker: Box<C>) -> Self {
         Self { checker, cluster: Cluster::default() }
     }
 }
 
-impl Property for Standalone {
+impl<C: Checker + ?Sized> Property for Standalone<C> {
     fn name(&self) -> &'static str {
         self.checker.name()
     }
@@ -135,7 +135,7 @@ macro_rules! standalone {
     ($(#[$doc:meta])+ pub struct $Name:ident($Checker:ty);) => {
         $(#[$doc])+
         #[derive(Debug)]
-        pub struct $Name($crate::checker::Standalone);
+        pub struct $Name($crate::checker::Standalone<$Checker>);
 
         const _: () = {
             use std::collections::BTreeMap;
@@ -147,7 +147,7 @@ macro_rules! standalone {
 
             impl Default for $Name {
                 fn default() -> Self {
-                    Self(Standalone::new(Box::<$Checker>::default()))
+                    Self(Standalone::new(Box::default()))
                 }
             }
 

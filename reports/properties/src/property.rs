@@ -12,7 +12,7 @@ pub trait Property: std::fmt::Debug + Send {
     /// The name by which expectations and canaries refer to it.
     fn name(&self) -> &'static str;
 
-    /// The sentence that a report shows. By default, it is the [sentence](crate::sentence) for its name, or empty if
+    /// The sentence that a report shows. By default, it is the [`sentence`] for its name, or empty if
     /// there is none.
     fn sentence(&self) -> &'static str {
         sentence(self.name()).unwrap_or_default()

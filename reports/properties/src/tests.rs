@@ -219,3 +219,9 @@ fn what_is_waived_is_not_judged_any_more() {
     watch.see(Time::default(), &subject("server-1"), Seen::Fact(&fact)).expect("it is not judged");
     assert!(watch.cannot_tell("participant-floor").is_some());
 }
+
+#[test]
+fn a_standalone_property_can_be_shared_between_threads() {
+    fn assert_sync<T: Property + Default + Sync>() {}
+    assert_sync::<crate::blame::Blame>();
+}
