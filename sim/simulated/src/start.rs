@@ -1,10 +1,9 @@
 //! Starts a node's process from its variables and files, and tells the properties its settings.
 //!
-//! `manual` has the values and warnings that the settings must give.
+//! The test in `edits` has the values and warnings that the settings must give.
 
 #[cfg(test)]
 mod edits;
-mod manual;
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,7 +30,6 @@ use zipnet_sim_world::network::Tap;
 use zipnet_sim_world::runtime::now;
 use zipnet_sim_world::util::lock;
 
-use self::manual::Program;
 use crate::checkpoints;
 use crate::collector::Start;
 use crate::expanding::Expanding;
@@ -69,9 +67,11 @@ impl Machines {
         machine.exit = None;
         machine.told_to_stop = false;
         let build = machine.build;
-        let program = Program { role, is_reader: self.cast.reads(node), build };
-        let mut configured = program.configure(&env);
-        let as_promised = configured.iter().try_for_each(|it| program.check(&env, it, Vec::new()));
+        let mut configured = if self.cast.reads(node) {
+            Config::reader_from_env(&env, build)
+        } else {
+            Config::from_env(role, &env, build)
+        };
         let group = configured.as_ref().ok().and_then(|(config, _)| config.group());
         if let (Ok((config, _)), Some(group)) = (&configured, group) {
             let instance = config.instance.id();
@@ -156,10 +156,8 @@ impl Machines {
         machine.handle = Some(handle);
         machine.previous = previous;
         machine.host.set_tap(Some(tap));
-        machine.process = Some(machine.host.start(async move |world| match (configured, as_promised) {
-            // Within the process, this fails the run as an invariant of the node does.
-            (_, Err(flaw)) => panic!("it {flaw}"),
-            (Ok((config, warnings)), Ok(())) => {
+        machine.process = Some(machine.host.start(async move |world| match configured {
+            Ok((config, warnings)) => {
                 leaking.inspect(|leaking| leaking.enter(&world));
                 if let Some(checkpoints) = checkpoints {
                     madsim::task::spawn(checkpoints);
@@ -177,7 +175,7 @@ impl Machines {
                     None => zipnet_sim_node::run(world, checks, config, controls).await,
                 }
             }
-            (Err(mistakes), Ok(())) => {
+            Err(mistakes) => {
                 let reason = mistakes.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
                 let exit = Exit { code: ExitCode::Config, reason };
                 world.observe(Event::Exiting { code: exit.code, reason: exit.reason.clone() });

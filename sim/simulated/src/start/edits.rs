@@ -1,6 +1,8 @@
 //! Tests how each program reacts to the wrong and borderline settings of `edits.txt`.
 
-use std::collections::BTreeMap;
+mod values;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::checks::Strict;
 use zipnet_core::layout::coded::Code;
@@ -10,52 +12,100 @@ use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::instance::Instance;
 use zipnet_facts::untrusted::is_hidden;
 use zipnet_facts::variable as var;
-use zipnet_node::config::{Build, read_files};
+use zipnet_node::config::{Build, Config, ConfigError, Warning, read_files};
 use zipnet_node::descriptor::{ClientSettings, Descriptor, Required};
 use zipnet_sim_world::util::identity_of;
 
-use super::manual::{Env, Program, expect_lines};
+use self::values::{Values, values_of};
 
 const EDITS: &str = include_str!("edits.txt");
-const GATE: &str = "MANIFEST=./manifest; RELEASE_KEY={a}; COLLATERAL=./collateral; ATTESTATION=tdx";
+
+type Env = BTreeMap<String, String>;
 
 #[test]
 fn each_program_reacts_to_its_settings_as_documented() {
-    let programs = Role::ALL.map(|role| (role, false)).into_iter().chain([(Role::Client, true)]);
-    for (role, is_reader) in programs {
-        let program = Program { role, is_reader, build: Build::CURRENT };
-        try_all(program).unwrap_or_else(|flaw| panic!("the {} {flaw}", role.name()));
+    let mut flaws = Vec::new();
+    for program in Program::ALL {
+        let operator = Operator::new(program);
+        for row in program.lines().filter(|line| !line.contains(" := ")) {
+            if let Err(flaw) = operator.try_row(row) {
+                flaws.push(format!("{program:?} {flaw} in `{row}`"));
+            }
+        }
+    }
+    assert!(flaws.is_empty(), "{}", flaws.join("\n"));
+}
+
+#[test]
+fn the_build_supplies_the_default_round_parameters() {
+    let slots = RoundParams::new(32, 512, 8).expect("they are in range");
+    for params in [slots, RoundParams::coded(Code::DEFAULT)] {
+        for program in Program::ALL {
+            let build = Build { params, ..Build::CURRENT };
+            let (config, _) = program.configure(&program.bare_env(), build).expect("the settings are valid");
+            assert_eq!(config.build, build, "{program:?}");
+        }
     }
 }
 
-/// Returns the first wrong reaction.
-fn try_all(program: Program) -> Result<(), String> {
-    let mut env = Env::from([
-        (var::INSTANCE.to_owned(), "acme.mainnet".to_owned()),
-        (var::SECRET.to_owned(), "5a".repeat(32)),
-    ]);
-    if program.role == Role::Server {
-        env.insert(var::COMMITTEE_SECRET.to_owned(), "c3".repeat(32));
-    }
-    let (config, _) =
-        program.configure(&env).map_err(|errors| format!("refuses to start with {errors:?}"))?;
-    let operator = Operator { program, words: words(&config.instance, &env[var::SECRET]), env };
-    let letter = if program.is_reader { "r" } else { &program.role.name()[..1] };
-    let rows = EDITS.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once(' '));
-    for (_, row) in rows.filter(|(who, _)| who.contains(letter)) {
-        let row = row.trim().replace("{gate}", GATE);
-        let (edits, reaction) = row.split_once(" -> ").unwrap_or((&row, "warned"));
-        let mut edits = Vec::from_iter(edits.split("; ").map(Edit::parse));
-        let last = edits.len() - 1;
-        for value in edits[last].value.split('|') {
-            edits[last].value = value;
-            let reaction = reaction.replace("{value}", &operator.expand(value));
-            operator
-                .attempt(&edits, &reaction)
-                .map_err(|flaw| format!("{flaw}, given {value:?} in `{row}`"))?;
+/// The program that an operator starts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Program {
+    Server,
+    Aggregator,
+    Client,
+    Reader,
+}
+
+impl Program {
+    const ALL: [Self; 4] = [Self::Server, Self::Aggregator, Self::Client, Self::Reader];
+
+    fn configure(self, env: &Env, build: Build) -> Result<(Config, Vec<Warning>), Vec<ConfigError>> {
+        match self {
+            Self::Server => Config::from_env(Role::Server, env, build),
+            Self::Aggregator => Config::from_env(Role::Aggregator, env, build),
+            Self::Client => Config::from_env(Role::Client, env, build),
+            Self::Reader => Config::reader_from_env(env, build),
         }
     }
-    Ok(())
+
+    /// The settings before any edit.
+    fn bare_env(self) -> Env {
+        let mut env = Env::from([
+            (var::INSTANCE.to_owned(), "acme.mainnet".to_owned()),
+            (var::SECRET.to_owned(), "5a".repeat(32)),
+        ]);
+        if self == Self::Server {
+            env.insert(var::COMMITTEE_SECRET.to_owned(), "c3".repeat(32));
+        }
+        env
+    }
+
+    /// The lines of the table that apply to this program, without their first column.
+    fn lines(self) -> impl Iterator<Item = &'static str> {
+        let letter = match self {
+            Self::Server => 's',
+            Self::Aggregator => 'a',
+            Self::Client => 'c',
+            Self::Reader => 'r',
+        };
+        let lines = EDITS.lines().filter(|line| !line.starts_with('#'));
+        let columns = lines.filter_map(|line| line.split_once(' '));
+        columns.filter(move |(who, _)| who.contains(letter)).map(|(_, rest)| rest.trim())
+    }
+
+    /// Replaces the abbreviations that the table defines.
+    fn unabbreviate(self, text: &str) -> String {
+        let definitions = Vec::from_iter(self.lines().filter_map(|line| line.split_once(" := ")));
+        let all_names = EDITS.lines().filter_map(|line| line.get(line.find('{')?..line.find(" := ")?));
+
+        let mut text = text.to_owned();
+        for name in BTreeSet::from_iter(all_names) {
+            let parts = definitions.iter().filter(|(defined, _)| *defined == name).map(|(_, part)| *part);
+            text = text.replace(name, &Vec::from_iter(parts).join("; "));
+        }
+        text
+    }
 }
 
 struct Edit<'a> {
@@ -80,6 +130,27 @@ struct Operator {
 }
 
 impl Operator {
+    fn new(program: Program) -> Self {
+        let env = program.bare_env();
+        let (config, _) = program.configure(&env, Build::CURRENT).expect("the bare settings are valid");
+        Self { program, words: words(&config.instance, &env[var::SECRET]), env }
+    }
+
+    /// Tries each value of a row, and returns the first wrong reaction.
+    fn try_row(&self, row: &str) -> Result<(), String> {
+        let row = self.program.unabbreviate(row);
+        let (edits, reaction) = row.split_once(" -> ").unwrap_or((&row, ""));
+        let mut edits = Vec::from_iter(edits.split("; ").map(Edit::parse));
+
+        let last = edits.len() - 1;
+        for value in edits[last].value.split('|') {
+            edits[last].value = value;
+            let reaction = self.expand(&reaction.replace("{value}", value));
+            self.attempt(&edits, &reaction).map_err(|flaw| format!("{flaw}, given {value:?}"))?;
+        }
+        Ok(())
+    }
+
     fn attempt(&self, edits: &[Edit<'_>], reaction: &str) -> Result<(), String> {
         let (mut env, mut files, mut name) = (self.env.clone(), Env::new(), String::new());
         for edit in edits {
@@ -93,25 +164,58 @@ impl Operator {
             };
             files.insert(path, content);
         }
+
         let read = read_files(&mut env, |path| files.get(path).cloned().ok_or("no such file".to_owned()));
         let (kind, lines) = reaction.split_once(' ').unwrap_or((reaction, ""));
-        let due = lines.split("; ").filter(|line| !line.is_empty()).map(str::to_owned).collect();
-        let errors = match read.and_then(|()| self.program.configure(&env)) {
-            Ok(accepted) if kind == "warned" => return self.program.check(&env, &accepted, due),
-            Ok(_) => return Err("accepts a wrong setting".to_owned()),
+        let errors = match read.and_then(|()| self.program.configure(&env, Build::CURRENT)) {
+            Ok(_) if ["refused", "invalid"].contains(&kind) => {
+                return Err("accepts a wrong setting".to_owned());
+            }
+            Ok((config, warnings)) => {
+                return self.check_accepted(&values_of(&config, &env), &warnings, reaction);
+            }
             Err(errors) => errors,
         };
+
         let said = Vec::from_iter(errors.iter().map(ToString::to_string));
         if said.iter().any(|line| line.contains(&self.words["secret"]) || line.contains(is_hidden)) {
             return Err("repeats a secret or an invisible character".to_owned());
         }
         match kind {
-            "refused" => expect_lines(said, &due),
+            "refused" => expect_lines(said, &Vec::from_iter(lines.split("; "))),
             "invalid" if errors.iter().all(|error| error.variable() == Some(name.as_str())) => {
-                expect_lines(said, &[format!("{name}…is invalid…{lines}")])
+                expect_lines(said, &[&format!("{name}…is invalid…{lines}")])
             }
             _ => Err(format!("refuses to start with {said:?}")),
         }
+    }
+
+    /// Compares all values and warnings with the defaults, as the reaction changes them.
+    fn check_accepted(&self, values: &Values, warnings: &[Warning], reaction: &str) -> Result<(), String> {
+        let defaults = self.expand(&self.program.unabbreviate("{defaults}"));
+        let items = defaults.split("; ").chain(reaction.split("; "));
+
+        let mut expected_values = BTreeMap::new();
+        let mut expected_warnings = Vec::new();
+        for item in items.filter(|item| !item.is_empty()) {
+            if let Some(added) = item.strip_prefix('+') {
+                expected_warnings.push(added);
+            } else if let Some(removed) = item.strip_prefix('-') {
+                expected_warnings.retain(|warning| !warning.contains(removed));
+            } else {
+                let (name, value) = item.split_once('=').expect("an item is a warning or a value");
+                expected_values.insert(name, value);
+            }
+        }
+
+        for name in values.keys().chain(expected_values.keys()) {
+            let actual = values.get(name).map_or("", String::as_str);
+            let expected = expected_values.get(name).copied().unwrap_or_default();
+            if actual != expected {
+                return Err(format!("reads {name} as {actual:?} instead of {expected:?}"));
+            }
+        }
+        expect_lines(warnings.iter().map(ToString::to_string).collect(), &expected_warnings)
     }
 
     /// Replaces the words in braces.
@@ -125,6 +229,15 @@ impl Operator {
         };
         text.split('{').map(expand).collect()
     }
+}
+
+/// Each line must match one pattern, in which `…` stands for any text, and each pattern one line.
+fn expect_lines(mut lines: Vec<String>, patterns: &[&str]) -> Result<(), String> {
+    for pattern in patterns {
+        let at = lines.iter().position(|line| pattern.split('…').all(|part| line.contains(part)));
+        lines.remove(at.ok_or_else(|| format!("does not say {pattern:?}, but {lines:?}"))?);
+    }
+    lines.first().map_or(Ok(()), |line| Err(format!("says {line:?} without a reason")))
 }
 
 /// What the words in braces stand for. Both operators of the descriptors name the same addresses.
