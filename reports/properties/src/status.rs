@@ -7,7 +7,7 @@
 //! - `progress`: when it must report a stall, and when it must not
 //! - `readiness`: a ready node's evidence is real and recent
 //! - `fields`: the status agrees with what has happened
-//! - `causes`, `notes`: each cause and each note means what the manual says
+//! - `causes`, `notes`: the causes and notes agree with a node's settings and with what has happened to it
 //! - `diagnosis`: the causes agree with the true state of the other nodes
 //! - `standing`: so does what a member's page says
 

@@ -1,6 +1,7 @@
 //! Tests of the status through the flat `View`: causes, notes, the table, the JSON, and the conversions.
 
 mod diagnosis;
+mod note_tables;
 
 use zipnet_core::layout::coded::Code;
 use zipnet_core::types::id::{Digest, GroupId, LogId, Role, Round};

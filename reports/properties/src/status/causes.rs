@@ -1,7 +1,7 @@
 //! Checks, for the `status` property, that each stall cause applies, and that an obvious one is not left out.
 //!
 //! The meanings are those of `docs/reference/stall-causes.md`. The `blame` property checks that an accused node had a
-//! fault.
+//! fault. A cause that follows from the node's view alone is left to the unit tests of `zipnet_link::status`.
 
 use std::collections::BTreeSet;
 
@@ -34,8 +34,6 @@ const OF_STALLS: [&str; 11] = [
 pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
     let Reading { now, status, own, .. } = *reading;
     let shown = matters(&status.causes);
-    same("whether it is ready", &status.readiness().is_ok(), &shown.is_empty())?;
-    same("whether it is ready", &status.ready, &shown.is_empty())?;
     let is_stalled = own.progress.is_stalled(now);
     if is_stalled == Some(false) {
         each_applies(&shown, |cause, _| !OF_STALLS.contains(&cause))
@@ -83,7 +81,7 @@ pub(super) fn check_links(own: &Process, shown: &Matters<'_>) -> Result<(), Stri
     }
 }
 
-/// Checks a server's causes against the rest of its status, which the other rules have checked.
+/// Checks a server's causes against its settings, its links and the rounds that it has logged.
 fn check_server(reading: &Reading<'_>, part: &ServerPart, shown: &Matters<'_>) -> Result<(), String> {
     let Reading { now, view, status, own, all, cluster, .. } = *reading;
     let (me, voters) = (&own.peer, &view.voters);
@@ -106,9 +104,7 @@ fn check_server(reading: &Reading<'_>, part: &ServerPart, shown: &Matters<'_>) -
     };
     let hides_peers = shown.contains_key("evidence-refused");
     each_applies(shown, |cause, peers| match cause {
-        "not-in-committee" => voters.is_empty(),
         "no-quorum" => !has_quorum && (*peers == unable || hides_peers && peers.is_subset(&unable)),
-        "majority-lost" => 2 * view.old_disks.len() >= voters.len(),
         "election" => view.leader.is_none() && has_quorum,
         "link-cut" => {
             // A link that only one end has accepted is still cut.
@@ -120,21 +116,15 @@ fn check_server(reading: &Reading<'_>, part: &ServerPart, shown: &Matters<'_>) -
             let are_voters = peers.is_subset(voters) || now.since(own.relinked_at) < RELINKED;
             are_voters && !(peers.contains(me) && peers.iter().all(is_linked))
         }
-        "vote-of-old-disk" => view.old_disks.contains(me),
-        "catching-up" => !voters.contains(me),
-        "leaving" | "retired" => standing(me) == cause,
-        "not-registered" => ["unknown", "departed"].contains(&standing(me)),
         "bundles-missing" => {
             let is_missing = |it: &PeerId| it != me && own.reaches(it) && standing(it) == "unknown";
             !peers.is_empty() && peers.is_subset(voters) && peers.iter().all(is_missing)
         }
         "first-voters" => voters.len() < part.first_voters as usize && own.progress.count == 0,
-        "no-aggregator" => view.aggregator.is_none(),
         "aggregator-away" => is_aggregator_away,
         "aggregator-not-named" => {
             own.approved.or(part.aggregator).is_some_and(|it| view.aggregator != Some(it))
         }
-        "too-few-clients" => status.clients < status.min_participants,
         // Rounds can lack servers only if an operator has asked for a minimum.
         "too-few-servers" => {
             (all.has_roster_floor || cluster.has_had_byzantine_node())
@@ -147,8 +137,6 @@ fn check_server(reading: &Reading<'_>, part: &ServerPart, shown: &Matters<'_>) -
         "unsigned" => !peers.is_empty() && was_awaited(Stage::Signatures, peers),
         "missing-partial" => !peers.is_empty() && was_awaited(Stage::Partials, peers),
         "no-aggregate" => !is_aggregator_away && was_awaited(Stage::Aggregate, &BTreeSet::new()),
-        "too-few-envelopes" => peers.iter().all(|away| standing(away) == "departed"),
-        "no-anonymity" => status.min_participants < 2,
         "evidence-refused" => !peers.is_empty() && peers.is_subset(&own.unattested),
         _ => true,
     })?;
@@ -162,21 +150,13 @@ fn check_server(reading: &Reading<'_>, part: &ServerPart, shown: &Matters<'_>) -
     // The voters that a new disk has received so far say nothing about the majority of today's voters. `fields` checks
     // that they are outdated.
     let is_catching_up = view.old_disks.contains(me) && view.voters_are_outdated && !view.leader_is_silent;
-    let obvious: [(bool, &[&str]); 9] = [
-        (voters.is_empty(), &["not-in-committee"]),
-        (!voters.contains(me), &["catching-up"]),
-        (!has_quorum && !is_catching_up && (is_stalled || view.leader.is_none()), &["no-quorum"]),
-        (view.leader.is_none(), &["no-quorum", "election", "link-cut"]),
-        (view.old_disks.contains(me), &["vote-of-old-disk", "majority-lost"]),
-        (standing(me) != "registered", &["not-registered", "leaving"]),
-        (
-            view.aggregator.is_none() || is_stalled && is_aggregator_away,
-            &["no-aggregator", "aggregator-away", "aggregator-not-named"],
-        ),
-        (status.clients < status.min_participants, &["too-few-clients"]),
-        (status.min_participants < 2, &["no-anonymity"]),
-    ];
-    obvious.iter().filter(|(applies, _)| *applies).try_for_each(|(_, causes)| has_one(shown, causes))
+    if !has_quorum && !is_catching_up && (is_stalled || view.leader.is_none()) {
+        has_one(shown, &["no-quorum"])?;
+    }
+    if is_stalled && is_aggregator_away {
+        has_one(shown, &["no-aggregator", "aggregator-away", "aggregator-not-named"])?;
+    }
+    Ok(())
 }
 
 fn each_applies(

@@ -1,16 +1,28 @@
 //! Checks, for the `status` property, that a status has the notes that apply, and no others.
 //!
-//! The meanings are those of `docs/reference/stall-causes.md`.
+//! The meanings are those of `docs/reference/stall-causes.md`. A note that follows from the node's view alone is left to
+//! the unit tests of `zipnet_link::status`.
 
 use std::collections::BTreeSet;
 
 use zipnet_core::types::id::{PeerId, Role};
-use zipnet_core::types::refused::Refused;
 use zipnet_link::config::{AggregatorPart, ClientPart, Part, ServerPart};
 
 use super::fields::RELINKED;
 use super::process::Process;
 use super::{Matters, Reading, is_overdue, matters, same};
+
+/// The notes of a server that follow from its view alone.
+const OF_SERVER_VIEW: [&str; 6] = [
+    "even-voters",
+    "few-voters",
+    "refuses-too-many",
+    "restored-server",
+    "roster-incomplete",
+    "vote-of-old-disk",
+];
+/// The notes of an aggregator that follow from its view alone.
+const OF_AGGREGATOR_VIEW: [&str; 3] = ["clients-absent", "clients-decline", "standby"];
 
 /// The notes that a status must have, and those that may be there or not.
 #[derive(Default)]
@@ -57,16 +69,12 @@ fn of_server(
     part: &ServerPart,
     expected: &mut Expected<'_>,
 ) {
-    let voters = view.voters.len();
-    expected.note("few-voters", voters == 1 || voters == 2);
-    expected.note("even-voters", voters > 2 && voters % 2 == 0);
+    expected.undecided.extend(OF_SERVER_VIEW);
     let needed =
         (view.min_participants as usize).saturating_sub(own.pending_clients).max(view.own_floor as usize);
     expected.note("floor-exceeds-list", own.listed_clients.is_some_and(|listed| listed < needed));
     expected.note("clients-pending", own.pending_clients > 0);
-    expected.about("restored-server", view.restored.iter().copied().filter(|_| !is_overdue(view)));
     expected.note("new-log-set", part.new_log);
-    expected.about("vote-of-old-disk", view.old_disks.iter().copied().filter(|it| *it != own.peer));
     for voter in view.voters.iter().filter(|voter| !own.reaches(voter)) {
         let mut rows = status.servers.iter().filter(|row| row.peer == voter.to_string());
         let is_retired = rows.any(|row| row.standing == "leaving" || row.standing == "retired");
@@ -81,19 +89,12 @@ fn of_server(
             expected.about("standby-not-linked", listed().filter(is_away));
         }
     }
-    // A retired server never returns, so no roster lacks it. `fields` compares the rows with the log's events.
-    let mut left_out = status.servers.iter().filter(|row| !row.in_roster && !view.roster.is_empty());
-    let lacks_one = left_out.any(|row| ["registered", "leaving", "departed"].contains(&&*row.standing));
-    expected.note("roster-incomplete", status.min_servers.is_some() && lacks_one);
     let mut missed = own.applied.missed.iter().flatten();
     match (missed.next(), missed.next()) {
         (Some(one), Some(other)) => {
             expected.note("clients-missing", *one.min(other) > 0 && !is_overdue(view))
         }
         _ => _ = expected.undecided.insert("clients-missing"),
-    }
-    if !view.unrefused.is_empty() {
-        expected.note("refuses-too-many", view.quota_used >= view.refused_max);
     }
 }
 
@@ -102,19 +103,15 @@ fn of_aggregator(
     part: &AggregatorPart,
     expected: &mut Expected<'_>,
 ) {
-    expected.about("standby", view.aggregator.filter(|in_use| *in_use != own.peer));
+    expected.undecided.extend(OF_AGGREGATOR_VIEW);
     expected
         .note("clients-unlisted", own.has_client_list && view.unlisted_applicants > 0 && is_overdue(view));
-    expected.about("clients-absent", view.absent.iter().copied().take(16));
     for relay in &part.relays {
         // A linked relay may not be accepted.
         let is_accepted = view.relays.iter().any(|(peer, clients)| peer == relay && clients.is_some());
         expected
             .about(if own.reaches(relay) && is_accepted { "relay" } else { "relay-not-linked" }, [*relay]);
     }
-    // A client that waits to be registered does not decline, and a stall has a cause instead.
-    let declines = view.declines.iter().any(|(reason, _)| *reason != Refused::NotInRegistry);
-    expected.note("clients-decline", declines && !is_overdue(view));
 }
 
 fn of_client(Reading { view, own, .. }: &Reading<'_>, part: &ClientPart, expected: &mut Expected<'_>) {

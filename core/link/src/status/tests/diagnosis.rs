@@ -32,6 +32,7 @@ fn a_server_reports_its_consensus_and_membership() {
         (View { voters: peers(&[2, 4, 5]), ..behind() }, "catching-up"),
         (with(ServerState::Leaving), "leaving"),
         (with(ServerState::Departed), "not-registered"),
+        (with(ServerState::Retired), "retired"),
     ]);
 }
 
@@ -64,7 +65,10 @@ fn a_server_reports_a_precondition_only_if_it_stops_rounds() {
         (View { first_voters: 4, ..healthy() }, ""),
         (View { voters: peers(&[1, 2, 3, 4]), ..healthy() }, ""),
         (View { linked: peers(&[2, 3]), ..healthy() }, ""),
+        (View { aggregator: None, ..healthy() }, "no-aggregator"),
         (View { clients: 2, ..healthy() }, ""),
+        (View { clients: 1, ..healthy() }, "too-few-clients"),
+        (View { min_participants: 1, ..healthy() }, "no-anonymity"),
         (View { roster_floor: 4, open: open(Awaits::Aggregate), ..healthy() }, ""),
         (View { unfit_clients: Some(3), ..healthy() }, ""),
         (View { unfit_clients: Some(3), ..unsigned(&[1]) }, "unfit-clients"),
@@ -93,6 +97,20 @@ fn a_server_names_what_a_late_round_waits_for() {
         (View { roster: vec![peer(2), peer(3)], ..waiting(Awaits::Aggregate) }, "no-rounds"),
         (unattended(), "too-few-envelopes 3"),
         (View { open: round(19, 9000, Awaits::Aggregate), ..unattended() }, "no-aggregate 9"),
+    ]);
+}
+
+#[test]
+fn missing_envelopes_are_attributed_only_to_departed_servers() {
+    let with = |state| {
+        let mut view = unattended();
+        view.servers.insert(peer(3), state);
+        view
+    };
+    assert_causes([
+        (with(ServerState::Registered), "too-few-envelopes"),
+        (with(ServerState::Leaving), "too-few-envelopes"),
+        (with(ServerState::Departed), "too-few-envelopes 3"),
     ]);
 }
 
@@ -210,6 +228,10 @@ fn assert_causes<const N: usize>(table: [(View, &str); N]) {
     };
     for (row, (view, expected)) in table.iter().enumerate() {
         assert_eq!(Vec::from_iter(cause::causes(view).iter().map(brief)).join(", "), *expected, "row {row}");
+
+        let status = Status::of(view);
+        assert_eq!(status.ready, expected.is_empty(), "row {row}");
+        assert_eq!(status.readiness().is_ok(), status.ready, "row {row}");
     }
 }
 
