@@ -106,6 +106,13 @@ pub enum Seen<'a> {
     Throttled(PeerId),
     /// The send queue to this peer is full, and has refused a message of the node's last step.
     Overflowed(PeerId),
+    /// A client passes a protocol message to its transport. It may have held an envelope back until now.
+    Transmits {
+        /// The receiver.
+        to: PeerId,
+        /// The message.
+        bytes: &'a [u8],
+    },
     /// A process that has just started lets peers read without attestation evidence.
     ExemptsReaders,
     /// A publisher gives its client a message.
@@ -344,6 +351,7 @@ impl<'a> Seen<'a> {
             | Self::ForgesRecord(_)
             | Self::Throttled(_)
             | Self::Overflowed(_)
+            | Self::Transmits { .. }
             | Self::ExemptsReaders
             | Self::Submits { .. }
             | Self::Expires(_)
@@ -402,7 +410,11 @@ impl<'a> Seen<'a> {
             || matches!(self, Self::Step(Step::Allows(_) | Step::Pending(_) | Step::Installed(..)))
             || !matches!(
                 self,
-                Self::Step(_) | Self::Traffic(_) | Self::Acknowledges { .. } | Self::Delayed(_)
+                Self::Step(_)
+                    | Self::Traffic(_)
+                    | Self::Transmits { .. }
+                    | Self::Acknowledges { .. }
+                    | Self::Delayed(_)
             )
     }
 

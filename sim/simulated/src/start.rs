@@ -266,11 +266,12 @@ impl Machines {
     fn tap(&self, node: NodeId, leaking: Option<Arc<Leaking>>) -> Arc<dyn Tap> {
         let behind = self.planted.tap(self.index(node), self.get(node).liar.tap());
         let (collector, liar) = (self.collector.clone(), self.get(node).liar.clone());
-        let behind = Arc::new(Observed { collector, node, liar, inner: behind });
+        let role = self.cast.get(node).role;
+        let behind = Arc::new(Observed { collector, node, role, liar, inner: behind });
         let params = self.get(node).build.params;
         let behind: Arc<dyn Tap> =
             if self.compact_records { Arc::new(Expanding::new(params, behind)) } else { behind };
-        match (leaking, self.cast.get(node).role) {
+        match (leaking, role) {
             (Some(leaking), _) => leaking,
             (None, Role::Server) => {
                 let behind = Arc::new(Withholding { late: self.get(node).late.clone(), inner: behind });

@@ -1,10 +1,10 @@
-//! Counts what a node sends, and shows the properties its forged records, and what passes its control channel once a
-//! node of the run forges.
+//! Counts what a node sends. Shows the properties a client's protocol messages, a node's forged records, and what passes
+//! its control channel once a node of the run forges.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use zipnet_core::types::id::PeerId;
+use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::wire;
 use zipnet_core::wire::message::Message;
 use zipnet_node::frame::Frame;
@@ -22,6 +22,7 @@ use super::collector::Collector;
 pub(super) struct Observed {
     pub(super) collector: Collector,
     pub(super) node: NodeId,
+    pub(super) role: Role,
     pub(super) liar: Liar,
     pub(super) inner: Arc<dyn Tap>,
 }
@@ -39,6 +40,9 @@ impl Observed {
 impl Tap for Observed {
     fn sends(&self, to: PeerId, channel: Channel, message: Bytes) -> Vec<(Channel, Bytes)> {
         self.collector.activity(|activity| activity.sent(self.node, &to, channel, &message));
+        if self.role == Role::Client && channel == Channel::Protocol {
+            self.collector.look(self.node, now(), Seen::Transmits { to, bytes: &message });
+        }
         if self.is_shown(channel) {
             self.show(Traffic::Sends(&message));
             let newest = match Frame::decode(&message) {

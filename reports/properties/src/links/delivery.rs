@@ -2,13 +2,16 @@
 //!
 //! A fault of the network delays messages or ends the link, but drops none in between. A message that another one has
 //! overtaken is therefore lost, whatever the faults are, unless a fault had let the sender's queue fill.
+//!
+//! A message counts as sent when a machine emits it. A client may hold an envelope back behind a backlog, so such an
+//! envelope counts only when it reaches the transport.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
 
-use zipnet_core::machine::{Effect, Input, Report};
+use zipnet_core::machine::{Effect, Input};
 use zipnet_core::step::Step;
-use zipnet_core::types::id::{Digest, PeerId, Role, Round};
+use zipnet_core::types::id::{Digest, PeerId, Role};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::is_envelope;
 
@@ -32,8 +35,6 @@ const LATE_ANSWERS: Duration = Duration::from_secs(2);
 pub(super) struct Delivery {
     /// The links that each machine knows of, by its own peer id and the other one.
     ends: BTreeMap<(PeerId, PeerId), End>,
-    /// The round of each client's newest envelope.
-    sealed: BTreeMap<PeerId, Round>,
     pub(super) delivered: u64,
 }
 
@@ -50,11 +51,11 @@ struct Sent {
     at: Time,
     digest: Digest,
     len: usize,
-    /// Whether a queue that a fault had filled refused a message at that moment, or it is a held envelope that
-    /// has become obsolete.
+    is_envelope: bool,
+    /// Whether it was seen to reach the transport. Only a client's messages are.
+    is_transmitted: bool,
+    /// Whether a queue that a fault had filled refused a message at that moment.
     may_be_dropped: bool,
-    /// Whether it is a client's envelope behind a backlog, so that the client may hold it back.
-    is_held: bool,
 }
 
 impl Delivery {
@@ -69,6 +70,11 @@ impl Delivery {
             self.ends.retain(|_, end| end.node != subject.node);
         }
         let own = subject.peer;
+        if let Seen::Transmits { to, bytes } = seen
+            && let Some(end) = self.ends.get_mut(&(own, to))
+        {
+            end.transmit(now, bytes);
+        }
         if let Seen::Overflowed(to) = seen
             && let Some(end) = self.ends.get_mut(&(own, to))
             && [own, to].iter().filter_map(|peer| nodes.of(peer)).any(|it| end.is_filled_by(it, nodes, now))
@@ -107,30 +113,16 @@ impl Delivery {
         let mut last: Option<(&[u8], Digest)> = None;
         let (own, is_client) = (subject.peer, subject.role == Role::Client);
         for effect in effects {
-            if is_client {
-                self.follow_envelopes(own, effect);
-            }
             let Effect::Send { to, bytes } = effect else { continue };
             let Some(end) = self.ends.get_mut(&(own, *to)) else { continue };
+            if is_client && is_envelope(bytes) && end.backlog() >= bytes.len().min(HOLDING_BYTES) {
+                continue;
+            }
+
             last.take_if(|(hashed, _)| !core::ptr::eq(*hashed, &**bytes));
             let (_, digest) = *last.get_or_insert_with(|| (bytes, hash(bytes)));
-            let is_held = is_client && is_envelope(bytes) && end.backlog() >= bytes.len().min(HOLDING_BYTES);
-            end.pending.push_back(Sent { at: now, digest, len: bytes.len(), may_be_dropped: false, is_held });
+            end.pending.push_back(Sent::new(now, digest, bytes));
         }
-    }
-
-    /// A held envelope is obsolete once its client has another one, or the record of its round.
-    fn follow_envelopes(&mut self, client: PeerId, effect: &Effect) {
-        match effect {
-            Effect::Report(Report::Sealed { round, .. }) => _ = self.sealed.insert(client, *round),
-            Effect::Report(Report::RecordSeen { record, .. })
-                if self.sealed.get(&client) == Some(&record.round) => {}
-            Effect::Send { bytes, .. } if is_envelope(bytes) => {}
-            _ => return,
-        }
-        let ends =
-            self.ends.range_mut((client, PeerId::default())..).take_while(|((own, _), _)| *own == client);
-        ends.flat_map(|(_, end)| &mut end.pending).for_each(|sent| sent.may_be_dropped |= sent.is_held);
     }
 
     fn receive(&mut self, pair: (PeerId, PeerId), bytes: &[u8], nodes: &Nodes<'_>) -> Result<(), String> {
@@ -139,17 +131,14 @@ impl Delivery {
         let Some(place) = pending.iter().position(|sent| sent.digest == digest) else { return Ok(()) };
         self.delivered += 1;
         let matched = pending[place];
-        let earlier = pending.drain(..=place).take(place).filter(|sent| !sent.may_be_dropped);
-        let (held, overtaken): (Vec<_>, Vec<_>) = earlier.partition(|sent| sent.is_held);
-        // Other messages pass a held envelope, which must still arrive or become obsolete.
-        held.into_iter().rev().for_each(|sent| pending.push_front(sent));
+        let overtaken = pending.drain(..=place).take(place).rfind(|sent| !sent.may_be_dropped);
         // If the match could be discarded, the receiver may have got a later copy instead.
         for copy in pending.iter_mut().filter(|sent| sent.digest == digest) {
             if responsible(nodes, pair, *linked_at, matched).is_none() {
                 (copy.at, copy.may_be_dropped) = (matched.at, copy.may_be_dropped || matched.may_be_dropped);
             }
         }
-        let Some(&lost) = overtaken.last() else { return Ok(()) };
+        let Some(lost) = overtaken else { return Ok(()) };
         let Some([sender, receiver]) = responsible(nodes, pair, *linked_at, lost) else { return Ok(()) };
         Err(format!(
             "{} has received a message from {}, but not the {} bytes that came before it on the same link",
@@ -178,7 +167,41 @@ impl Delivery {
     }
 }
 
+impl Sent {
+    fn new(at: Time, digest: Digest, bytes: &[u8]) -> Self {
+        Self {
+            at,
+            digest,
+            len: bytes.len(),
+            is_envelope: is_envelope(bytes),
+            is_transmitted: false,
+            may_be_dropped: false,
+        }
+    }
+}
+
 impl End {
+    /// Notes that a client passes a message to its transport, which gives an envelope its place on the link.
+    fn transmit(&mut self, now: Time, bytes: &[u8]) {
+        let message = Sent { is_transmitted: true, ..Sent::new(now, hash(bytes), bytes) };
+
+        // The machine emits all messages of a step before the first one is transmitted.
+        let is_waiting = |sent: &Sent| sent.at == now && !sent.is_transmitted;
+        let first_waiting =
+            self.pending.iter().rposition(|sent| !is_waiting(sent)).map_or(0, |last| last + 1);
+        let mut waiting = self.pending.range_mut(first_waiting..);
+
+        if message.is_envelope {
+            // It may be an earlier envelope, behind which the client holds the one of this step.
+            if let Some(offset) = waiting.position(|sent| sent.is_envelope) {
+                self.pending.remove(first_waiting + offset);
+            }
+            self.pending.insert(first_waiting, message);
+        } else if let Some(sent) = waiting.find(|sent| sent.digest == message.digest) {
+            sent.is_transmitted = true;
+        }
+    }
+
     /// The bytes that have not arrived.
     fn backlog(&self) -> usize {
         self.pending.iter().map(|sent| sent.len).sum()

@@ -149,28 +149,92 @@ fn a_message_arrives_unchanged_unless_its_sender_loses_the_link() {
     }
 }
 
-#[test]
-fn only_a_client_may_drop_an_envelope_and_only_a_held_one_that_is_obsolete() {
+/// What happens on the link from a sender to `aggregator-1`.
+#[derive(Clone, Copy)]
+enum Hop<'a> {
+    Emits(&'a [u8]),
+    Transmits(&'a [u8]),
+    Arrives(&'a [u8]),
+    Waits,
+}
+
+fn holds_with(sender: &str, hops: &[&[Hop<'_>]]) -> bool {
+    let mut judge = running(&[sender, "aggregator-1"]);
+    let to = peer("aggregator-1");
+    step(&mut judge, sender, Input::Linked { peer: to, role: Role::Aggregator }, &[]).unwrap();
+
+    for hop in hops.concat() {
+        match hop {
+            Hop::Emits(bytes) => step(&mut judge, sender, Input::Tick, &[("aggregator-1", bytes)]).unwrap(),
+            Hop::Transmits(bytes) => judge.see(sender, Seen::Transmits { to, bytes }).unwrap(),
+            Hop::Waits => judge.pass(CHECKED_EVERY),
+            Hop::Arrives(bytes) => {
+                let input = Input::Received { from: peer(sender), bytes: bytes.to_vec().into() };
+                if step(&mut judge, "aggregator-1", input, &[]).is_err() {
+                    return false;
+                }
+            }
+        }
+    }
+    holds_after(&mut judge, grace::LINK_OR_DELIVERY)
+}
+
+/// A message that is transmitted at once.
+fn sent(bytes: &[u8]) -> [Hop<'_>; 3] {
+    [Hop::Emits(bytes), Hop::Transmits(bytes), Hop::Waits]
+}
+
+fn envelopes() -> [[u8; 3]; 3] {
     let kind = (0..=u8::MAX).find(|kind| zipnet_core::wire::is_envelope(&[0, *kind])).unwrap();
-    let [first, second, third]: [&[u8]; 3] = [&[0, kind, 1], &[0, kind, 2], &[0, kind, 3]];
-    let holds = |sender: &str, sent: &[&[u8]], received: &[&[u8]]| {
-        let mut judge = running(&[sender, "aggregator-1"]);
-        let linked = Input::Linked { peer: peer("aggregator-1"), role: Role::Aggregator };
-        step(&mut judge, sender, linked, &Vec::from_iter(sent.iter().map(|it| ("aggregator-1", *it))))
-            .unwrap();
-        let arrives = |bytes: &&[u8]| {
-            let input = Input::Received { from: peer(sender), bytes: bytes.to_vec().into() };
-            step(&mut judge, "aggregator-1", input, &[]).is_ok()
-        };
-        received.iter().all(arrives) && holds_after(&mut judge, grace::LINK_OR_DELIVERY)
+    [1, 2, 3].map(|number| [0, kind, number])
+}
+
+#[test]
+fn only_a_client_may_withhold_an_envelope_and_only_behind_a_backlog() {
+    let [first, second, _] = &envelopes();
+    let withholds_behind = |sender, earlier: &[u8]| {
+        holds_with(sender, &[&sent(earlier), &[Hop::Emits(second), Hop::Arrives(earlier)]])
     };
-    assert!(holds("client-1", &[first, second, third], &[first, third]));
-    assert!(!holds("aggregator-2", &[first, second, third], &[first, third]), "a relay drops nothing");
-    assert!(!holds("client-1", &[first, second], &[first]), "nothing has replaced the second");
-    assert!(!holds("client-1", &[first, second], &[second]), "the first had a free link");
-    assert!(!holds("client-1", &[b"?", second, third], &[b"?", third]), "a small message is no backlog");
-    assert!(holds("client-1", &[first, second, b"?"], &[first, b"?", second]), "a held one may be passed");
-    assert!(!holds("client-1", &[first, second, b"?"], &[first, b"?"]), "it must still arrive");
+    assert!(withholds_behind("client-1", first));
+    assert!(!withholds_behind("aggregator-2", first), "a relay holds nothing back");
+    assert!(!withholds_behind("client-1", b"?"), "a small message is no backlog");
+}
+
+#[test]
+fn a_transmitted_envelope_must_arrive_even_if_it_is_obsolete() {
+    let [first, second, third] = &envelopes();
+    let holds = |arrivals: &[&[u8; 3]]| {
+        let arrivals = Vec::from_iter(arrivals.iter().map(|bytes| Hop::Arrives(*bytes)));
+        holds_with("client-1", &[&sent(first), &sent(second), &sent(third), &arrivals])
+    };
+    assert!(holds(&[first, second, third]));
+    assert!(!holds(&[first, third]));
+    assert!(!holds(&[first, second]));
+}
+
+#[test]
+fn a_held_envelope_arrives_in_the_order_of_transmission() {
+    let [first, held, _] = &envelopes();
+    let other = b"?";
+    let holds = |transmitted: [&[u8]; 2], arrived: [&[u8]; 2]| {
+        let emitted = [Hop::Emits(held), Hop::Emits(other), Hop::Arrives(first)];
+        holds_with(
+            "client-1",
+            &[&sent(first), &emitted, &transmitted.map(Hop::Transmits), &arrived.map(Hop::Arrives)],
+        )
+    };
+    assert!(holds([held, other], [held, other]));
+    assert!(holds([other, held], [other, held]));
+    assert!(!holds([held, other], [other, held]));
+    assert!(!holds([other, held], [held, other]));
+}
+
+#[test]
+fn a_released_envelope_may_hold_back_the_next_one() {
+    let [first, second, third] = &envelopes();
+    let held = [Hop::Emits(second), Hop::Arrives(first), Hop::Waits];
+    let released = [Hop::Emits(third), Hop::Transmits(second), Hop::Arrives(second)];
+    assert!(holds_with("client-1", &[&sent(first), &held, &released]));
 }
 
 #[test]
