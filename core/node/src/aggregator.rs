@@ -4,6 +4,7 @@
 mod archiving;
 mod filling;
 mod history;
+mod listing;
 pub(crate) mod trusted;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -10,7 +10,7 @@ use zipnet_core::types::time::Time;
 use zipnet_link::connection::download::{CHUNK_BYTES_MAX, Chunk, LISTING, Range};
 use zipnet_link::control::WantedFile;
 
-use super::history::SWEEP_INTERVAL;
+use super::listing::LISTING_AGE_MAX;
 
 /// The pause between two passes with one peer. It doubles while they find nothing.
 const PAUSE_MIN: Duration = Duration::from_secs(2);
@@ -132,7 +132,7 @@ impl Filling {
             return Some(FillStep::Plan { listing: downloaded });
         };
         // The peer has measured the age at its last sweep before the pass.
-        file.age = file.age.saturating_add(SWEEP_INTERVAL + now.since(pass.started));
+        file.age = file.age.saturating_add(LISTING_AGE_MAX + now.since(pass.started));
         Some(FillStep::Store(file, downloaded))
     }
 

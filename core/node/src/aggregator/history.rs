@@ -5,7 +5,6 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use zipnet_core::aggregator::Aggregator;
 use zipnet_core::checks::Checks;
 use zipnet_core::types::id::{PeerId, Role};
@@ -21,12 +20,14 @@ use zipnet_link::status::HistoryStatus;
 use super::Mail;
 use super::archiving::Archiving;
 use super::filling::{FillStep, Filling};
+use super::listing::{LISTING_AGE_MAX, Listing};
 use crate::event::{Event, Observer};
 use crate::host::{Node, NodeHost};
 use crate::services::downloads::{self, Downloads};
 use crate::world::Channel;
 
-pub(super) const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
+const _: () = assert!(SWEEP_INTERVAL.as_secs() < LISTING_AGE_MAX.as_secs());
 
 /// The end of one of the history's background tasks.
 pub(super) enum TaskResult {
@@ -45,9 +46,11 @@ pub(super) struct History<W: Observer, C: Checks> {
     pub(super) filling: Filling,
     /// When the next sweep is due. `Time::NEVER` while one is under way.
     sweep_at: Time,
+    /// When the latest sweep began.
+    sweep_began: Time,
     /// What the last sweep has found, unless it has failed.
     pub(super) status: Option<HistoryStatus>,
-    listing: Option<Bytes>,
+    listing: Option<Listing>,
     /// Why the last sweep has failed, if it has.
     sweep_failure: Option<String>,
     /// The chunk that the driver has to request from another aggregator.
@@ -71,6 +74,7 @@ impl<W: Observer, C: Checks> History<W, C> {
             archiving: Archiving::new(last),
             filling: Filling::new(host.now()),
             sweep_at: host.now(),
+            sweep_began: host.now(),
             status: None,
             listing: None,
             sweep_failure: None,
@@ -89,6 +93,7 @@ impl<W: Observer, C: Checks> History<W, C> {
         }
         if self.sweep_at <= now {
             self.sweep_at = Time::NEVER;
+            self.sweep_began = now;
             self.spawn(node, |archive| archive.sweep(), TaskResult::Swept);
         }
         // Without its own listing, the archive does not know what it lacks.
@@ -170,7 +175,7 @@ impl<W: Observer, C: Checks> History<W, C> {
         }
         node.host.observe(Event::HistoryChecked(Box::new(status.clone())));
         self.status = Some(status);
-        self.listing = listing.map(Bytes::from);
+        self.listing = listing.map(|bytes| Listing::new(bytes, self.sweep_began));
     }
 
     fn fill(&mut self, node: &Node<W, C>, aggregator: &Aggregator<C>, step: Option<FillStep>) {
@@ -240,14 +245,10 @@ impl<W: Observer, C: Checks> History<W, C> {
     }
 
     fn answer_from_memory(&self, now: Time, range: &Range) -> Option<Chunk> {
-        match (range.name.as_str(), &self.listing) {
-            (INDEX, _) if self.filling.keeps_readers_waiting(now) => Some(Chunk::Unavailable),
-            (LISTING, None) => Some(Chunk::Unavailable),
-            (LISTING, Some(listing)) => {
-                let start = usize::try_from(range.offset).unwrap_or(usize::MAX).min(listing.len());
-                // An empty chunk must be the last one.
-                let end = start.saturating_add(range.len.max(1) as usize).min(listing.len());
-                Some(Chunk::Content { bytes: listing.slice(start..end), is_last: end == listing.len() })
+        match range.name.as_str() {
+            INDEX if self.filling.keeps_readers_waiting(now) => Some(Chunk::Unavailable),
+            LISTING => {
+                Some(self.listing.as_ref().map_or(Chunk::Unavailable, |listing| listing.read(now, range)))
             }
             _ => None,
         }
